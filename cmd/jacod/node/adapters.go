@@ -14,11 +14,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// chunkBytes and chunkCount limit the data size and the number of objects in one PutObjects
-// command. An object larger than chunkBytes gets its own command.
+// maxChunkBytes and maxChunkObjects limit the data size and the number of objects in one PutObjects
+// command. An object larger than maxChunkBytes gets its own command.
 const (
-	chunkBytes = 256 << 10
-	chunkCount = 1000
+	maxChunkBytes   = 256 << 10
+	maxChunkObjects = 1000
 )
 
 // chunkObjects splits objects into one batch per command, preserving their order.
@@ -26,7 +26,7 @@ func chunkObjects(objects []cluster.StoredObject) [][]cluster.StoredObject {
 	var chunks [][]cluster.StoredObject
 	start, size := 0, 0
 	for i, o := range objects {
-		if i > start && (size+len(o.Data) > chunkBytes || i-start == chunkCount) {
+		if i > start && (size+len(o.Data) > maxChunkBytes || i-start == maxChunkObjects) {
 			chunks = append(chunks, objects[start:i])
 			start, size = i, 0
 		}
@@ -38,17 +38,17 @@ func chunkObjects(objects []cluster.StoredObject) [][]cluster.StoredObject {
 	return chunks
 }
 
-// judge adapts this node's verifier to gitsync.Judge.
-type judge struct {
+// syncEvaluator adapts this node's verifier to gitsync.Judge.
+type syncEvaluator struct {
 	verifier *verifier.Verifier
-	// again reports whether the last claim must be proposed again. It may be nil.
-	again func() bool
+	// needsNewClaim reports whether the last claim must be proposed again. It may be nil.
+	needsNewClaim func() bool
 }
 
 // Evaluate implements gitsync.Judge. It records the objects that verification reads, because the
 // other nodes need them as evidence. It verifies with only the tags that count as approvals, as the
 // other nodes will, so the repository's old tags do not become evidence.
-func (j judge) Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*gitsync.Evaluation, error) {
+func (j syncEvaluator) Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*gitsync.Evaluation, error) {
 	var counted []signing.Hash
 	var awaits *signing.Pending
 	if len(tags) > 0 {
@@ -75,16 +75,16 @@ func (j judge) Evaluate(ctx context.Context, src signing.Source, tip signing.Has
 		awaits = e.WaitsFor() // tags on a pending change do not count yet, but show who has signed
 	}
 	return &gitsync.Evaluation{
-		From: e.From.Commit, To: e.Verdict.Position.Commit, Moved: e.Moved() || j.again != nil && j.again(),
+		From: e.From.Commit, To: e.Verdict.Position.Commit, Moved: e.Moved() || j.needsNewClaim != nil && j.needsNewClaim(),
 		Refusal: e.Verdict.Refusal, WaitsFor: awaits, Evidence: recorder.IDs(), Token: e,
 	}, nil
 }
 
 // syncLog writes the results of the repository sync to the raft log.
 type syncLog struct {
-	member   *member
-	refusals refusalLimit // limits the entries for refused run and backup tags
-	early    signing.Hash // the last future-dated tag that was reported
+	member        *member
+	refusals      refusalLimit // limits the entries for refused run and backup tags
+	lastFutureTag signing.Hash // the last future-dated tag that was reported
 }
 
 // Have implements gitsync.Log.
@@ -123,7 +123,7 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	if err := m.propose(ctx, &cluster.AdvanceRevision{Claim: claim}); err != nil {
 		return fmt.Errorf("claim %s: %w", claim.Commit.Short(), err)
 	}
-	if err := m.waitJudged(ctx, claim.Number); err != nil {
+	if err := m.waitClaimVerified(ctx, claim.Number); err != nil {
 		return err
 	}
 	after := m.verifier.Record()
@@ -133,8 +133,8 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	return m.recordEvents(ctx, newEvents(&before, &after))
 }
 
-// waitJudged waits until this node has accepted or refused the claim with the given number.
-func (m *member) waitJudged(ctx context.Context, number uint64) error {
+// waitClaimVerified waits until this node has accepted or refused the claim with the given number.
+func (m *member) waitClaimVerified(ctx context.Context, number uint64) error {
 	for {
 		changed := m.verifier.Changed()
 		if m.verifier.Record().Claim >= number {
@@ -233,7 +233,7 @@ type proposer struct {
 
 // Propose implements scheduler.Proposer.
 func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
-	return p.member.proposeHere(ctx, command)
+	return p.member.proposeAsLeader(ctx, command)
 }
 
 // reporter writes the agent's reports to the raft log.
@@ -246,7 +246,7 @@ func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) e
 	// Update this node's DNS records immediately, even if there is no leader.
 	forget := r.member.feed.overlay.add(report.Reports)
 	err := r.member.propose(ctx, report)
-	if err == nil || ctx.Err() == nil && !passing(err) {
+	if err == nil || ctx.Err() == nil && !isTransient(err) {
 		forget() // the report was applied, or never will be
 	}
 	return err
@@ -255,7 +255,7 @@ func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) e
 // Record implements agent.Reporter.
 func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
 	// The log rejects all entries until the cluster is initialized.
-	if err := r.member.waitMeta(ctx); err != nil {
+	if err := r.member.waitInitialized(ctx); err != nil {
 		return err
 	}
 	return r.member.recordEvents(ctx, events)
@@ -279,13 +279,13 @@ func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) err
 // the node's state from it.
 func (r *reporter) NodeState(_ context.Context, status agent.NodeStatus) error {
 	r.member.engineStatus.Store(&status)
-	r.member.pokeBeat()
+	r.member.triggerHeartbeat()
 	return nil
 }
 
-// noteAssignment records in the verifier's journal an assignment that an honest leader would not
+// recordBadAssignment records in the verifier's journal an assignment that an honest leader would not
 // make.
-func (m *member) noteAssignment(event cluster.Event) {
+func (m *member) recordBadAssignment(event cluster.Event) {
 	if err := m.verifier.NoteMisbehaviour(event); err != nil {
 		m.logger.Error("a refused assignment is not in the journal", "replica", event.Replica, "error", err)
 	}

@@ -21,7 +21,7 @@ func sized(sizes ...int) []cluster.StoredObject {
 }
 
 func TestChunkObjects(t *testing.T) {
-	const most = chunkBytes
+	const most = maxChunkBytes
 	for _, test := range []struct {
 		name  string
 		sizes []int
@@ -50,11 +50,11 @@ func TestChunkObjects(t *testing.T) {
 	}
 }
 
-// TestChunksAreTakenByState checks with random objects that every chunk fits in one command, that
+// TestChunksFitCommandSize checks with random objects that every chunk fits in one command, that
 // no chunk is empty, and that the chunks hold all objects in order.
-func TestChunksAreTakenByState(t *testing.T) {
+func TestChunksFitCommandSize(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		objects := sized(rapid.SliceOfN(rapid.IntRange(0, chunkBytes+10), 0, 30).Draw(rt, "sizes")...)
+		objects := sized(rapid.SliceOfN(rapid.IntRange(0, maxChunkBytes+10), 0, 30).Draw(rt, "sizes")...)
 		next := 0
 		for _, chunk := range chunkObjects(objects) {
 			size := 0
@@ -75,8 +75,8 @@ func TestChunksAreTakenByState(t *testing.T) {
 	})
 }
 
-// TestChunksBoundTheirCount checks that chunks respect the state's limit on objects per command.
-func TestChunksBoundTheirCount(t *testing.T) {
+// TestChunksFitObjectCount checks that chunks respect the state's limit on objects per command.
+func TestChunksFitObjectCount(t *testing.T) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	check(t, err)
 	index := uint64(0)

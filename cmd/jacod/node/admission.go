@@ -77,7 +77,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	}
 	t.admitting.Lock()
 	defer t.admitting.Unlock()
-	if err := t.readsLog(request); err != nil {
+	if err := t.checkJoinFormat(request); err != nil {
 		return nil, err
 	}
 	authority, err := m.identity.CA(snapshot)
@@ -90,7 +90,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	}
 	old, replaced := snapshot.Node(request.Name)
 	if replaced && old.CertificateKey != key && old.State == cluster.NodeDown {
-		if err := t.retire(ctx, request.Name); err != nil {
+		if err := t.removeFromRaft(ctx, request.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -98,7 +98,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	if err != nil {
 		return nil, err
 	}
-	err = m.proposeHere(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
+	err = m.proposeAsLeader(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
 		Name: request.Name, Address: request.Address, CertificateKey: key, SealKey: request.SealKey,
 		State: cluster.NodeNotReady, Reason: "joining", Version: request.Version,
 	}})

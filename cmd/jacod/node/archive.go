@@ -50,7 +50,7 @@ func (m *member) archiveConfig() ArchiveConfig {
 	return ArchiveConfig{
 		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
 		Secrets: m.secrets, Isolated: m.isolatesSecrets, AskVoters: m.askVotersForBackups,
-		Records: func() []cluster.Backup { return m.sound.read().Backups() },
+		Records: func() []cluster.Backup { return m.guard.read().Backups() },
 	}
 }
 

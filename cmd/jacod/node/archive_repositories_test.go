@@ -25,7 +25,8 @@ import (
 // testTargetKeys is shared by all tests, because stretching a password is slow.
 var testTargetKeys backupTargetKeys
 
-// fixtureSecrets are the secrets of a voter or, if runs is set, of a non-voter that runs that deployment.
+// fixtureSecrets are the secrets of a voter or, if runs is set, of a non-voter that runs that
+// deployment.
 type fixtureSecrets struct {
 	f    *archiveFixture
 	runs string
@@ -88,8 +89,8 @@ func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...ag
 	return listed
 }
 
-// TestArchiveRepositorySequence makes a backup before log format 10, after it, and after a change of the
-// target's password. A non-voter lists, restores, marks and deletes all three.
+// TestArchiveRepositorySequence makes a backup before log format 10, after it, and after a change
+// of the target's password. A non-voter lists, restores, marks and deletes all three.
 func TestArchiveRepositorySequence(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
@@ -169,7 +170,8 @@ func TestArchiveOtherDeploymentThroughVoter(t *testing.T) {
 	}
 }
 
-// TestArchiveListWithoutOlderRepository lists the new backups when the voter does not see the same target.
+// TestArchiveListWithoutOlderRepository lists the new backups when the voter does not see the same
+// target.
 func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
@@ -188,8 +190,8 @@ func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, nil))
 }
 
-// TestArchiveLostRepositoryIsNoticed checks that neither a replaced password nor a deleted folder silently
-// starts a new repository.
+// TestArchiveLostRepositoryIsNoticed checks that neither a replaced password nor a deleted folder
+// silently starts a new repository.
 func TestArchiveLostRepositoryIsNoticed(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
@@ -207,7 +209,8 @@ func TestArchiveLostRepositoryIsNoticed(t *testing.T) {
 	f.must(err)
 }
 
-// TestArchiveStateRepositories finds backups of the cluster's state, old and new, with the target's password only.
+// TestArchiveStateRepositories finds backups of the cluster's state, old and new, with the target's
+// password only.
 func TestArchiveStateRepositories(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)

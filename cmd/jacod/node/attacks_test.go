@@ -98,14 +98,14 @@ func TestAttacks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := readAttack(t, name)
-			field := newAttackField(t, name)
+			field := newAttackFixture(t, name)
 			field.begin()
 			for i, step := range c.Steps {
 				field.play(fmt.Sprintf("step %d", i+1), step)
 			}
 			last := c.Steps[len(c.Steps)-1]
-			field.late(last)
-			field.lie(last)
+			field.catchUpLateNodes(last)
+			field.forgeClaim(last)
 		})
 	}
 }
@@ -158,7 +158,7 @@ func bundleRefs(t *testing.T, path string) map[string]string {
 }
 
 // play publishes one step, runs the sync and checks the result.
-func (f *attackField) play(name string, step attackStep) {
+func (f *attackFixture) play(name string, step attackStep) {
 	f.t.Helper()
 	at := attackTime
 	if !step.At.IsZero() {
@@ -179,8 +179,9 @@ func (f *attackField) play(name string, step attackStep) {
 	f.want(name+", node that is up to date", f.current, step)
 }
 
-// late applies the whole log on the offline node and the joining node, and checks the result.
-func (f *attackField) late(last attackStep) {
+// catchUpLateNodes applies the whole log on the offline node and the joining node, and checks the
+// result.
+func (f *attackFixture) catchUpLateNodes(last attackStep) {
 	f.t.Helper()
 	f.follow(f.behind)
 	f.want("node that was behind", f.behind, last)
@@ -193,9 +194,9 @@ func (f *attackField) late(last attackStep) {
 	}
 }
 
-// lie makes the leader claim the head, with the whole repository as evidence, including tags. It
+// forgeClaim makes the leader claim the head, with the whole repository as evidence, including tags. It
 // checks that every node refuses the claim.
-func (f *attackField) lie(last attackStep) {
+func (f *attackFixture) forgeClaim(last attackStep) {
 	f.t.Helper()
 	f.claimAnyway(last)
 	for _, n := range []*attackNode{f.current, f.behind, f.joining} {
@@ -214,7 +215,7 @@ func (f *attackField) lie(last attackStep) {
 }
 
 // want checks what a node has accepted.
-func (f *attackField) want(where string, n *attackNode, step attackStep) {
+func (f *attackFixture) want(where string, n *attackNode, step attackStep) {
 	f.t.Helper()
 	record := n.verifier.Record()
 	if got := f.nameOf(record.Position.Commit); got != step.Accepted {
@@ -262,7 +263,7 @@ func (f *attackField) want(where string, n *attackNode, step attackStep) {
 }
 
 // wantNothingEvil checks that the node's view contains no attacker's image.
-func (f *attackField) wantNothingEvil(where string, n *attackNode) {
+func (f *attackFixture) wantNothingEvil(where string, n *attackNode) {
 	f.t.Helper()
 	view := n.verifier.View()
 	if view == nil {
@@ -281,9 +282,9 @@ func (f *attackField) wantNothingEvil(where string, n *attackNode) {
 }
 
 // wantRefused checks the refusal that the sync recorded for the head.
-func (f *attackField) wantRefused(name string, step attackStep) {
+func (f *attackFixture) wantRefused(name string, step attackStep) {
 	f.t.Helper()
-	f.wantRootWaits(name, step)
+	f.wantRootPending(name, step)
 	got := f.log.refused(f.id(step.Push))
 	switch {
 	case step.Refused == nil && got == nil:
@@ -311,9 +312,9 @@ func (f *attackField) wantRefused(name string, step attackStep) {
 	}
 }
 
-// wantRootWaits checks that the sync reports whose signatures a trust change or a reanchor order is
+// wantRootPending checks that the sync reports whose signatures a trust change or a reanchor order is
 // waiting for.
-func (f *attackField) wantRootWaits(name string, step attackStep) {
+func (f *attackFixture) wantRootPending(name string, step attackStep) {
 	f.t.Helper()
 	want := ""
 	for _, unit := range []string{signing.TrustUnit, signing.ReanchorUnit} {

@@ -21,7 +21,7 @@ func (m *member) reportBackupKeyRead(ctx context.Context, s *cluster.Snapshot) {
 	if meta == nil || !meta.Keys.Secret.BackupKeyUnread {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := m.propose(ctx, &cluster.ReportBackupKeyRead{Generation: meta.Keys.Secret.Generation}); err != nil {
 		m.logger.Warn("could not record that the backup passwords were read", "error", err)

@@ -20,7 +20,7 @@ func TestBackupTags(t *testing.T) {
 	stranger := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "stranger", "ed25519"))
 	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
-	n.leads(t)
+	n.waitLeader(t)
 	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
 	commit := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{
 		"cluster.yaml":                  "backup:\n  targets: {main: {path: " + t.TempDir() + "}}\n",

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// readPatience is how long a read of the certificate storage waits to catch up with the leader.
-	// After a failure, reads use the local state for the duration readStale.
-	readPatience = 3 * time.Second
-	readStale    = 5 * time.Second
-	// sealPatience is how long a read waits for a value to be re-encrypted for this node, which may
-	// have just become an ingress node.
-	sealPatience = 10 * time.Second
+	// leaderReadTimeout is how long a read of the certificate storage waits to catch up with the
+	// leader. After a failure, reads use the local state for the duration localReadDuration.
+	leaderReadTimeout = 3 * time.Second
+	localReadDuration = 5 * time.Second
+	// reencryptWaitTimeout is how long a read waits for a value to be re-encrypted for this node,
+	// which may have just become an ingress node.
+	reencryptWaitTimeout = 10 * time.Second
 )
 
 // certificateDeps holds the dependencies of the certificate storage.
@@ -56,27 +56,27 @@ type certificateDeps struct {
 	Logger *slog.Logger
 }
 
-// certificates implements the certificate storage for this node's edge. Values are in plaintext on
+// certificateStore implements the certificate storage for this node's edge. Values are in plaintext on
 // the edge's socket, and encrypted in the cluster state.
-type certificates struct {
+type certificateStore struct {
 	deps certificateDeps
-	// unopened holds the modify index of each value that could not be decrypted, by key. Only
-	// keepSealed uses it.
-	unopened map[string]uint64
+	// undecryptable holds the modify index of each value that could not be decrypted, by key. Only
+	// maintainRecipients uses it.
+	undecryptable map[string]uint64
 
-	mu    sync.Mutex // guards the field below
-	stale time.Time  // reads skip the leader until this time
+	mu              sync.Mutex // guards the field below
+	localReadsUntil time.Time  // reads skip the leader until this time
 }
 
-var _ rpc.StorageKeeper = (*certificates)(nil)
+var _ rpc.StorageKeeper = (*certificateStore)(nil)
 
-func newCertificates(deps certificateDeps) *certificates {
-	return &certificates{deps: deps, unopened: map[string]uint64{}}
+func newCertificateStore(deps certificateDeps) *certificateStore {
+	return &certificateStore{deps: deps, undecryptable: map[string]uint64{}}
 }
 
 // serve answers the edge's requests, reconnecting as needed, until ctx ends.
-func (c *certificates) serve(ctx context.Context) error {
-	wait := redialFirst
+func (c *certificateStore) serve(ctx context.Context) error {
+	wait := minRedialDelay
 	for {
 		begun := time.Now()
 		err := c.deps.Serve(ctx, c.deps.Socket, c)
@@ -84,18 +84,18 @@ func (c *certificates) serve(ctx context.Context) error {
 			return nil
 		}
 		c.deps.Logger.Debug("the edge does not ask for certificates", "error", err)
-		if time.Since(begun) > redialLast {
-			wait = redialFirst
+		if time.Since(begun) > maxRedialDelay {
+			wait = minRedialDelay
 		}
 		if !pause(ctx, wait) {
 			return nil
 		}
-		wait = min(2*wait, redialLast)
+		wait = min(2*wait, maxRedialDelay)
 	}
 }
 
 // Answer implements rpc.StorageKeeper.
-func (c *certificates) Answer(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
+func (c *certificateStore) Answer(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
 	switch q.Operation {
 	case rpc.StorageLoad:
 		return c.load(ctx, q.Key)
@@ -121,11 +121,11 @@ func (c *certificates) Answer(ctx context.Context, q *rpc.StorageQuestion) (*rpc
 	return nil, fmt.Errorf("%w: the certificate storage knows no %q", cluster.ErrInvalid, q.Operation)
 }
 
-// fresh returns a state that is at least as new as the leader's. Without a leader it returns the
+// freshState returns a state that is at least as new as the leader's. Without a leader it returns the
 // local state.
-func (c *certificates) fresh(ctx context.Context) *cluster.Snapshot {
+func (c *certificateStore) freshState(ctx context.Context) *cluster.Snapshot {
 	c.mu.Lock()
-	ask := !c.deps.Clock().Before(c.stale)
+	ask := !c.deps.Clock().Before(c.localReadsUntil)
 	c.mu.Unlock()
 	if !ask {
 		return c.deps.State.Read()
@@ -139,15 +139,15 @@ func (c *certificates) fresh(ctx context.Context) *cluster.Snapshot {
 	if err != nil && ctx.Err() == nil {
 		c.deps.Logger.Debug("certificates are read as this node knows them", "error", err)
 		c.mu.Lock()
-		c.stale = c.deps.Clock().Add(readStale)
+		c.localReadsUntil = c.deps.Clock().Add(localReadDuration)
 		c.mu.Unlock()
 	}
 	return c.deps.State.Read()
 }
 
-// certificate looks up a value. A value that no current member can decrypt counts as missing, so
+// findCertificate looks up a value. A value that no current member can decrypt counts as missing, so
 // that the edge obtains it again.
-func certificate(s *cluster.Snapshot, key string) (cluster.CertificateValue, error) {
+func findCertificate(s *cluster.Snapshot, key string) (cluster.CertificateValue, error) {
 	v, found := s.Certificate(key)
 	if found {
 		for _, name := range v.Recipients {
@@ -159,13 +159,13 @@ func certificate(s *cluster.Snapshot, key string) (cluster.CertificateValue, err
 	return v, fmt.Errorf("%s: %w", key, fs.ErrNotExist)
 }
 
-func (c *certificates) load(ctx context.Context, key string) (*rpc.StorageAnswer, error) {
-	waiting, cancel := context.WithTimeout(ctx, sealPatience)
+func (c *certificateStore) load(ctx context.Context, key string) (*rpc.StorageAnswer, error) {
+	waiting, cancel := context.WithTimeout(ctx, reencryptWaitTimeout)
 	defer cancel()
-	s := c.fresh(ctx)
+	s := c.freshState(ctx)
 	for {
 		changed := c.deps.State.Changed()
-		v, err := certificate(s, key)
+		v, err := findCertificate(s, key)
 		if err != nil {
 			return nil, err
 		}
@@ -189,8 +189,8 @@ func storageEntry(v cluster.CertificateValue) rpc.StorageEntry {
 	return rpc.StorageEntry{Key: v.Key, Modified: v.Modified, Size: v.Size}
 }
 
-func (c *certificates) list(ctx context.Context, path string, recursive bool) (*rpc.StorageAnswer, error) {
-	entries, found := c.fresh(ctx).CertificateEntries(path, recursive)
+func (c *certificateStore) list(ctx context.Context, path string, recursive bool) (*rpc.StorageAnswer, error) {
+	entries, found := c.freshState(ctx).CertificateEntries(path, recursive)
 	if !found {
 		return nil, fmt.Errorf("%s: %w", path, fs.ErrNotExist)
 	}
@@ -203,9 +203,9 @@ func (c *certificates) list(ctx context.Context, path string, recursive bool) (*
 	return answer, nil
 }
 
-func (c *certificates) stat(ctx context.Context, key string) (*rpc.StorageAnswer, error) {
-	s := c.fresh(ctx)
-	v, err := certificate(s, key)
+func (c *certificateStore) stat(ctx context.Context, key string) (*rpc.StorageAnswer, error) {
+	s := c.freshState(ctx)
+	v, err := findCertificate(s, key)
 	if err == nil {
 		return &rpc.StorageAnswer{Entries: []rpc.StorageEntry{storageEntry(v)}}, nil
 	}
@@ -215,7 +215,7 @@ func (c *certificates) stat(ctx context.Context, key string) (*rpc.StorageAnswer
 	return &rpc.StorageAnswer{Entries: []rpc.StorageEntry{{Key: key, Directory: true}}}, nil
 }
 
-func (c *certificates) store(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
+func (c *certificateStore) store(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
 	if len(q.Value) > cluster.MaxCertificateBytes {
 		return nil, fmt.Errorf("%w: a value of %d bytes, at most %d", cluster.ErrInvalid, len(q.Value), cluster.MaxCertificateBytes)
 	}

@@ -25,18 +25,18 @@ const (
 	// lockSession is shared by all successive edge processes of a node, so that a restarted edge
 	// does not wait for its predecessor's lock.
 	lockSession = "edge"
-	// lockAgain is the delay before retrying a lock that the log refused. This node's clock may be
+	// lockRetryDelay is the delay before retrying a lock that the log refused. This node's clock may be
 	// ahead of the leader's.
-	lockAgain = 500 * time.Millisecond
-	// lockTime bounds one attempt to take a lock. The caller cannot cancel an attempt, because its
-	// outcome must be known.
-	lockTime = 10 * time.Second
+	lockRetryDelay = 500 * time.Millisecond
+	// lockAttemptTimeout bounds one attempt to take a lock. The caller cannot cancel an attempt,
+	// because its outcome must be known.
+	lockAttemptTimeout = 10 * time.Second
 )
 
 // lock waits until a lock is free and takes it. A caller that waited for another order gets no
 // lock, because the order's result, a certificate or a failure, is now in the storage.
-func (c *certificates) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
-	c.fresh(ctx)
+func (c *certificateStore) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
+	c.freshState(ctx)
 	waited := false
 	for ctx.Err() == nil {
 		changed := c.deps.State.Changed()
@@ -45,13 +45,13 @@ func (c *certificates) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 		if !found && waited && ingress.IsOrder(q.Key) {
 			return &rpc.StorageAnswer{}, nil
 		}
-		again := lockAgain
-		if found && c.keptOut(s, &l) {
+		again := lockRetryDelay
+		if found && c.heldByOther(s, &l) {
 			if q.Try {
 				return nil, fmt.Errorf("%w: node %s has %s", rpc.ErrStorageHeld, l.Node, l.Name)
 			}
 			again = l.ExpiresAt.Sub(c.deps.Clock())
-		} else if answer, err := c.take(ctx, q); !errors.Is(err, rpc.ErrStorageHeld) || q.Try {
+		} else if answer, err := c.tryLock(ctx, q); !errors.Is(err, rpc.ErrStorageHeld) || q.Try {
 			return answer, err
 		}
 		waited = true
@@ -60,9 +60,9 @@ func (c *certificates) lock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 	return nil, context.Cause(ctx)
 }
 
-// keptOut reports whether, by this node's clock, a lock is held by another node or by an edge of an
+// heldByOther reports whether, by this node's clock, a lock is held by another node or by an edge of an
 // older version.
-func (c *certificates) keptOut(s *cluster.Snapshot, l *cluster.CertificateLock) bool {
+func (c *certificateStore) heldByOther(s *cluster.Snapshot, l *cluster.CertificateLock) bool {
 	if l.Node == c.deps.Node && l.Session == lockSession {
 		return false
 	}
@@ -80,9 +80,9 @@ func waitChange(ctx context.Context, changed <-chan struct{}, most time.Duration
 	}
 }
 
-// take makes one attempt to acquire a lock.
-func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTime)
+// tryLock makes one attempt to acquire a lock.
+func (c *certificateStore) tryLock(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAnswer, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockAttemptTimeout)
 	defer cancel()
 	err := c.deps.Propose(ctx, &cluster.LockCertificates{
 		Node: c.deps.Node, Request: q.Request, Session: lockSession, Lease: lockLease, Acquire: q.Key,
@@ -90,7 +90,7 @@ func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 	if errors.Is(err, cluster.ErrConflict) {
 		// Either the lock was held or this node holds too many locks. Both conditions are
 		// temporary.
-		if _, member := c.fresh(ctx).Node(c.deps.Node); member {
+		if _, member := c.freshState(ctx).Node(c.deps.Node); member {
 			return nil, fmt.Errorf("%w: %w", rpc.ErrStorageHeld, err)
 		}
 	}
@@ -106,7 +106,7 @@ func (c *certificates) take(ctx context.Context, q *rpc.StorageQuestion) (*rpc.S
 
 // write proposes a change, unless another holder's lock guards the key. The log also refuses the
 // change if this node loses its own lock in the meantime.
-func (c *certificates) write(ctx context.Context, key string, command *cluster.WriteCertificates) (*rpc.StorageAnswer, error) {
+func (c *certificateStore) write(ctx context.Context, key string, command *cluster.WriteCertificates) (*rpc.StorageAnswer, error) {
 	s := c.deps.State.Read()
 	for _, l := range s.CertificateLocks() {
 		if !ingress.Guards(l.Name, key) {
@@ -114,13 +114,13 @@ func (c *certificates) write(ctx context.Context, key string, command *cluster.W
 		}
 		if l.Node == c.deps.Node {
 			command.Fences = append(command.Fences, cluster.CertificateFence{Lock: l.Name, Token: l.Token})
-		} else if c.keptOut(s, &l) {
+		} else if c.heldByOther(s, &l) {
 			return nil, fmt.Errorf("%w: node %s has %s", rpc.ErrStorageLost, l.Node, l.Name)
 		}
 	}
 	err := c.deps.Propose(ctx, command)
 	if errors.Is(err, cluster.ErrConflict) {
-		now := c.fresh(ctx)
+		now := c.freshState(ctx)
 		for _, f := range command.Fences {
 			// The lock was lost before the local state showed it.
 			if l, found := now.CertificateLock(f.Lock); !found || l.Node != c.deps.Node || l.Token != f.Token {

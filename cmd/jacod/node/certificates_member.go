@@ -11,9 +11,9 @@ import (
 
 // openCertificates creates the member's certificate storage.
 func (m *member) openCertificates() {
-	m.certificates = newCertificates(certificateDeps{
+	m.certificates = newCertificateStore(certificateDeps{
 		Node: m.info.Node, Socket: m.config.Edge.Socket, Serve: m.machine.Certificates, State: m.state, View: m.verifier.Changed, Open: m.identity.Open,
-		Recipients: m.ingressKeys, Own: m.ownCertificate, Secret: m.accountSecret, Propose: m.propose, ReadIndex: m.readIndex, ReadPatience: readPatience,
+		Recipients: m.ingressKeys, Own: m.userCertificate, Secret: m.accountSecret, Propose: m.propose, ReadIndex: m.readIndex, ReadPatience: leaderReadTimeout,
 		Draw:  func(b []byte) error { _, err := rand.Read(b); return err },
 		Clock: m.clock, Logger: m.logger.With("component", "certificates"),
 	})
@@ -46,7 +46,7 @@ func (m *member) accountSecret(ctx context.Context, secret string) ([]byte, erro
 	if view == nil || view.Cluster.Ingress == nil || view.Cluster.Ingress.ACME.EAB == nil || view.Cluster.Ingress.ACME.EAB.MACKey != secret {
 		return nil, fmt.Errorf("%w: it is no secret of ingress.acme.eab", rpc.ErrForbidden)
 	}
-	value, err := noticeSecrets{m.config.SecretFiles, m.units}.Secret(ctx, secret)
+	value, err := secretResolver{m.config.SecretFiles, m.units}.Secret(ctx, secret)
 	if err != nil {
 		return nil, fmt.Errorf("open ingress.acme.eab.mac_key: %w", err)
 	}
@@ -62,14 +62,14 @@ func (m *member) readIndex(ctx context.Context) (uint64, error) {
 		}
 		var index uint64
 		if leader == m.info.Node {
-			index, err = networkLog{m}.ReadIndex(ctx)
+			index, err = peerLogService{m}.ReadIndex(ctx)
 		} else {
 			index, err = m.peers.ReadIndex(ctx, leader)
 		}
-		if !passing(err) {
+		if !isTransient(err) {
 			return index, err
 		}
-		if !pause(ctx, askAgain) {
+		if !pause(ctx, leaderRetryDelay) {
 			return 0, fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
@@ -77,11 +77,11 @@ func (m *member) readIndex(ctx context.Context) (uint64, error) {
 
 // ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set
 // only after all entries of earlier terms are applied.
-func (n networkLog) ReadIndex(ctx context.Context) (uint64, error) {
+func (n peerLogService) ReadIndex(ctx context.Context) (uint64, error) {
 	m := n.member
 	if m.term.Load() == nil {
 		return 0, m.notLeader()
 	}
 	index := m.state.Read().Index() // must be read before the leadership is verified
-	return index, m.toPeer(m.consensus.VerifyLeader(ctx))
+	return index, m.toRPCError(m.consensus.VerifyLeader(ctx))
 }

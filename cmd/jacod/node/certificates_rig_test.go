@@ -26,8 +26,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// certificatePatience bounds every wait in the certificate tests.
-const certificatePatience = time.Minute
+// certificateTimeout bounds every wait in the certificate tests.
+const certificateTimeout = time.Minute
 
 // certificateRig is an in-process cluster with real raft on loopback. Each node has jacod's and the
 // edge's side of the certificate storage, connected by the edge's socket.
@@ -51,7 +51,7 @@ type certificateNode struct {
 
 	state     *cluster.State
 	consensus *consensus.Consensus
-	keeper    *certificates
+	keeper    *certificateStore
 	storage   *storage.Storage
 	ready     atomic.Bool // the node is the leader and has applied all earlier entries
 	stop      func()
@@ -60,7 +60,7 @@ type certificateNode struct {
 
 func newCertificateRig(t *testing.T, size int) *certificateRig {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*certificatePatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*certificateTimeout)
 	t.Cleanup(cancel)
 	r := &certificateRig{t: t, ctx: ctx, ingress: map[string]string{}, viewed: make(chan struct{})}
 	authority, err := identity.NewAuthority("0123456789abcdef", time.Now(), rand.Reader)
@@ -112,11 +112,11 @@ func (r *certificateRig) propose(n *certificateNode, command cluster.Command) {
 
 func (r *certificateRig) eventually(what string, holds func() bool) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.ctx, certificatePatience)
+	ctx, cancel := context.WithTimeout(r.ctx, certificateTimeout)
 	defer cancel()
 	for !holds() {
 		if !pause(ctx, 20*time.Millisecond) {
-			r.t.Fatalf("not within %v: %s", certificatePatience, what)
+			r.t.Fatalf("not within %v: %s", certificateTimeout, what)
 		}
 	}
 }
@@ -187,7 +187,7 @@ func (n *certificateNode) run() {
 	link := rpc.NewStorageLink()
 	n.storage, err = edge.OpenCertificates(n.dir, n.dir, link, logger)
 	check(t, err)
-	n.keeper = newCertificates(certificateDeps{
+	n.keeper = newCertificateStore(certificateDeps{
 		Node: n.name, Socket: socket, Serve: rpc.ServeStorage, State: n.state, View: n.rig.view, Open: n.id.Open, Recipients: n.rig.recipients,
 		Propose: n.propose, ReadIndex: n.readIndex, ReadPatience: 20 * time.Second, Clock: time.Now, Logger: logger,
 		Draw: func(b []byte) error { _, err := io.ReadFull(rand.Reader, b); return err },
@@ -212,7 +212,7 @@ func (n *certificateNode) run() {
 		})
 	})
 	part(jacod, "serve", n.keeper.serve)
-	part(jacod, "seal", n.keeper.keepSealed)
+	part(jacod, "seal", n.keeper.maintainRecipients)
 	part(ctx, "edge", func(ctx context.Context) error { return rpc.ServeEdge(ctx, listener, idleEdge{}, link, logger) })
 	part(ctx, "storage", n.storage.Run)
 	n.cutJacod = cutJacod
@@ -274,10 +274,10 @@ func (n *certificateNode) propose(ctx context.Context, command cluster.Command) 
 		if err == nil {
 			return n.state.WaitIndex(ctx, result.Index)
 		}
-		if !passing(err) && !errors.Is(err, consensus.ErrNotRunning) {
+		if !isTransient(err) && !errors.Is(err, consensus.ErrNotRunning) {
 			return err
 		}
-		if !pause(ctx, askAgain) {
+		if !pause(ctx, leaderRetryDelay) {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
@@ -296,7 +296,7 @@ func (n *certificateNode) readIndex(ctx context.Context) (uint64, error) {
 				return index, nil
 			}
 		}
-		if !pause(ctx, askAgain) {
+		if !pause(ctx, leaderRetryDelay) {
 			return 0, context.Cause(ctx)
 		}
 	}

@@ -80,11 +80,11 @@ func TestCertificateStorage(t *testing.T) {
 		t.Errorf("a large value: %v", err)
 	}
 	check(t, one.Store(ctx, "x", make([]byte, cluster.MaxCertificateBytes)))
-	r.nothingInClear(secret)
+	r.wantNoPlaintext(secret)
 }
 
-// nothingInClear checks that no node's state or files contain the secret in plaintext.
-func (r *certificateRig) nothingInClear(secret string) {
+// wantNoPlaintext checks that no node's state or files contain the secret in plaintext.
+func (r *certificateRig) wantNoPlaintext(secret string) {
 	r.t.Helper()
 	for _, n := range r.nodes {
 		var snapshot bytes.Buffer
@@ -169,7 +169,7 @@ func TestCertificateLocksUnderContention(t *testing.T) {
 func (r *certificateRig) moveLeader(entries uint64) (moved int) {
 	for range 2 {
 		leader := r.leader()
-		ctx, cancel := context.WithTimeout(r.ctx, certificatePatience)
+		ctx, cancel := context.WithTimeout(r.ctx, certificateTimeout)
 		if err := leader.state.WaitIndex(ctx, leader.state.Read().Index()+entries); err != nil {
 			r.t.Error(err)
 		}
@@ -242,9 +242,9 @@ func TestManyOrders(t *testing.T) {
 	check(t, s.Store(r.ctx, "certificates/ca/"+name(0)+"/"+name(0)+".key", []byte("k")))
 }
 
-// TestCertificateLockDiesWithItsNode checks that a lock is free as soon as its node is Down, and
+// TestCertificateLockIsFreedWhenNodeIsDown checks that a lock is free as soon as its node is Down, and
 // that the former holder's writes are refused.
-func TestCertificateLockDiesWithItsNode(t *testing.T) {
+func TestCertificateLockIsFreedWhenNodeIsDown(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	leader := r.leader()
 	others := slices.DeleteFunc(slices.Clone(r.nodes), func(n *certificateNode) bool { return n == leader })
@@ -323,7 +323,7 @@ func TestCertificatesAreSealedToIngressNodes(t *testing.T) {
 	r := newCertificateRig(t, 3)
 	one, two, three := r.nodes[0], r.nodes[1], r.nodes[2]
 	r.setIngress("n1", "n2")
-	for i := range sealBatch + 3 {
+	for i := range maxReencryptValues + 3 {
 		check(t, one.storage.Store(r.ctx, fmt.Sprint("k", i), []byte("secret")))
 	}
 	sealed := func(names ...string) func() bool {
@@ -449,7 +449,7 @@ func TestCertificateStorageIsLinearizable(t *testing.T) {
 	if len(history) < 1000 || unknown.Load() > 5 || moved == 0 {
 		t.Errorf("%d operations, %d without an outcome, the leader changed %d times", len(history), unknown.Load(), moved)
 	}
-	if result := porcupine.CheckOperationsTimeout(certificateModel(), history, certificatePatience); result != porcupine.Ok {
+	if result := porcupine.CheckOperationsTimeout(certificateModel(), history, certificateTimeout); result != porcupine.Ok {
 		t.Errorf("the history of %d operations is %s", len(history), result)
 		for _, o := range history {
 			t.Logf("%d %d–%d %v → %v", o.ClientId, o.Call, o.Return, o.Input, o.Output)
@@ -474,7 +474,7 @@ func operate(ctx context.Context, s *storage.Storage, in certificateInput) (stri
 	return string(data), err
 }
 
-func TestKeptNamesDifferFromStateNames(t *testing.T) {
+func TestEdgeCacheNamesDifferFromStateNames(t *testing.T) {
 	if strings.Contains(edge.KeptName("a"), cluster.SealedCertificate("")) {
 		t.Error("what the edge keeps could be taken for the state's")
 	}

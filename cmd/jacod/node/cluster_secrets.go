@@ -53,8 +53,8 @@ func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {
 	if !m.isolatesSecrets() {
 		return m.units.key(ctx, identity.ClusterUnit)
 	}
-	key, err := m.derive(identity.ClusterUnit)
-	if noVoter(err) {
+	key, err := m.deriveUnitKey(identity.ClusterUnit)
+	if lacksClusterSecret(err) {
 		return nil, errVotersOnly
 	}
 	return key, err
@@ -62,7 +62,7 @@ func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {
 
 // prune drops the secrets that this non-voter no longer needs, and returns its grants.
 func (s *clusterSecrets) prune() cluster.SecretGrants {
-	s.member.units.forget()
+	s.member.units.prune()
 	s.targetKeys.clear()
 	grants := s.member.grantsOf(s.member.info.Node)
 	s.mu.Lock()

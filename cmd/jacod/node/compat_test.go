@@ -81,7 +81,7 @@ func openStoresAt(t *testing.T, dataDir string, clock func() time.Time) (m *memb
 	check(t, err)
 	m, err = New(n.config, logger, clock, ThisMachine()).openMember(info, port)
 	check(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	ended := make(chan error, 3)
 	for _, part := range []func(context.Context) error{m.control.Run, m.consensus.Run, m.verifier.Run} {
 		go func() { ended <- part(ctx) }()
@@ -117,7 +117,7 @@ func TestDataOf813dd17(t *testing.T) {
 	}
 	for _, opening := range []string{"opened first", "opened again"} {
 		m, stop := openStores(t, filepath.Join(dir, "data"))
-		if err := m.sound.problem(m.state.Read()); err != nil {
+		if err := m.guard.problem(m.state.Read()); err != nil {
 			t.Errorf("%s: the agent may not act on it: %v", opening, err)
 		}
 		for _, r := range m.state.Read().Replicas() {
@@ -155,12 +155,12 @@ func checkVolumes(t *testing.T, m *member) {
 	if volumes := before.Volumes(); before.Format() != cluster.FormatFirst || len(volumes) != 0 {
 		t.Errorf("format %d with volumes %+v", before.Format(), volumes)
 	}
-	check(t, m.proposeHere(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	result := scheduler.Compute(scheduler.InputOf(m.state.Read(), m.verifier.View(), compatTime()))
 	if result.Plan == nil || len(result.Plan.Create)+len(result.Plan.Stop)+len(result.Plan.Lose) > 0 {
 		t.Fatalf("what runs is not left alone:\n%s", result)
 	}
-	check(t, m.proposeHere(t.Context(), result.Plan))
+	check(t, m.proposeAsLeader(t.Context(), result.Plan))
 	volumes := m.state.Read().Volumes()
 	if len(volumes) != 1 {
 		t.Fatalf("volumes %+v", volumes)
@@ -206,7 +206,7 @@ func TestDataOf5095a4cb(t *testing.T) {
 		if state.Format() != format {
 			t.Fatalf("log format %d, want %d", state.Format(), format)
 		}
-		if err := m.sound.problem(state); err != nil {
+		if err := m.guard.problem(state); err != nil {
 			t.Errorf("the agent may not act on the state: %v", err)
 		}
 		checkReleasedStatus(t, m, dir)
@@ -219,7 +219,7 @@ func TestDataOf5095a4cb(t *testing.T) {
 			if len(plan.Create)+len(plan.Stop)+len(plan.Lose) > 0 {
 				t.Fatalf("the scheduler changes running replicas:\n%s", result)
 			}
-			check(t, m.proposeHere(t.Context(), plan))
+			check(t, m.proposeAsLeader(t.Context(), plan))
 		}
 		volumes := m.state.Read().Volumes()
 		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.Binds() {
@@ -236,12 +236,12 @@ func TestDataOf5095a4cb(t *testing.T) {
 		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
-	check(t, m.proposeHere(t.Context(), &cluster.ReportBackup{Node: "node-1", Engine: "jaco_store_data", Backup: backups[0]}))
+	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", Engine: "jaco_store_data", Backup: backups[0]}))
 	stop()
 
 	m, stop = open()
 	verify(m, releasedFormat)
-	check(t, m.proposeHere(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	verify(m, cluster.FormatNewest)
 	stop()
 

@@ -35,7 +35,7 @@ func (a *controlService) Status() *cluster.Status {
 	for _, server := range m.consensus.Servers() {
 		input.Soft.Voters[server.Name] = server.Voter
 	}
-	input.Soft.FromLeader = a.member.fromLeader(leader)
+	input.Soft.FromLeader = a.member.leaderStatus(leader)
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.undecryptable.fields(m, snapshot, view)
 	if syncer := m.syncer.Load(); syncer != nil {
@@ -53,7 +53,7 @@ func (a *controlService) Status() *cluster.Status {
 // addProblems adds to the status why this node cannot follow or write the log.
 func (a *controlService) addProblems(soft *cluster.SoftStatus) {
 	m := a.member
-	if soft.CutOff = m.wasCutOff(); soft.CutOff != "" {
+	if soft.CutOff = m.cutOffStatus(); soft.CutOff != "" {
 		return
 	}
 	soft.RefusedCutOff = m.refusedCutOffText()
@@ -67,7 +67,7 @@ func (a *controlService) addProblems(soft *cluster.SoftStatus) {
 	}
 	if problem := m.verifier.Problem(); problem != nil {
 		soft.Problem = problem.Error()
-	} else if problem := m.sound.problem(m.state.Read()); errors.Is(problem, errOlder) {
+	} else if problem := m.guard.problem(m.state.Read()); errors.Is(problem, errStateOlder) {
 		soft.Problem = problem.Error()
 	}
 }

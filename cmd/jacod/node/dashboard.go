@@ -10,13 +10,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// reader gives the dashboard read-only access to this node.
-type reader struct{ *Node }
+// dashboardSource gives the dashboard read-only access to this node.
+type dashboardSource struct{ *Node }
 
-var _ dashboard.Source = reader{}
+var _ dashboard.Source = dashboardSource{}
 
 // Changed implements dashboard.Source.
-func (r reader) Changed() (state, view <-chan struct{}) {
+func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 	if m := r.member.Load(); m != nil {
 		return (&controlService{member: m}).Changed()
 	}
@@ -24,7 +24,7 @@ func (r reader) Changed() (state, view <-chan struct{}) {
 }
 
 // Audit implements dashboard.Source.
-func (r reader) Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error {
+func (r dashboardSource) Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error {
 	if m := r.member.Load(); m != nil {
 		return (&controlService{member: m}).Audit(ctx, filter, false, each)
 	}
@@ -32,7 +32,7 @@ func (r reader) Audit(ctx context.Context, filter cluster.AuditFilter, each func
 }
 
 // Revisions implements dashboard.History.
-func (r reader) Revisions(deployment string) []cluster.DeploymentRevision {
+func (r dashboardSource) Revisions(deployment string) []cluster.DeploymentRevision {
 	if m := r.member.Load(); m != nil {
 		return cluster.RevisionsOf(m.state.Read(), m.verifier.View(), deployment)
 	}
@@ -40,7 +40,7 @@ func (r reader) Revisions(deployment string) []cluster.DeploymentRevision {
 }
 
 // TraceRevision implements dashboard.History.
-func (r reader) TraceRevision(revision string, nodes []cluster.NodeStatus) (*cluster.RevisionTrace, error) {
+func (r dashboardSource) TraceRevision(revision string, nodes []cluster.NodeStatus) (*cluster.RevisionTrace, error) {
 	m := r.member.Load()
 	id, err := signing.ParseHash(revision)
 	if m == nil || err != nil {
@@ -50,7 +50,7 @@ func (r reader) TraceRevision(revision string, nodes []cluster.NodeStatus) (*clu
 }
 
 // ProveEntry implements dashboard.History.
-func (r reader) ProveEntry(number uint64) (*cluster.EntryProof, error) {
+func (r dashboardSource) ProveEntry(number uint64) (*cluster.EntryProof, error) {
 	if m := r.member.Load(); m != nil {
 		return cluster.ProveEntry(m.state.Read(), number)
 	}
@@ -58,14 +58,14 @@ func (r reader) ProveEntry(number uint64) (*cluster.EntryProof, error) {
 }
 
 // LastLines implements dashboard.History.
-func (r reader) LastLines(ctx context.Context, deployment, service string, tail int, each func(dashboard.LogLine) error) error {
+func (r dashboardSource) LastLines(ctx context.Context, deployment, service string, tail int, each func(dashboard.LogLine) error) error {
 	return r.Logs(ctx, rpc.LogsRequest{Deployment: deployment, Service: service, Tail: tail}, func(line rpc.LogLine) error {
 		return each(dashboard.LogLine{Time: line.Time, Service: line.Service, Slot: line.Slot, Stderr: line.Stderr, Text: string(line.Text)})
 	})
 }
 
 // CheckToken implements dashboard.Tokens.
-func (r reader) CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error) {
+func (r dashboardSource) CheckToken(ctx context.Context, text string) (id string, expires time.Time, err error) {
 	token, err := rpc.ParseToken(text)
 	if err == nil {
 		err = token.WantKind(cluster.TokenRead)
@@ -82,7 +82,7 @@ func (r reader) CheckToken(ctx context.Context, text string) (id string, expires
 }
 
 // RecheckToken implements dashboard.Tokens.
-func (r reader) RecheckToken(id string) error {
+func (r dashboardSource) RecheckToken(id string) error {
 	m := r.member.Load()
 	if m == nil {
 		return rpc.ErrNotInitialized
@@ -99,4 +99,23 @@ func (d *Node) serveDashboard(ctx context.Context, pages *dashboard.Dashboard) e
 		return nil
 	}
 	return serveHTTP(ctx, listener, pages.Remote(), d.logger)
+}
+
+// Logs calls each for the log lines of a deployment, as `jaco status logs` shows them. Calls are
+// never concurrent. With Follow, it keeps streaming new lines.
+func (r dashboardSource) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
+	m := r.member.Load()
+	if m == nil {
+		return rpc.ErrNotInitialized
+	}
+	return (&controlService{member: m}).Lines(ctx, request, each)
+}
+
+// Usage returns a deployment's resource usage over the last day, on all nodes.
+func (r dashboardSource) Usage(ctx context.Context, deployment string) (*cluster.Usage, error) {
+	m := r.member.Load()
+	if m == nil {
+		return nil, rpc.ErrNotInitialized
+	}
+	return (&controlService{member: m}).Usage(ctx, deployment)
 }

@@ -17,14 +17,14 @@ func TestProposalsFitTheFormat(t *testing.T) {
 	timing := cluster.ClaimTiming{Claim: 1, Timely: true}
 	sent := cluster.Notification{Receiver: "ops", Subject: "drift", Value: "1"}
 	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatTypedReasons} {
-		check(t, m.proposeHere(ctx, &cluster.SetFormat{Format: format}))
+		check(t, m.proposeAsLeader(ctx, &cluster.SetFormat{Format: format}))
 		before := m.state.Read().AuditHead().Number
 
 		node, _ := m.state.Read().Node(m.info.Node)
 		node.Cause = cluster.NodeStopping
-		check(t, m.proposeHere(ctx, &cluster.UpdateNode{Node: node}))
+		check(t, m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node}))
 		check(t, m.recordEvents(ctx, []cluster.Event{{Type: cluster.EventLeaderMisbehaviour, Timing: timing, Message: timing.Message()}}))
-		_, err := m.recordHere(ctx, []cluster.Event{{Type: cluster.EventNotified, Notification: sent, Message: sent.Message()}})
+		_, err := m.recordAsLeader(ctx, []cluster.Event{{Type: cluster.EventNotified, Notification: sent, Message: sent.Message()}})
 		check(t, err)
 		for range 2 { // the second call finds the event of the first
 			check(t, m.recordRecovered(ctx, &datadir.Recovery{Epoch: uint64(format), Operator: "root"}, nil))

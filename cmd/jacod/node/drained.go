@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// drainedEvery is the minimum time between two checks of the draining nodes.
-	drainedEvery = 500 * time.Millisecond
-	// drainedEntries is how many audit entries a new leader searches for earlier drained events.
-	drainedEntries = 16384
+	// drainCheckInterval is the minimum time between two checks of the draining nodes.
+	drainCheckInterval = 500 * time.Millisecond
+	// drainedEventWindow is how many audit entries a new leader searches for earlier drained events.
+	drainedEventWindow = 16384
 )
 
-// noteDrained records an audit event when a draining node has nothing left to move. It does so once
+// recordDrained records an audit event when a draining node has nothing left to move. It does so once
 // per node and revision of cluster.yaml.
-func (t *term) noteDrained(ctx context.Context) error {
+func (t *term) recordDrained(ctx context.Context) error {
 	m := t.member
 	var noted map[string]signing.Hash // by node; loaded on first use
 	for {
@@ -30,13 +30,13 @@ func (t *term) noteDrained(ctx context.Context) error {
 		revision := m.verifier.Record().Position.Units[signing.ClusterUnit].Revision
 		waits := drainedNodes(view)
 		if len(waits) > 0 && noted == nil {
-			noted = m.notedDrained(snapshot)
+			noted = m.recordedDrains(snapshot)
 		}
 		waits = slices.DeleteFunc(waits, func(name string) bool { return noted[name] == revision })
 		if len(waits) == 0 {
 			state = nil // wait only for a new view
 		} else if events := drainedEvents(scheduler.Drains(scheduler.InputOf(snapshot, view, m.clock())), waits, revision); len(events) > 0 {
-			if err := m.proposeHere(ctx, &cluster.RecordEvents{Events: events}); err != nil {
+			if err := m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
 				m.logger.Warn("a drained node was not noted", "error", err)
 			} else {
 				for _, e := range events {
@@ -50,7 +50,7 @@ func (t *term) noteDrained(ctx context.Context) error {
 		case <-state:
 		case <-views:
 		}
-		if !pause(ctx, drainedEvery) {
+		if !pause(ctx, drainCheckInterval) {
 			return ctx.Err()
 		}
 	}
@@ -80,11 +80,11 @@ func drainedEvents(drains map[string]*cluster.DrainStatus, waits []string, revis
 	return events
 }
 
-// notedDrained returns the revision of each node's last drained event in the audit log.
-func (m *member) notedDrained(snapshot *cluster.Snapshot) map[string]signing.Hash {
+// recordedDrains returns the revision of each node's last drained event in the audit log.
+func (m *member) recordedDrains(snapshot *cluster.Snapshot) map[string]signing.Hash {
 	noted := map[string]signing.Hash{}
 	head := snapshot.AuditHead().Number
-	for e, err := range snapshot.Events(head-min(head, drainedEntries), true) {
+	for e, err := range snapshot.Events(head-min(head, drainedEventWindow), true) {
 		if err != nil {
 			m.logger.Warn("cannot read which nodes were drained; it may be noted again", "error", err)
 			break

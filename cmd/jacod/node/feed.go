@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// buildGap is the minimum time between two builds of the edge state. The first change is sent
-	// immediately, and changes that follow closely are coalesced.
-	buildGap = 5 * time.Millisecond
-	// buildShare limits CPU use in a large, busy cluster. The pause after a build is at least this
-	// many times the build's duration.
-	buildShare = 3
-	// redialFirst and redialLast bound the backoff for reconnecting to the edge.
-	redialFirst = 50 * time.Millisecond
-	redialLast  = time.Second
-	// holdLook is how often the feed retries a state that was held back because it is older than
-	// the edge's.
-	holdLook = 100 * time.Millisecond
+	// minBuildInterval is the minimum time between two builds of the edge state. The first change
+	// is sent immediately, and changes that follow closely are coalesced.
+	minBuildInterval = 5 * time.Millisecond
+	// buildPauseFactor limits CPU use in a large, busy cluster. The pause after a build is at least
+	// this many times the build's duration.
+	buildPauseFactor = 3
+	// minRedialDelay and maxRedialDelay bound the backoff for reconnecting to the edge.
+	minRedialDelay = 50 * time.Millisecond
+	maxRedialDelay = time.Second
+	// heldStateRetryDelay is how often the feed retries a state that was held back because it is
+	// older than the edge's.
+	heldStateRetryDelay = 100 * time.Millisecond
 )
 
 // feedDeps holds the feed's dependencies.
@@ -83,22 +83,22 @@ type feed struct {
 	// changed is closed and replaced whenever the tracker is updated.
 	changed chan struct{}
 	tracker *cluster.EdgeTracker
-	// heard is closed when the edge's first report arrives.
-	heard chan struct{}
+	// firstReport is closed when the edge's first report arrives.
+	firstReport chan struct{}
 	// repairs counts the repair events that this process has recorded.
 	repairs uint64
 }
 
 func newFeed(deps feedDeps) *feed {
 	return &feed{
-		deps: deps, overlay: newOverlay(), changed: make(chan struct{}), heard: make(chan struct{}), tracker: cluster.NewEdgeTracker(deps.Clock()),
+		deps: deps, overlay: newOverlay(), changed: make(chan struct{}), firstReport: make(chan struct{}), tracker: cluster.NewEdgeTracker(deps.Clock()),
 	}
 }
 
 // run runs the feed's loops until ctx ends.
 func (f *feed) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, part := range []func(context.Context) error{f.follow, f.connect, f.reportMesh, f.recordEvents, f.confirm} {
+	for _, part := range []func(context.Context) error{f.followState, f.connect, f.reportMesh, f.recordEvents, f.confirmTraffic} {
 		group.Go(func() error { return part(ctx) })
 	}
 	if err := group.Wait(); ctx.Err() == nil {
@@ -126,11 +126,11 @@ func (f *feed) read(read func(t *cluster.EdgeTracker)) (changed <-chan struct{})
 	return f.changed
 }
 
-// follow keeps the desired edge state up to date. It waits for the edge's first report and starts
+// followState keeps the desired edge state up to date. It waits for the edge's first report and starts
 // from the state that the edge already has, so that existing entries remain until the cluster state
 // removes them.
-func (f *feed) follow(ctx context.Context) error {
-	for _, ready := range []<-chan struct{}{f.deps.Current, f.heard} {
+func (f *feed) followState(ctx context.Context) error {
+	for _, ready := range []<-chan struct{}{f.deps.Current, f.firstReport} {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -143,9 +143,9 @@ func (f *feed) follow(ctx context.Context) error {
 		begun := time.Now()
 		var again <-chan time.Time
 		if f.build() {
-			again = time.After(holdLook)
+			again = time.After(heldStateRetryDelay)
 		}
-		if !pause(ctx, max(buildGap, buildShare*time.Since(begun))) {
+		if !pause(ctx, max(minBuildInterval, buildPauseFactor*time.Since(begun))) {
 			return nil
 		}
 		select {
@@ -186,29 +186,29 @@ func (f *feed) build() (held bool) {
 
 // connect keeps a connection to the edge open until ctx ends.
 func (f *feed) connect(ctx context.Context) error {
-	wait := redialFirst
+	wait := minRedialDelay
 	for ctx.Err() == nil {
 		heard, err := f.session(ctx)
 		if ctx.Err() != nil {
 			break
 		}
 		if heard {
-			wait = redialFirst
+			wait = minRedialDelay
 		}
-		f.lose(err)
+		f.handleDisconnect(err)
 		if l := f.deps.Launcher; l != nil && errors.Is(err, rpc.ErrUnreachable) {
 			l.Ensure(ctx)
 		}
 		if !pause(ctx, wait) {
 			break
 		}
-		wait = min(2*wait, redialLast)
+		wait = min(2*wait, maxRedialDelay)
 	}
 	return nil
 }
 
-// lose records that the edge is unreachable, and why.
-func (f *feed) lose(err error) {
+// handleDisconnect records that the edge is unreachable, and why.
+func (f *feed) handleDisconnect(err error) {
 	news := false
 	f.update(func(t *cluster.EdgeTracker, now time.Time) {
 		news = t.Lose(fmt.Sprintf("the edge does not answer: %v", err), now)
@@ -241,7 +241,7 @@ func (f *feed) session(ctx context.Context) (heard bool, err error) {
 			}
 		}
 		heard = true
-		f.take(report)
+		f.handleReport(report)
 	}
 	cancel()
 	closeErr := stream.Close()
@@ -253,14 +253,14 @@ func (f *feed) session(ctx context.Context) (heard bool, err error) {
 
 func (f *feed) onTrial() bool { return f.deps.OnTrial != nil && f.deps.OnTrial() }
 
-// take processes a report from the edge.
-func (f *feed) take(report *cluster.EdgeReport) {
+// handleReport processes a report from the edge.
+func (f *feed) handleReport(report *cluster.EdgeReport) {
 	var came, news bool
 	f.update(func(t *cluster.EdgeTracker, now time.Time) {
 		came = t.Report() == nil
 		first := !t.Heard()
 		if news = t.Hear(report, now); first {
-			close(f.heard)
+			close(f.firstReport)
 		}
 	})
 	if came {
@@ -317,8 +317,8 @@ func (f *feed) traffic() (beat *cluster.TrafficBeat) {
 	return beat
 }
 
-// repaired returns the number of repair events that this process has recorded.
-func (f *feed) repaired() uint64 {
+// repairCount returns the number of repair events that this process has recorded.
+func (f *feed) repairCount() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.repairs

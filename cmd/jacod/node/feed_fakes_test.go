@@ -218,8 +218,8 @@ func (e *fakeEdge) follow() {
 	e.report.Events = slices.DeleteFunc(slices.Clone(e.report.Events), func(ev cluster.EdgeEvent) bool { return ev.Number <= last.EventsSeen })
 }
 
-// say changes the edge's report and sends it.
-func (e *fakeEdge) say(change func(*cluster.EdgeReport)) {
+// changeReport changes the edge's report and sends it.
+func (e *fakeEdge) changeReport(change func(*cluster.EdgeReport)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	change(&e.report)
@@ -244,7 +244,7 @@ func (e *fakeEdge) last() *cluster.EdgeState {
 	return e.states[len(e.states)-1]
 }
 
-func (e *fakeEdge) told() int {
+func (e *fakeEdge) stateCount() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.states)
@@ -275,7 +275,7 @@ func startFeed(t *testing.T, s *fakeState, socket string) (f *feed, stop func())
 // until waits for a condition.
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	ticker, over := time.NewTicker(time.Millisecond), time.After(patience)
+	ticker, over := time.NewTicker(time.Millisecond), time.After(testTimeout)
 	defer ticker.Stop()
 	for !holds() {
 		select {

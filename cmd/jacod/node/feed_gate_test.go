@@ -30,7 +30,7 @@ func isOpen(t *testing.T, f *feed, networks ...string) (string, bool) {
 
 func wantOpen(t *testing.T, f *feed, bridges string, networks ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	_, err := f.Await(ctx, networks)
 	check(t, err)
@@ -68,7 +68,7 @@ func TestGate(t *testing.T) {
 	if got, open := isOpen(t, f, "shop_back"); open {
 		t.Errorf("the gate lets a container into %s", got)
 	}
-	edge.say(func(*cluster.EdgeReport) { edge.lag = false; edge.follow() })
+	edge.changeReport(func(*cluster.EdgeReport) { edge.lag = false; edge.follow() })
 	wantOpen(t, f, "shop_back 10.64.0.49", "shop_back")
 	edge.stop()
 	wantClosed(t, f, "the edge does not answer", "shop_back")

@@ -7,34 +7,34 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 )
 
-// eventsBack is how many audit entries are searched for a duplicate of an event. A resent event is
-// among the newest.
-const eventsBack = 1000
+// duplicateEventWindow is how many audit entries are searched for a duplicate of an event. A resent
+// event is among the newest.
+const duplicateEventWindow = 1000
 
 // openFeed creates the member's feed.
 func (m *member) openFeed() error {
 	deps := feedDeps{
 		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current,
-		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), soundViews{m.sound}.Changed() },
+		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
 		Build: func(overlay []cluster.ReplicaReport, before *cluster.EdgeState) (cluster.EdgeState, bool) {
 			snapshot := m.state.Read()
-			if m.sound.problem(snapshot) != nil {
+			if m.guard.problem(snapshot) != nil {
 				return cluster.EdgeState{}, false
 			}
-			return cluster.BuildEdge(snapshot, m.sound.views.View(), m.info.Node, overlay, before)
+			return cluster.BuildEdge(snapshot, m.guard.views.View(), m.info.Node, overlay, before)
 		},
 		Clean:       func() uint64 { return m.agent.Clean() },
 		LastRelease: func() uint64 { return m.state.Read().LastRelease() },
 		MeshNode:    func() (cluster.MeshNode, bool) { return m.state.Read().MeshNode(m.info.Node) },
 		ReportMesh: func(ctx context.Context, r cluster.ReportMesh) error {
 			// The log rejects all entries until the cluster is initialized.
-			if err := m.waitMeta(ctx); err != nil {
+			if err := m.waitInitialized(ctx); err != nil {
 				return err
 			}
 			return m.propose(ctx, &r)
 		},
-		Record: (&reporter{member: m}).Record, Recorded: m.recorded, Beat: m.pokeBeat,
+		Record: (&reporter{member: m}).Record, Recorded: m.isRecorded, Beat: m.triggerHeartbeat,
 		OnTrial: func() bool { return m.upgradeStatus().OnTrial() },
 		Clock:   m.clock, Logger: m.logger.With("component", "feed"),
 	}
@@ -48,11 +48,11 @@ func (m *member) openFeed() error {
 	return nil
 }
 
-// recorded reports whether the event is among the newest entries of the audit log.
-func (m *member) recorded(event cluster.Event) bool {
+// isRecorded reports whether the event is among the newest entries of the audit log.
+func (m *member) isRecorded(event cluster.Event) bool {
 	snapshot := m.state.Read()
 	head := snapshot.AuditHead().Number
-	for old, err := range snapshot.Events(head-min(head, eventsBack), true) {
+	for old, err := range snapshot.Events(head-min(head, duplicateEventWindow), true) {
 		if err != nil {
 			return false // a duplicate is better than a lost event
 		}

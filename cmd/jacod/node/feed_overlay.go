@@ -11,20 +11,20 @@ import (
 // overlay holds this node's replica reports that are not applied to the state yet. It lets the
 // local DNS reflect them immediately.
 type overlay struct {
-	mu    sync.Mutex // guards the fields below
-	next  uint64     // sequence number of the next add
-	known map[string]said
-	bell  chan struct{}
+	mu      sync.Mutex // guards the fields below
+	next    uint64     // sequence number of the next add
+	pending map[string]pendingReport
+	updated chan struct{}
 }
 
-// said is the merged report for one replica, with the sequence number of its last update.
-type said struct {
+// pendingReport is the merged report for one replica, with the sequence number of its last update.
+type pendingReport struct {
 	report cluster.ReplicaReport
 	number uint64
 }
 
 func newOverlay() *overlay {
-	return &overlay{known: map[string]said{}, bell: make(chan struct{})}
+	return &overlay{pending: map[string]pendingReport{}, updated: make(chan struct{})}
 }
 
 // add stores reports that are about to be proposed. The returned function removes them again,
@@ -35,18 +35,18 @@ func (o *overlay) add(reports []cluster.ReplicaReport) (forget func()) {
 	number := o.next
 	o.next++
 	for _, r := range reports {
-		o.known[r.ID] = said{report: r.Over(o.known[r.ID].report), number: number}
+		o.pending[r.ID] = pendingReport{report: r.Over(o.pending[r.ID].report), number: number}
 	}
-	o.ring()
+	o.notifyLocked()
 	return func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		for _, r := range reports {
-			if o.known[r.ID].number == number {
-				delete(o.known, r.ID)
+			if o.pending[r.ID].number == number {
+				delete(o.pending, r.ID)
 			}
 		}
-		o.ring()
+		o.notifyLocked()
 	}
 }
 
@@ -54,8 +54,8 @@ func (o *overlay) add(reports []cluster.ReplicaReport) (forget func()) {
 func (o *overlay) reports() []cluster.ReplicaReport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	out := make([]cluster.ReplicaReport, 0, len(o.known))
-	for _, s := range o.known {
+	out := make([]cluster.ReplicaReport, 0, len(o.pending))
+	for _, s := range o.pending {
 		out = append(out, s.report)
 	}
 	slices.SortFunc(out, func(a, b cluster.ReplicaReport) int { return strings.Compare(a.ID, b.ID) })
@@ -66,10 +66,10 @@ func (o *overlay) reports() []cluster.ReplicaReport {
 func (o *overlay) changed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.bell
+	return o.updated
 }
 
-func (o *overlay) ring() {
-	close(o.bell)
-	o.bell = make(chan struct{})
+func (o *overlay) notifyLocked() {
+	close(o.updated)
+	o.updated = make(chan struct{})
 }

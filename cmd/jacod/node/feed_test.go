@@ -10,26 +10,26 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestFeedTellsWhatChanges checks that the edge immediately receives a complete state after each
+// TestFeedSendsOnlyChanges checks that the edge immediately receives a complete state after each
 // relevant change, and nothing after other changes.
-func TestFeedTellsWhatChanges(t *testing.T) {
+func TestFeedSendsOnlyChanges(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	s.current = make(chan struct{})
 	edge := startEdge(t, socket)
 	f, _ := startFeed(t, s, socket)
 	until(t, "the first report", func() bool { return f.mesh().Mode == "userspace" })
 	wantClosed(t, f, "what the edge must know is not known yet", "shop_back")
-	if n := edge.told(); n != 0 {
+	if n := edge.stateCount(); n != 0 {
 		t.Errorf("the edge was told %d states before one was known", n)
 	}
 	close(s.current)
-	until(t, "the first state", func() bool { return edge.told() == 1 })
+	until(t, "the first state", func() bool { return edge.stateCount() == 1 })
 	until(t, "the report of the key", func() bool { return s.builtUpTo(2) })
 	s.change(func() {}) // an unrelated log entry
 	until(t, "a look at it", func() bool { return s.builtUpTo(3) })
 	s.change(func() { s.edge.Services = []cluster.EdgeService{{Name: "api"}} })
 	until(t, "the change", func() bool { return len(edge.last().Services) == 1 })
-	if n := edge.told(); n != 2 {
+	if n := edge.stateCount(); n != 2 {
 		t.Errorf("the edge was told %d states, want 2: nothing that it needs to know changed in between", n)
 	}
 	// While the state is unknown, the edge keeps the previous state.
@@ -43,13 +43,13 @@ func TestFeedTellsWhatChanges(t *testing.T) {
 	}
 }
 
-// TestOwnReportsComeAtOnce checks that the node's replica reports reach the edge before they are in
-// the log.
-func TestOwnReportsComeAtOnce(t *testing.T) {
+// TestOwnReportsReachEdgeImmediately checks that the node's replica reports reach the edge before
+// they are in the log.
+func TestOwnReportsReachEdgeImmediately(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
 	f, _ := startFeed(t, s, socket)
-	until(t, "the first state", func() bool { return edge.told() > 0 })
+	until(t, "the first state", func() bool { return edge.stateCount() > 0 })
 	names := func() string {
 		var names []string
 		for _, service := range edge.last().Services {
@@ -76,7 +76,7 @@ func TestOwnReportsComeAtOnce(t *testing.T) {
 func TestMeshIsReported(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
-	edge.say(func(r *cluster.EdgeReport) { r.PublicKey = nil })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.PublicKey = nil })
 	f, _ := startFeed(t, s, socket)
 	until(t, "the edge", func() bool { return f.mesh().Mode == "userspace" })
 	node := func() (node cluster.MeshNode, reported int) {
@@ -96,14 +96,14 @@ func TestMeshIsReported(t *testing.T) {
 		func(r *cluster.EdgeReport) { r.Mode = "kernel" },
 		func(r *cluster.EdgeReport) { r.PublicKey = []byte(strings.Repeat("b", 32)) },
 	} {
-		edge.say(change)
+		edge.changeReport(change)
 		until(t, "the report", func() bool { _, n := node(); return n == i+1 })
 	}
 	if n, _ := node(); n.Port != 51821 || n.Mode != "kernel" || string(n.PublicKey[:]) != strings.Repeat("b", 32) {
 		t.Errorf("the state says %+v", n)
 	}
-	edge.say(func(r *cluster.EdgeReport) { r.PeersAt = 1 }) // not part of the mesh record
-	s.change(func() { s.node = nil })                       // the member was replaced
+	edge.changeReport(func(r *cluster.EdgeReport) { r.PeersAt = 1 }) // not part of the mesh record
+	s.change(func() { s.node = nil })                                // the member was replaced
 	until(t, "another report", func() bool { _, n := node(); return n == 5 })
 }
 
@@ -117,13 +117,13 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	edge := startEdge(t, socket)
 	f, stop := startFeed(t, s, socket)
-	edge.say(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone")} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone")} })
 	until(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
 	if want := "n1 firewall-repaired rule 3 was gone (event 1 of the edge)"; s.messages() != want {
 		t.Errorf("the log has %q, want %q", s.messages(), want)
 	}
-	if f.repaired() != 1 {
-		t.Errorf("%d repairs were counted", f.repaired())
+	if f.repairCount() != 1 {
+		t.Errorf("%d repairs were counted", f.repairCount())
 	}
 
 	// jacod exits after writing the entry but before acknowledging it. The next process finds the
@@ -133,7 +133,7 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 		e := repaired(2, "rule 4 was gone")
 		s.events = append(s.events, e.Entry("n1"))
 	})
-	edge.say(func(r *cluster.EdgeReport) {
+	edge.changeReport(func(r *cluster.EdgeReport) {
 		r.Events = []cluster.EdgeEvent{repaired(2, "rule 4 was gone"), repaired(3, "rule 5 was gone")}
 	})
 	f, _ = startFeed(t, s, socket)
@@ -141,14 +141,14 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 	if got := strings.Count(s.messages(), "\n") + 1; got != 3 || !strings.Contains(s.messages(), "rule 5") {
 		t.Errorf("the log has %q", s.messages())
 	}
-	if f.repaired() != 1 {
-		t.Errorf("%d repairs were counted by the second process, want 1", f.repaired())
+	if f.repairCount() != 1 {
+		t.Errorf("%d repairs were counted by the second process, want 1", f.repairCount())
 	}
 
 	// A restarted edge numbers its events from 1 again.
 	edge.stop()
 	edge = startEdge(t, socket)
-	edge.say(func(r *cluster.EdgeReport) {
+	edge.changeReport(func(r *cluster.EdgeReport) {
 		r.PID, r.Events = 101, []cluster.EdgeEvent{repaired(1, "the table was gone")}
 	})
 	until(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
@@ -158,21 +158,22 @@ func TestEventsAreRecordedOnce(t *testing.T) {
 
 	// An event that the log rejects does not block later events.
 	s.change(func() { s.refuse = cluster.ErrInvalid })
-	edge.say(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{{Number: 2}} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{{Number: 2}} })
 	until(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
 	s.change(func() { s.refuse = nil })
-	edge.say(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(3, "the last")} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(3, "the last")} })
 	until(t, "the last", func() bool { return strings.Contains(s.messages(), "the last") })
 }
 
-// TestUnrecordedEventsStay checks that an event is not acknowledged until it is in the log.
-func TestUnrecordedEventsStay(t *testing.T) {
+// TestUnrecordedEventsAreNotAcknowledged checks that an event is not acknowledged until it is in
+// the log.
+func TestUnrecordedEventsAreNotAcknowledged(t *testing.T) {
 	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
 	s.refuse = errors.New("no leader")
 	edge := startEdge(t, socket)
-	edge.say(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone")} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone")} })
 	startFeed(t, s, socket)
-	until(t, "a state", func() bool { return edge.told() > 0 })
+	until(t, "a state", func() bool { return edge.stateCount() > 0 })
 	s.change(func() { s.edge.Services = []cluster.EdgeService{{Name: "api"}} })
 	until(t, "another state", func() bool { return len(edge.last().Services) == 1 })
 	if seen := edge.last().EventsSeen; seen != 0 || edge.pending() != 1 {

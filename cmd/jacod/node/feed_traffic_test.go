@@ -35,13 +35,13 @@ func TestTrafficIsConfirmed(t *testing.T) {
 	if at := f.traffic().Index; at != 3 || beats() != before {
 		t.Errorf("names follow index %d by the word of %d heartbeats; the edge hangs since 3", at, beats()-before)
 	}
-	edge.say(func(r *cluster.EdgeReport) { r.Names, r.Named, r.Busy = 4, []string{"a", "b"}, []string{"b"} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Names, r.Named, r.Busy = 4, []string{"a", "b"}, []string{"b"} })
 	until(t, "the word of it", func() bool { return beats() > before })
 	if now := f.traffic(); now.Index != 5 || !slices.Equal(now.Named, []string{"a", "b"}) || !slices.Equal(now.Busy, []string{"b"}) {
 		t.Errorf("the node says %+v", now)
 	}
 
 	before = beats()
-	edge.say(func(r *cluster.EdgeReport) { r.Named = []string{"b"} })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Named = []string{"b"} })
 	until(t, "the word that a is out of use", func() bool { return beats() > before })
 }

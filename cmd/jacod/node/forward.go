@@ -13,13 +13,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// askAgain is the delay before retrying when the leader did not respond or has just lost its
+// leaderRetryDelay is the delay before retrying when the leader did not respond or has just lost its
 // leadership.
-const askAgain = 100 * time.Millisecond
+const leaderRetryDelay = 100 * time.Millisecond
 
-// followTimeout bounds the wait for an entry that the leader says it has committed. A dishonest
+// applyTimeout bounds the wait for an entry that the leader says it has committed. A dishonest
 // leader must not block the caller forever.
-const followTimeout = 10 * time.Second
+const applyTimeout = 10 * time.Second
 
 // quotaRetryDelay is the pause before a command is sent again that exceeded a quota.
 const quotaRetryDelay = time.Second
@@ -39,11 +39,11 @@ func (m *member) propose(ctx context.Context, command cluster.Command) error {
 		if err != nil {
 			return err
 		}
-		if err = m.proposeTo(ctx, leader, command); !passing(err) {
+		if err = m.proposeTo(ctx, leader, command); !isTransient(err) {
 			return err
 		}
 		m.logger.Debug("proposal is tried again", "kind", string(command.Kind()), "leader", leader, "error", err)
-		delay := askAgain
+		delay := leaderRetryDelay
 		if errors.Is(err, rpc.ErrQuota) {
 			delay = quotaRetryDelay
 		}
@@ -60,13 +60,13 @@ func (m *member) proposeTo(ctx context.Context, leader string, command cluster.C
 				return err
 			}
 		}
-		return m.proposeHere(ctx, command)
+		return m.proposeAsLeader(ctx, command)
 	}
 	result, err := m.peers.Propose(ctx, leader, cluster.Entry{Time: m.clock(), Actor: m.actor(), Command: command})
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, followTimeout)
+	bounded, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := m.waitApplied(bounded, result.Index); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("node %s %w: %w", leader, rpc.ErrUnreachable, err)
@@ -74,8 +74,8 @@ func (m *member) proposeTo(ctx context.Context, leader string, command cluster.C
 	return context.Cause(ctx)
 }
 
-// proposeHere proposes a command without forwarding it. It fails unless this node is the leader.
-func (m *member) proposeHere(ctx context.Context, command cluster.Command) error {
+// proposeAsLeader proposes a command without forwarding it. It fails unless this node is the leader.
+func (m *member) proposeAsLeader(ctx context.Context, command cluster.Command) error {
 	_, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(command))
 	return err
 }
@@ -84,8 +84,8 @@ func (m *member) actor() cluster.Actor {
 	return cluster.Actor{Kind: cluster.ActorNode, Name: m.info.Node}
 }
 
-// passing reports whether a request that failed with err may succeed when it is retried.
-func passing(err error) bool {
+// isTransient reports whether a request that failed with err may succeed when it is retried.
+func isTransient(err error) bool {
 	return errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrBusy) ||
 		errors.Is(err, consensus.ErrDisk) || errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrQuota)
 }
@@ -128,7 +128,7 @@ func (m *member) notLeader() error {
 
 // raftConfig returns the TLS configuration for a raft connection to the member at address.
 func (m *member) raftConfig(address string) (*tls.Config, error) {
-	for _, peer := range m.known() {
+	for _, peer := range m.knownMembers() {
 		if peer.Address == address {
 			return m.identity.ClientConfig(peer.Name, identity.ProtocolRaft, m.memberName), nil
 		}
@@ -138,7 +138,7 @@ func (m *member) raftConfig(address string) (*tls.Config, error) {
 
 // peerConfig returns the address and TLS configuration for a gRPC connection to a member.
 func (m *member) peerConfig(node string) (address string, config *tls.Config, err error) {
-	for _, peer := range m.known() {
+	for _, peer := range m.knownMembers() {
 		if peer.Name == node {
 			return peer.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, m.memberName), nil
 		}

@@ -35,7 +35,7 @@ func (g *grantService) forbidden(node, what string) error {
 
 // requireVoter keeps a non-voter from passing on its own cached secrets.
 func (g *grantService) requireVoter() error {
-	if _, err := g.member.derive(identity.ClusterUnit); err != nil {
+	if _, err := g.member.deriveUnitKey(identity.ClusterUnit); err != nil {
 		return fmt.Errorf("%w: %w", rpc.ErrNotFound, err)
 	}
 	return nil

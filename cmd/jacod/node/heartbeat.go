@@ -13,52 +13,54 @@ import (
 )
 
 const (
-	// beatEvery is the interval of node heartbeats. They are normally sent along with raft's
-	// heartbeats, which wake the process anyway. Otherwise a timer sends one after beatLatest.
-	beatEvery  = time.Second
-	beatLatest = 5 * beatEvery / 4
-	// beatSlack is how much earlier than beatEvery a raft heartbeat may trigger a node heartbeat.
-	beatSlack = beatEvery / 10
-	// beatTimeout bounds one heartbeat. After that, sending a newer one is more useful.
-	beatTimeout = 2 * time.Second
-	// engineGrace is how long a starting node delays its heartbeats to wait for the engine's
+	// heartbeatInterval is the interval of node heartbeats. They are normally sent along with
+	// raft's heartbeats, which wake the process anyway. Otherwise a timer sends one after
+	// maxHeartbeatInterval.
+	heartbeatInterval    = time.Second
+	maxHeartbeatInterval = 5 * heartbeatInterval / 4
+	// heartbeatSlack is how much earlier than heartbeatInterval a raft heartbeat may trigger a node
+	// heartbeat.
+	heartbeatSlack = heartbeatInterval / 10
+	// heartbeatTimeout bounds one heartbeat. After that, sending a newer one is more useful.
+	heartbeatTimeout = 2 * time.Second
+	// engineStatusTimeout is how long a starting node delays its heartbeats to wait for the engine's
 	// status.
-	engineGrace = 2 * time.Second
-	// contactEvery is how often a follower asks for the leader's last index, so that it can detect
-	// backdated entries.
-	contactEvery = 30 * time.Second
+	engineStatusTimeout = 2 * time.Second
+	// leaderIndexInterval is how often a follower asks for the leader's last index, so that it can
+	// detect backdated entries.
+	leaderIndexInterval = 30 * time.Second
 )
 
-// heartbeats sends this node's heartbeats to the leader.
-type heartbeats struct {
-	member *member
-	since  time.Time // when run started
-	// leader, term and asked describe the last request for the leader's index.
-	leader string
-	term   uint64
-	asked  time.Time
-	// told is the last round of mesh probes that was sent to the leader toldWhom in the term
-	// toldTerm.
-	told     int64
-	toldWhom string
-	toldTerm uint64
+// heartbeatSender sends this node's heartbeats to the leader.
+type heartbeatSender struct {
+	member    *member
+	startedAt time.Time // when run started
+	// leader, term and askedAt describe the last request for the leader's index.
+	leader  string
+	term    uint64
+	askedAt time.Time
+	// sentRound is the last round of mesh probes that was sent to the leader sentLeader in the term
+	// sentTerm.
+	sentRound  int64
+	sentLeader string
+	sentTerm   uint64
 }
 
 // noRound means that no round of mesh probes has been sent.
 const noRound = -1
 
 // run sends heartbeats until ctx ends: periodically, and immediately when their content changes.
-func (p *heartbeats) run(ctx context.Context) error {
-	p.since = p.member.clock()
-	latest := time.NewTimer(beatLatest)
+func (p *heartbeatSender) run(ctx context.Context) error {
+	p.startedAt = p.member.clock()
+	latest := time.NewTimer(maxHeartbeatInterval)
 	defer latest.Stop()
 	for {
 		views := p.member.verifier.Changed()
 		now := time.Now()
 		p.member.beatAt.Store(&now)
-		latest.Reset(beatLatest)
-		p.beat(ctx)
-		p.member.contact.overdue()
+		latest.Reset(maxHeartbeatInterval)
+		p.send(ctx)
+		p.member.contact.wakeIfOverdue()
 		p.member.trackContinuity()
 		select {
 		case <-ctx.Done():
@@ -70,46 +72,46 @@ func (p *heartbeats) run(ctx context.Context) error {
 	}
 }
 
-// beat sends one heartbeat. A failure is not an error, because the leader acts on missing
+// send sends one heartbeat. A failure is not an error, because the leader acts on missing
 // heartbeats.
-func (p *heartbeats) beat(ctx context.Context) {
+func (p *heartbeatSender) send(ctx context.Context) {
 	m := p.member
 	leader, _ := m.consensus.Leader()
 	if leader == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
-	if term := m.consensus.Term(); leader != p.toldWhom || term != p.toldTerm {
-		p.told, p.toldWhom, p.toldTerm = noRound, leader, term
+	if term := m.consensus.Term(); leader != p.sentLeader || term != p.sentTerm {
+		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
-	hb, sent := m.heartbeat(p.told), m.contact.sends()
+	hb, sent := m.heartbeat(p.sentRound), m.contact.sendTime()
 	if leader == m.info.Node {
 		if t := m.term.Load(); t != nil {
-			t.beat(hb)
-			p.told = hb.Mesh.PeersAt
+			t.handleHeartbeat(hb)
+			p.sentRound = hb.Mesh.PeersAt
 			m.contact.confirm(ctx, leader, sent)
 		}
 		return
 	}
 	// A node that has just started does not know its engine's status. Until it does, the recorded
 	// node state is more accurate than a heartbeat.
-	if m.engineStatus.Load() != nil || m.clock().Sub(p.since) > engineGrace {
+	if m.engineStatus.Load() != nil || m.clock().Sub(p.startedAt) > engineStatusTimeout {
 		if _, err := m.peers.Heartbeat(ctx, leader, hb); err != nil {
 			m.logger.Debug("heartbeat did not arrive", "leader", leader, "error", err)
 			return
 		}
-		p.told = hb.Mesh.PeersAt
+		p.sentRound = hb.Mesh.PeersAt
 		m.contact.confirm(ctx, leader, sent)
 	}
-	p.contact(ctx, leader)
+	p.fetchLeaderIndex(ctx, leader)
 }
 
-// contact asks the leader for its last index. The verifier treats later entries as new, and the
-// state is current once it has reached that index.
-func (p *heartbeats) contact(ctx context.Context, leader string) {
+// fetchLeaderIndex asks the leader for its last index. The verifier treats later entries as new,
+// and the state is current once it has reached that index.
+func (p *heartbeatSender) fetchLeaderIndex(ctx context.Context, leader string) {
 	m, term, now := p.member, p.member.consensus.Term(), p.member.clock()
-	if leader == p.leader && term == p.term && now.Sub(p.asked) < contactEvery {
+	if leader == p.leader && term == p.term && now.Sub(p.askedAt) < leaderIndexInterval {
 		return
 	}
 	soft, err := m.peers.Soft(ctx, leader)
@@ -117,9 +119,9 @@ func (p *heartbeats) contact(ctx context.Context, leader string) {
 		m.logger.Debug("the leader does not say where its log ends", "leader", leader, "error", err)
 		return
 	}
-	p.leader, p.term, p.asked = leader, term, now
+	p.leader, p.term, p.askedAt = leader, term, now
 	m.verifier.FollowSince(soft.Index, now)
-	m.catchUp.to(soft.Index)
+	m.catchUp.setTarget(soft.Index)
 }
 
 // catchUp holds the index that the state must reach to be current. The index comes from the leader,
@@ -131,8 +133,8 @@ type catchUp struct {
 
 func newCatchUp() catchUp { return catchUp{make(chan uint64, 1)} }
 
-// to sets the index without blocking.
-func (c catchUp) to(index uint64) {
+// setTarget sets the index without blocking.
+func (c catchUp) setTarget(index uint64) {
 	for {
 		select {
 		case c.index <- index:
@@ -151,10 +153,10 @@ func (c catchUp) to(index uint64) {
 func (m *member) awaitCurrent(ctx context.Context) error {
 	index, known := uint64(0), false
 	for {
-		state, views := m.state.Changed(), m.sound.views.Changed()
+		state, views := m.state.Changed(), m.guard.views.Changed()
 		snapshot := m.state.Read()
-		if known && snapshot.Index() >= index && m.sound.problem(snapshot) == nil {
-			m.sound.read()
+		if known && snapshot.Index() >= index && m.guard.problem(snapshot) == nil {
+			m.guard.read()
 			close(m.current)
 			return nil
 		}
@@ -194,10 +196,10 @@ func (m *member) heartbeat(told int64) cluster.Heartbeat {
 		}
 		hb.Ready, hb.Reason = false, problem
 	}
-	if text := m.ofMachine(); text != "" {
+	if text := m.preflightFindings(); text != "" {
 		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+text, "; ")
 	}
-	hb.Images = m.coming.Load()
+	hb.Images = m.prefetch.Load()
 	hb.Mesh, hb.Traffic = m.feed.mesh().Told(told), m.feed.traffic()
 	var err error
 	if hb.CPUPressure, hb.MemoryPressure, err = m.pressure.Read(m.machine.Proc, time.Now()); err != nil {
@@ -219,36 +221,36 @@ func diskUsed(directory string) *float64 {
 	return &percent
 }
 
-// pulse is called for each raft heartbeat, and triggers a node heartbeat if one is due.
-func (m *member) pulse() {
-	if last := m.beatAt.Load(); last != nil && time.Since(*last) >= beatEvery-beatSlack {
-		m.pokeBeat()
+// onRaftHeartbeat is called for each raft heartbeat, and triggers a node heartbeat if one is due.
+func (m *member) onRaftHeartbeat() {
+	if last := m.beatAt.Load(); last != nil && time.Since(*last) >= heartbeatInterval-heartbeatSlack {
+		m.triggerHeartbeat()
 	}
 }
 
-// pokeBeat triggers an immediate heartbeat.
-func (m *member) pokeBeat() {
+// triggerHeartbeat triggers an immediate heartbeat.
+func (m *member) triggerHeartbeat() {
 	select {
 	case m.beatNow <- struct{}{}:
 	default:
 	}
 }
 
-// farewell announces a planned stop, so that the cluster does not treat this node as lost.
-func (m *member) farewell(ctx context.Context) {
+// announceStop announces a planned stop, so that the cluster does not treat this node as lost.
+func (m *member) announceStop(ctx context.Context) {
 	m.stopping.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	leader, _ := m.consensus.Leader()
 	t := m.term.Load()
 	switch {
-	case leader == "" || len(m.known()) < 2:
+	case leader == "" || len(m.knownMembers()) < 2:
 	case leader != m.info.Node:
 		if _, err := m.peers.Heartbeat(ctx, leader, m.heartbeat(noRound)); err != nil {
 			m.logger.Debug("the stop was not announced", "error", err)
 		}
 	case t != nil:
-		t.beat(m.heartbeat(noRound))
+		t.handleHeartbeat(m.heartbeat(noRound))
 		if err := t.assess(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			m.logger.Debug("the stop was not announced", "error", err)
 		}

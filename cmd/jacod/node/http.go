@@ -17,23 +17,23 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 )
 
-// probe holds the data sources of the HTTP port. All fields are required.
-type probe struct {
+// httpDeps holds the data sources of the HTTP port. All fields are required.
+type httpDeps struct {
 	name    string
 	version string
 	// status returns nil until the node belongs to a cluster.
 	status func() *cluster.Status
 	// repairs returns the number of recorded mesh and firewall repairs.
 	repairs func() uint64
-	// ready returns why the node cannot run replicas, or "" if it can.
-	ready   func() string
-	webhook http.Handler
-	edge    prometheus.Gatherer // the edge's metrics
-	pages   *dashboard.Dashboard
+	// notReady returns why the node cannot run replicas, or "" if it can.
+	notReady func() string
+	webhook  http.Handler
+	edge     prometheus.Gatherer // the edge's metrics
+	pages    *dashboard.Dashboard
 }
 
 // newHTTPHandler serves health, metrics, the webhook and the dashboard on the loopback port.
-func newHTTPHandler(p probe) http.Handler {
+func newHTTPHandler(p httpDeps) http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &statusCollector{p.status, p.repairs})
 	info := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -45,7 +45,7 @@ func newHTTPHandler(p probe) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if reason := p.ready(); reason != "" {
+		if reason := p.notReady(); reason != "" {
 			http.Error(w, reason, http.StatusServiceUnavailable)
 			return
 		}

@@ -58,8 +58,8 @@ func metricsStatus() *cluster.Status {
 	}
 }
 
-// ask sends a request to a handler, and returns the status code and body.
-func ask(handler http.Handler, method, path string) (int, string) {
+// serveRequest sends a request to a handler, and returns the status code and body.
+func serveRequest(handler http.Handler, method, path string) (int, string) {
 	recorder := httptest.NewRecorder()
 	handler.ServeHTTP(recorder, httptest.NewRequest(method, path, nil))
 	return recorder.Code, recorder.Body.String()
@@ -80,10 +80,10 @@ func (statusSource) Audit(context.Context, cluster.AuditFilter, func(cluster.Aud
 
 func testHandler(status *cluster.Status, reason string) http.Handler {
 	pages, _ := dashboard.New(statusSource{status: status}, func() time.Time { return noTime }) // package dashboard tests this error
-	return newHTTPHandler(probe{
+	return newHTTPHandler(httpDeps{
 		pages:   pages,
 		repairs: func() uint64 { return 3 }, edge: prometheus.Gatherers{},
-		name: "n1", version: "v1", status: func() *cluster.Status { return status }, ready: func() string { return reason },
+		name: "n1", version: "v1", status: func() *cluster.Status { return status }, notReady: func() string { return reason },
 		webhook: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }),
 	})
 }
@@ -104,7 +104,7 @@ func TestHTTPHandler(t *testing.T) {
 		{"GET", "http://rebound.example/", "", 421, ""},
 		{"POST", "http://127.0.0.1:7080/", "", 405, ""},
 	} {
-		code, body := ask(testHandler(nil, test.reason), test.method, test.path)
+		code, body := serveRequest(testHandler(nil, test.reason), test.method, test.path)
 		if code != test.code || test.body != "" && body != test.body {
 			t.Errorf("%s %s answers %d %q, want %d %q", test.method, test.path, code, body, test.code, test.body)
 		}
@@ -123,7 +123,7 @@ func ownMetrics(text string) string {
 }
 
 func TestMetrics(t *testing.T) {
-	code, text := ask(testHandler(metricsStatus(), ""), "GET", "/metrics")
+	code, text := serveRequest(testHandler(metricsStatus(), ""), "GET", "/metrics")
 	if code != http.StatusOK || !strings.Contains(text, "go_goroutines") {
 		t.Errorf("/metrics answers %d without the runtime's own", code)
 	}
@@ -170,11 +170,11 @@ jaco_verified_claim 7
 	if diff := cmp.Diff(want, ownMetrics(text)); diff != "" {
 		t.Errorf("metrics (-want +got):\n%s", diff)
 	}
-	if _, text := ask(testHandler(nil, ""), "GET", "/metrics"); ownMetrics(text) != "jaco_info{node=\"n1\",version=\"v1\"} 1\n" {
+	if _, text := serveRequest(testHandler(nil, ""), "GET", "/metrics"); ownMetrics(text) != "jaco_info{node=\"n1\",version=\"v1\"} 1\n" {
 		t.Errorf("before there is a cluster:\n%s", ownMetrics(text))
 	}
 	empty := &cluster.Status{Sync: cluster.SyncStatus{State: cluster.SyncUnreachable}}
-	_, text = ask(testHandler(empty, ""), "GET", "/metrics")
+	_, text = serveRequest(testHandler(empty, ""), "GET", "/metrics")
 	if strings.Contains(text, "jaco_sync_fetched") || !strings.Contains(text, "jaco_raft_has_leader 0") || !strings.Contains(text, `{state="Unreachable"} 1`) {
 		t.Errorf("without a leader and a fetch:\n%s", ownMetrics(text))
 	}
@@ -189,7 +189,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	for _, found := range name.FindAllString(string(doc), -1) {
 		documented[found] = true
 	}
-	_, text := ask(testHandler(metricsStatus(), ""), "GET", "/metrics")
+	_, text := serveRequest(testHandler(metricsStatus(), ""), "GET", "/metrics")
 	for _, found := range name.FindAllString(ownMetrics(text), -1) {
 		served[found] = true
 	}

@@ -36,7 +36,7 @@ func startWithRepository(t *testing.T) (n *testNode, policy string, push func(fi
 	bob := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "bob", "ed25519"))
 	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
-	n.leads(t)
+	n.waitLeader(t)
 	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
 	return n, rootPolicy(alice, bob), func(files map[string]string) {
 		t.Helper()

@@ -37,8 +37,8 @@ func (m *member) savedLogs() *logfiles.Directory {
 type nodeLogs struct {
 	reader   logReader
 	replicas func() []cluster.Replica // selected replicas with a container on this node
-	over     func() bool              // see member.logsOver
-	changed  func() <-chan struct{}   // signals that replicas or over may have changed
+	finished func() bool              // see member.logsFinished
+	changed  func() <-chan struct{}   // signals that replicas or finished may have changed
 }
 
 func (m *member) nodeLogs(request rpc.LogsRequest) nodeLogs {
@@ -46,20 +46,20 @@ func (m *member) nodeLogs(request rpc.LogsRequest) nodeLogs {
 		reader: m.agent,
 		replicas: func() []cluster.Replica {
 			var here []cluster.Replica
-			for _, r := range m.logged(request) {
+			for _, r := range m.loggedReplicas(request) {
 				if r.Node == m.info.Node {
 					here = append(here, r)
 				}
 			}
 			return here
 		},
-		over:    func() bool { return m.logsOver(request) },
-		changed: m.state.Changed,
+		finished: func() bool { return m.logsFinished(request) },
+		changed:  m.state.Changed,
 	}
 }
 
-// logged returns the replicas that match the request and have a container.
-func (m *member) logged(request rpc.LogsRequest) []cluster.Replica {
+// loggedReplicas returns the replicas that match the request and have a container.
+func (m *member) loggedReplicas(request rpc.LogsRequest) []cluster.Replica {
 	var selected []cluster.Replica
 	for _, r := range m.state.Read().ReplicasOf(request.Deployment) {
 		if r.ContainerID != "" && r.Phase != cluster.Lost && (request.Service == "" || r.Service == request.Service) {
@@ -69,9 +69,9 @@ func (m *member) logged(request rpc.LogsRequest) []cluster.Replica {
 	return selected
 }
 
-// logsOver reports whether the selected services will write no more lines: no replica runs, and
+// logsFinished reports whether the selected services will write no more lines: no replica runs, and
 // none will start before the next commit or job run.
-func (m *member) logsOver(request rpc.LogsRequest) bool {
+func (m *member) logsFinished(request rpc.LogsRequest) bool {
 	selected := func(service string) bool { return request.Service == "" || request.Service == service }
 	for _, r := range m.state.Read().ReplicasOf(request.Deployment) {
 		if selected(r.Service) && !r.Phase.Final() {
@@ -108,12 +108,12 @@ func (n nodeLogs) read(ctx context.Context, request rpc.LogsRequest, each func(r
 	if request.Tail == 0 { // the engine would treat 0 as all lines
 		request.Tail, request.Since = -1, time.Now()
 	}
-	one := oneByOne(each)
+	one := serializeLines(each)
 	group, ctx := errgroup.WithContext(ctx)
 	followed := map[string]bool{}
 	for {
 		changed := n.changed()
-		over := n.over()
+		over := n.finished()
 		for _, s := range n.sources(request, match) {
 			if !followed[s.container] {
 				followed[s.container] = true
@@ -131,8 +131,8 @@ func (n nodeLogs) read(ctx context.Context, request rpc.LogsRequest, each func(r
 	}
 }
 
-// oneByOne serializes calls to each, and stops calling it after its first error.
-func oneByOne(each func(rpc.LogLine) error) func(rpc.LogLine) error {
+// serializeLines serializes calls to each, and stops calling it after its first error.
+func serializeLines(each func(rpc.LogLine) error) func(rpc.LogLine) error {
 	var mu sync.Mutex
 	var over error
 	return func(line rpc.LogLine) error {
@@ -151,7 +151,7 @@ func (n nodeLogs) sources(request rpc.LogsRequest, match func([]byte) bool) []lo
 	running := map[string]bool{}
 	for _, r := range n.replicas() {
 		running[r.ContainerID] = true
-		log := replicaLog{SavedLog: agent.SavedLog{Container: r.ContainerID, Service: r.Service, Slot: r.Slot, Replica: r.ID}, tails: request.Grep == ""}
+		log := replicaLog{SavedLog: agent.SavedLog{Container: r.ContainerID, Service: r.Service, Slot: r.Slot, Replica: r.ID}, supportsTail: request.Grep == ""}
 		log.read = func(ctx context.Context, o agent.LogOptions, line func(agent.LogLine) error) error {
 			return n.reader.Logs(ctx, r, o, line)
 		}
@@ -192,9 +192,9 @@ func notice(about string, slot int, text string) rpc.LogLine {
 // replicaLog is the log of one container.
 type replicaLog struct {
 	agent.SavedLog // First is zero if the container still exists
-	// read works like agent.Logs. tails is true if read can apply o.Tail itself.
-	read  func(ctx context.Context, o agent.LogOptions, line func(agent.LogLine) error) error
-	tails bool
+	// read works like agent.Logs. supportsTail is true if read can apply o.Tail itself.
+	read         func(ctx context.Context, o agent.LogOptions, line func(agent.LogLine) error) error
+	supportsTail bool
 }
 
 // source converts the log to a logSource. A read error becomes a final notice line.
@@ -202,7 +202,7 @@ func (g *replicaLog) source(request rpc.LogsRequest, match func([]byte) bool) lo
 	options := agent.LogOptions{Follow: request.Follow, Since: sinceOf(request, g.Replica), Tail: max(request.Tail, 0)}
 	return logSource{container: g.Container, first: g.First, read: func(ctx context.Context, each func(rpc.LogLine) error) error {
 		var stopped error
-		err := g.matching(ctx, options, match, func(l agent.LogLine) error {
+		err := g.readMatching(ctx, options, match, func(l agent.LogLine) error {
 			stopped = each(rpc.LogLine{Service: g.Service, Slot: g.Slot, Replica: g.Replica, Time: l.Time, Stderr: l.Stderr, Text: []byte(l.Text)})
 			return stopped
 		})
@@ -218,11 +218,11 @@ func (g *replicaLog) source(request rpc.LogsRequest, match func([]byte) bool) lo
 	}}
 }
 
-// matching calls line for the last o.Tail matching lines, or for all of them if o.Tail is 0. If
+// readMatching calls line for the last o.Tail matching lines, or for all of them if o.Tail is 0. If
 // g.read cannot apply the tail, the log is read twice: first to find the tail's start time.
-func (g *replicaLog) matching(ctx context.Context, o agent.LogOptions, match func([]byte) bool, line func(agent.LogLine) error) error {
+func (g *replicaLog) readMatching(ctx context.Context, o agent.LogOptions, match func([]byte) bool, line func(agent.LogLine) error) error {
 	skip := 0 // lines at exactly o.Since that precede the tail
-	if o.Tail > 0 && !g.tails {
+	if o.Tail > 0 && !g.supportsTail {
 		var last []time.Time
 		err := g.read(ctx, agent.LogOptions{Since: o.Since}, func(l agent.LogLine) error {
 			if !match([]byte(l.Text)) {

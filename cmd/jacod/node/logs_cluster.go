@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// followAgain is the delay before reconnecting to a node whose log stream ended early.
-	followAgain = time.Second
-	// answered is the longest that a request to an unreachable node takes to fail. A stream that
+	// followRetryDelay is the delay before reconnecting to a node whose log stream ended early.
+	followRetryDelay = time.Second
+	// connectedAfter is the longest that a request to an unreachable node takes to fail. A stream that
 	// lasted longer was connected.
-	answered = 5 * time.Second
-	// overlap is the clock skew between nodes that is tolerated without losing lines at the switch
-	// from past lines to following.
-	overlap = time.Minute
+	connectedAfter = 5 * time.Second
+	// followOverlap is the clock skew between nodes that is tolerated without losing lines at the
+	// switch from past lines to following.
+	followOverlap = time.Minute
 )
 
 // Lines implements rpc.Log. It returns the log lines of the replicas on all nodes.
@@ -30,8 +30,8 @@ func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, eac
 	m := a.member
 	l := clusterLogs{
 		request: request, clock: m.clock, changed: m.state.Changed,
-		over:  func() bool { return m.logsOver(request) },
-		known: func() bool { return len(m.logged(request)) > 0 },
+		finished:    func() bool { return m.logsFinished(request) },
+		hasReplicas: func() bool { return len(m.loggedReplicas(request)) > 0 },
 		nodes: func() []string {
 			names := []string{m.info.Node}
 			for _, node := range m.state.Read().Nodes() {
@@ -47,29 +47,29 @@ func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, eac
 			}
 			return m.peers.Logs(ctx, node, request, each)
 		},
-		positions: map[string]*position{}, missed: map[string]bool{},
+		positions: map[string]*logPosition{}, missed: map[string]bool{},
 	}
 	return l.run(ctx, each)
 }
 
 // clusterLogs reads the logs of all nodes for one client.
 type clusterLogs struct {
-	request rpc.LogsRequest
-	clock   func() time.Time
-	nodes   func() []string        // the nodes that may have lines
-	over    func() bool            // reports whether no more lines will be written
-	known   func() bool            // reports whether any replica matches the request
-	changed func() <-chan struct{} // signals that the three above may have changed
+	request     rpc.LogsRequest
+	clock       func() time.Time
+	nodes       func() []string        // the nodes that may have lines
+	finished    func() bool            // reports whether no more lines will be written
+	hasReplicas func() bool            // reports whether any replica matches the request
+	changed     func() <-chan struct{} // signals that the three above may have changed
 	// read reads the lines of one node.
 	read func(ctx context.Context, node string, request rpc.LogsRequest, each func(rpc.LogLine) error) error
 
 	mu        sync.Mutex // guards the fields below
-	positions map[string]*position
+	positions map[string]*logPosition
 	missed    map[string]bool // nodes that were reported to the client as missing
 }
 
-// position is how far the client has read a replica's log.
-type position struct {
+// logPosition is how far the client has read a replica's log.
+type logPosition struct {
 	node string
 	time time.Time
 	same int // number of delivered lines with exactly that timestamp
@@ -81,7 +81,7 @@ func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) err
 		return err
 	}
 	seen, begun := false, l.clock()
-	one := oneByOne(func(line rpc.LogLine) error {
+	one := serializeLines(func(line rpc.LogLine) error {
 		if !line.Notice && !match(line.Text) { // older nodes do not filter
 			return nil
 		}
@@ -90,13 +90,13 @@ func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) err
 	})
 	rest := l.request
 	if rest.Tail != 0 {
-		if err := l.past(ctx, one); err != nil {
+		if err := l.readPast(ctx, one); err != nil {
 			return err
 		}
-		rest.Tail, begun = -1, begun.Add(-overlap)
+		rest.Tail, begun = -1, begun.Add(-followOverlap)
 	}
-	if !seen && !l.known() && l.over() {
-		return l.nothing()
+	if !seen && !l.hasReplicas() && l.finished() {
+		return l.noLinesError()
 	}
 	if !l.request.Follow {
 		return nil
@@ -107,8 +107,8 @@ func (l *clusterLogs) run(ctx context.Context, each func(rpc.LogLine) error) err
 	return l.follow(ctx, rest, one)
 }
 
-// nothing returns the error for a request that found no lines.
-func (l *clusterLogs) nothing() error {
+// noLinesError returns the error for a request that found no lines.
+func (l *clusterLogs) noLinesError() error {
 	name := l.request.Deployment
 	if l.request.Service != "" {
 		name += "/" + l.request.Service
@@ -119,9 +119,9 @@ func (l *clusterLogs) nothing() error {
 	return fmt.Errorf("no container of %s, and no log of one that is gone: %w", name, rpc.ErrNotFound)
 }
 
-// past reads the existing lines of all nodes in time order. If a node fails, the client gets a
+// readPast reads the existing lines of all nodes in time order. If a node fails, the client gets a
 // notice.
-func (l *clusterLogs) past(ctx context.Context, each func(rpc.LogLine) error) error {
+func (l *clusterLogs) readPast(ctx context.Context, each func(rpc.LogLine) error) error {
 	request := l.request
 	request.Follow = false
 	var sources []logSource
@@ -129,7 +129,7 @@ func (l *clusterLogs) past(ctx context.Context, each func(rpc.LogLine) error) er
 		sources = append(sources, logSource{read: func(ctx context.Context, line func(rpc.LogLine) error) error {
 			var stopped error
 			err := l.read(ctx, node, request, func(each rpc.LogLine) error {
-				l.note(node, &each)
+				l.advance(node, &each)
 				stopped = line(each)
 				return stopped
 			})
@@ -139,31 +139,31 @@ func (l *clusterLogs) past(ctx context.Context, each func(rpc.LogLine) error) er
 			l.mu.Lock()
 			l.missed[node] = true
 			l.mu.Unlock()
-			return line(missing(node, err))
+			return line(missingNotice(node, err))
 		}})
 	}
 	return mergeSources(ctx, sources, each)
 }
 
-func missing(node string, err error) rpc.LogLine {
+func missingNotice(node string, err error) rpc.LogLine {
 	return notice(node, 0, "lines of this node are missing: "+err.Error())
 }
 
-// note advances the position of the line's replica.
-func (l *clusterLogs) note(node string, line *rpc.LogLine) {
+// advance advances the position of the line's replica.
+func (l *clusterLogs) advance(node string, line *rpc.LogLine) {
 	if line.Notice {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteLocked(node, line)
+	l.advanceLocked(node, line)
 }
 
-func (l *clusterLogs) noteLocked(node string, line *rpc.LogLine) {
+func (l *clusterLogs) advanceLocked(node string, line *rpc.LogLine) {
 	p := l.positions[line.Replica]
 	switch {
 	case p == nil:
-		l.positions[line.Replica] = &position{node, line.Time, 1}
+		l.positions[line.Replica] = &logPosition{node, line.Time, 1}
 	case line.Time.After(p.time):
 		p.time, p.same = line.Time, 1
 	case line.Time.Equal(p.time):
@@ -176,7 +176,7 @@ func (l *clusterLogs) follow(ctx context.Context, request rpc.LogsRequest, each 
 	group, ctx := errgroup.WithContext(ctx)
 	followed := map[string]bool{}
 	for {
-		changed, over := l.changed(), l.over()
+		changed, over := l.changed(), l.finished()
 		for _, node := range l.nodes() {
 			if !followed[node] {
 				followed[node] = true
@@ -209,7 +209,7 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 		var stopped error
 		err := l.read(ctx, node, request, func(line rpc.LogLine) error {
 			came = true
-			stopped = l.pass(node, resumed, line, each)
+			stopped = l.deliver(node, resumed, line, each)
 			return stopped
 		})
 		switch {
@@ -217,14 +217,14 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 			return stopped
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil && l.over(), !slices.Contains(l.nodes(), node):
+		case err == nil && l.finished(), !slices.Contains(l.nodes(), node):
 			return nil
 		case err != nil:
-			if came || l.clock().Sub(asked) > answered {
+			if came || l.clock().Sub(asked) > connectedAfter {
 				told = false
 			}
 			if !told {
-				if err := each(missing(node, err)); err != nil {
+				if err := each(missingNotice(node, err)); err != nil {
 					return err
 				}
 			}
@@ -233,7 +233,7 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 		if request.Tail == 0 { // a retry must include all lines since the first attempt
 			request.Tail = -1
 		}
-		if !pause(ctx, followAgain) {
+		if !pause(ctx, followRetryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -241,11 +241,11 @@ func (l *clusterLogs) followNode(ctx context.Context, node string, request rpc.L
 
 // resume adjusts the request to continue where the client left off. It returns a copy of the
 // client's positions, for dropping lines that the node sends again.
-func (l *clusterLogs) resume(node string, request *rpc.LogsRequest) map[string]*position {
+func (l *clusterLogs) resume(node string, request *rpc.LogsRequest) map[string]*logPosition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	request.From = map[string]time.Time{}
-	resumed := map[string]*position{}
+	resumed := map[string]*logPosition{}
 	for replica, p := range l.positions {
 		if p.node != node {
 			continue
@@ -262,8 +262,8 @@ func (l *clusterLogs) resume(node string, request *rpc.LogsRequest) map[string]*
 	return resumed
 }
 
-// pass delivers a line unless the client already has it.
-func (l *clusterLogs) pass(node string, resumed map[string]*position, line rpc.LogLine, each func(rpc.LogLine) error) error {
+// deliver delivers a line unless the client already has it.
+func (l *clusterLogs) deliver(node string, resumed map[string]*logPosition, line rpc.LogLine, each func(rpc.LogLine) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if line.Notice {
@@ -278,6 +278,6 @@ func (l *clusterLogs) pass(node string, resumed map[string]*position, line rpc.L
 			return nil
 		}
 	}
-	l.noteLocked(node, &line)
+	l.advanceLocked(node, &line)
 	return each(line)
 }

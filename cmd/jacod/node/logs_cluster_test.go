@@ -53,8 +53,8 @@ func (f *fakeNodes) write(text string, nodes ...string) {
 
 func (f *fakeNodes) cluster(request rpc.LogsRequest) *clusterLogs {
 	return &clusterLogs{
-		request: request, clock: time.Now, positions: map[string]*position{}, missed: map[string]bool{}, read: f.read,
-		known: func() bool { return true },
+		request: request, clock: time.Now, positions: map[string]*logPosition{}, missed: map[string]bool{}, read: f.read,
+		hasReplicas: func() bool { return true },
 		nodes: func() []string {
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -65,8 +65,8 @@ func (f *fakeNodes) cluster(request rpc.LogsRequest) *clusterLogs {
 			slices.Sort(names)
 			return names
 		},
-		over:    func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.over },
-		changed: func() <-chan struct{} { f.mu.Lock(); defer f.mu.Unlock(); return f.changed },
+		finished: func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.over },
+		changed:  func() <-chan struct{} { f.mu.Lock(); defer f.mu.Unlock(); return f.changed },
 	}
 }
 
@@ -149,9 +149,9 @@ func TestFollowLosesANode(t *testing.T) {
 	}
 }
 
-// TestNodeIsAway checks that an unreachable node yields a notice next to the other nodes' lines,
-// and that a following client gets all its lines when it returns.
-func TestNodeIsAway(t *testing.T) {
+// TestLogsOfUnreachableNode checks that an unreachable node yields a notice next to the other
+// nodes' lines, and that a following client gets all its lines when it returns.
+func TestLogsOfUnreachableNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := newFakeNodes("n1", "n2", "n3")
 		nodes.write(" 1", "n1", "n2", "n3")
@@ -201,7 +201,7 @@ func TestNoLines(t *testing.T) {
 	nodes.over = true
 	for _, request := range []rpc.LogsRequest{{Deployment: "shop", Tail: -1}, {Deployment: "shop", Follow: true}, {Deployment: "shop", Tail: -1, Grep: "x"}} {
 		l := nodes.cluster(request)
-		l.known = func() bool { return false }
+		l.hasReplicas = func() bool { return false }
 		if err := l.run(t.Context(), nil); !errors.Is(err, rpc.ErrNotFound) {
 			t.Errorf("%+v: %v", request, err)
 		}
@@ -220,7 +220,7 @@ func TestFollowNewReplicas(t *testing.T) {
 		n := nodeOf(logs)
 		n.replicas = func() []cluster.Replica { mu.Lock(); defer mu.Unlock(); return slices.Clone(all) }
 		n.changed = func() <-chan struct{} { mu.Lock(); defer mu.Unlock(); return changed }
-		n.over = func() bool { mu.Lock(); defer mu.Unlock(); return ended }
+		n.finished = func() bool { mu.Lock(); defer mu.Unlock(); return ended }
 		each, got := collect()
 		over, ctx := make(chan error, 1), t.Context()
 		ctx, cancel := context.WithCancel(ctx)

@@ -45,26 +45,26 @@ func mergeSources(ctx context.Context, sources []logSource, each func(rpc.LogLin
 	return readers.Wait()
 }
 
-// head holds the next line of a source. Until the source has been read, line holds only
+// mergeHead holds the next line of a source. Until the source has been read, line holds only
 // logSource.first.
-type head struct {
+type mergeHead struct {
 	source int
 	line   rpc.LogLine
 	lines  <-chan rpc.LogLine
 }
 
-// heads is a min-heap by time. Ties go to the earlier source.
-type heads []head
+// mergeHeap is a min-heap by time. Ties go to the earlier source.
+type mergeHeap []mergeHead
 
-var _ heap.Interface = (*heads)(nil)
+var _ heap.Interface = (*mergeHeap)(nil)
 
-func (h heads) Len() int { return len(h) }
-func (h heads) Less(i, j int) bool {
+func (h mergeHeap) Len() int { return len(h) }
+func (h mergeHeap) Less(i, j int) bool {
 	return cmp.Or(h[i].line.Time.Compare(h[j].line.Time), cmp.Compare(h[i].source, h[j].source)) < 0
 }
-func (h heads) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *heads) Push(x any)   { *h = append(*h, x.(head)) } //nolint:forcetypeassert // only container/heap calls Push
-func (h *heads) Pop() any {
+func (h mergeHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *mergeHeap) Push(x any)   { *h = append(*h, x.(mergeHead)) } //nolint:forcetypeassert // only container/heap calls Push
+func (h *mergeHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
@@ -72,9 +72,9 @@ func (h *heads) Pop() any {
 
 // mergeByTime merges the sources, and calls begin to open each one when its lines are due.
 func mergeByTime(sources []logSource, begin func(*logSource) <-chan rpc.LogLine, each func(rpc.LogLine) error) error {
-	all := make(heads, len(sources))
+	all := make(mergeHeap, len(sources))
 	for i := range sources {
-		all[i] = head{source: i, line: rpc.LogLine{Time: sources[i].first}}
+		all[i] = mergeHead{source: i, line: rpc.LogLine{Time: sources[i].first}}
 		if sources[i].first.IsZero() { // open these concurrently, because nodes respond slowly
 			all[i].lines = begin(&sources[i])
 		}

@@ -62,8 +62,8 @@ func (f *fakeLogs) ReadSaved(ctx context.Context, log agent.SavedLog, since time
 
 func at(second int) time.Time { return time.Unix(int64(second), 0) }
 
-// gone adds a saved log for a container.
-func (f *fakeLogs) gone(container string) {
+// addSaved adds a saved log for a container.
+func (f *fakeLogs) addSaved(container string) {
 	lines := f.lines[container]
 	f.saved = append(f.saved, agent.SavedLog{Container: container, Service: "web", Slot: 9, Replica: container, First: at(lines[0]), Last: at(lines[len(lines)-1])})
 }
@@ -76,7 +76,7 @@ func nodeOf(reader logReader, containers ...string) nodeLogs {
 	}
 	return nodeLogs{
 		reader: reader, replicas: func() []cluster.Replica { return all },
-		over: func() bool { return false }, changed: func() <-chan struct{} { return nil },
+		finished: func() bool { return false }, changed: func() <-chan struct{} { return nil },
 	}
 }
 
@@ -105,8 +105,8 @@ func TestLogsOfANode(t *testing.T) {
 		lines:  map[string][]int{"a": {1, 4, 9}, "b": {2, 3, 10, 11}, "c": nil, "d": {5}, "e": {6}, "old": {3, 4, 12}},
 		errors: map[string]error{"d": fmt.Errorf("container: %w", agent.ErrNotFound), "e": errors.New("no such driver")},
 	}
-	logs.gone("old")
-	logs.gone("a") // exited, but not removed yet
+	logs.addSaved("old")
+	logs.addSaved("a") // exited, but not removed yet
 	for name, test := range map[string]struct {
 		request rpc.LogsRequest
 		want    string
@@ -160,7 +160,7 @@ func TestMergeKeepsAll(t *testing.T) {
 			slices.Sort(lines)
 			logs.lines[id], want = lines, append(want, lines...)
 			if len(lines) > 0 && rapid.Bool().Draw(rt, "gone") {
-				logs.gone(id)
+				logs.addSaved(id)
 			} else {
 				running = append(running, id)
 			}
@@ -183,7 +183,7 @@ func TestLogsEnd(t *testing.T) {
 	for _, follow := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) { // fails if a goroutine leaks
 			logs := &fakeLogs{lines: map[string][]int{"a": {1, 2, 3}, "b": {1, 2, 3}, "c": {1, 2}}}
-			logs.gone("c")
+			logs.addSaved("c")
 			seen := 0
 			err := nodeOf(logs, "a", "b").read(t.Context(), rpc.LogsRequest{Tail: -1, Follow: follow}, func(rpc.LogLine) error {
 				if seen++; seen == 3 {

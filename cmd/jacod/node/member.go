@@ -41,7 +41,7 @@ type member struct {
 	objects   *cluster.DiskObjects
 	audit     *cluster.DirAudit
 	state     *cluster.State
-	sound     *soundState // the state, guarded for the agent, edge and scheduler
+	guard     *stateGuard // the state, guarded for the agent, edge and scheduler
 	consensus *consensus.Consensus
 	verifier  *verifier.Verifier
 	agent     *agent.Agent
@@ -50,7 +50,7 @@ type member struct {
 	usage     *usageRecord      // resource usage of this node's replicas and routes
 	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
 	// certificates serves the certificate storage to the edge.
-	certificates  *certificates
+	certificates  *certificateStore
 	units         *unitKeys
 	undecryptable undecryptableValues
 	secrets       *clusterSecrets
@@ -60,10 +60,10 @@ type member struct {
 	machine       Machine
 	findings      *atomic.Pointer[string] // points to Node.findings
 
-	// yielded is when this node last transferred the leadership (makeWay). Only the leader's
-	// reconcile loop uses it.
-	yielded time.Time
-	trial   sync.Mutex // guards trialDirectory
+	// lastTransfer is when this node last transferred the leadership (transferIfUnfit). Only the
+	// leader's reconcile loop uses it.
+	lastTransfer time.Time
+	trialFetch   sync.Mutex // guards trialDirectory
 	// syncer is set while this node polls the repository.
 	syncer atomic.Pointer[gitsync.Syncer]
 	// term is set while this node is the leader and has applied all entries of earlier terms.
@@ -72,8 +72,8 @@ type member struct {
 	quotas quotas
 	// engineStatus is the agent's latest report on the engine.
 	engineStatus atomic.Pointer[agent.NodeStatus]
-	// coming is the agent's latest report on image prefetching.
-	coming   atomic.Pointer[cluster.ImageBeat]
+	// prefetch is the agent's latest report on image prefetching.
+	prefetch atomic.Pointer[cluster.ImageBeat]
 	pressure agent.PressureGauge
 	beatNow  chan struct{}             // triggers an immediate heartbeat
 	beatAt   atomic.Pointer[time.Time] // time of the last heartbeat
@@ -84,12 +84,12 @@ type member struct {
 	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
-	current    chan struct{}
-	misbehaved chan struct{}
-	planning   chan struct{} // semaphore that allows one plan preview at a time
-	reopen     chan struct{} // stops this member, so that Node opens a new one
-	present    func() *member
-	returned   chan struct{} // signals that a node left behind by a recovery tried to connect
+	current      chan struct{}
+	misbehaved   chan struct{}
+	planning     chan struct{} // semaphore that allows one plan preview at a time
+	reopen       chan struct{} // stops this member, so that Node opens a new one
+	activeMember func() *member
+	lostNodeSeen chan struct{} // signals that a node left behind by a recovery tried to connect
 
 	continuity    continuity
 	leaderBack    chan struct{} // this node has a leader again after an outage
@@ -103,7 +103,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m := &member{
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: newUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
-		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), present: d.member.Load, returned: make(chan struct{}, 1),
+		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
 	}
 	m.leaderBack = make(chan struct{}, 1)
 	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
@@ -136,7 +136,7 @@ func (m *member) open(port net.Listener) (err error) {
 	}
 	m.verifier, err = verifier.Open(verifier.Config{
 		Directory: dir(datadir.TrustDirectory), Disk: m.machine.Disk, State: m.state, Objects: m.objects, Branch: m.info.Branch,
-		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"), Misbehaviour: m.noteMisbehaviour,
+		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"), Misbehaviour: m.onMisbehaviour,
 	})
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (m *member) open(port net.Listener) (err error) {
 	if err := m.openConsensus(dir(datadir.RaftDirectory)); err != nil {
 		return err
 	}
-	m.sound = &soundState{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
+	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
 	m.openUpgrader()
 	if err := m.openFeed(); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (m *member) openConsensus(directory string) (err error) {
 	settings.Dir, settings.Node, settings.Address = directory, m.info.Node, m.info.Address
 	settings.Clock, settings.Logger = m.clock, m.logger
 	setTimers(&settings, m.config.Raft)
-	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.pulse
+	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.onRaftHeartbeat
 	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{
 		Listener: m.control.Raft(), Dial: rpc.Dialer(m.raftConfig, m.machine.Dial), Authorize: m.authorizeRaft,
 	})
@@ -182,19 +182,19 @@ func setTimers(settings *consensus.Config, timers config.Raft) {
 }
 
 func (m *member) openAgent() (err error) {
-	m.coming.Store(new(cluster.ImageBeat)) // empty until the agent's first report
+	m.prefetch.Store(new(cluster.ImageBeat)) // empty until the agent's first report
 	if m.engine, err = m.machine.Engine(m.config.Engine, m.info.Cluster); err != nil {
 		return err
 	}
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.agentEngine(), State: agentState{m.sound}, Views: soundViews{m.sound}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
+		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, Requested: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, TurnedOff: m.turnedOff(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.noteAssignment,
+		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, TurnedOff: m.stoppedAtShutdown(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		Coming: func(beat *cluster.ImageBeat) {
-			m.coming.Store(beat)
-			m.pokeBeat()
+			m.prefetch.Store(beat)
+			m.triggerHeartbeat()
 		},
 	}, agent.DefaultConfig(m.info.Node, m.info.Cluster))
 	return err
@@ -224,14 +224,14 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeats{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.passPokes, m.fetchSegments, m.maintainKeys, m.reportMisbehaviour, m.feed.run,
-		m.certificates.serve, m.certificates.keepSealed, m.awaitReopen, m.tellLost, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts,
+		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.forwardPokes, m.fetchSegments, m.maintainKeys, m.reportMisbehaviour, m.feed.run,
+		m.certificates.serve, m.certificates.maintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}
 	select {
 	case <-ctx.Done():
-		m.farewell(context.WithoutCancel(ctx))
+		m.announceStop(context.WithoutCancel(ctx))
 		stop()
 	case <-partsContext.Done():
 	}
@@ -250,7 +250,7 @@ func (t *term) schedule(ctx context.Context) error {
 	m, config := t.member, scheduler.DefaultConfig()
 	config.Clock, config.MassLossUntil, config.Images, config.Pressure, config.Silences, config.News = m.clock, t.massLossUntil, t.images.all, t.pressure, t.silences, t.images.changed
 	config.Agreed = func(view *cluster.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
-	s, err := scheduler.New(m.state, soundViews{m.sound}, proposer{m}, m.logger.With("component", "scheduler"), config)
+	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
 	if err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (m *member) notReady() string {
 	if !m.isCurrent() {
 		return "the cluster's state is not known yet"
 	}
-	if err := m.sound.problem(m.state.Read()); err != nil {
+	if err := m.guard.problem(m.state.Read()); err != nil {
 		return err.Error()
 	}
 	if fault := m.consensus.Fault(); fault != nil {

@@ -36,13 +36,13 @@ func TestDaemonWithEdge(t *testing.T) {
 	request.Pool = netip.MustParsePrefix("10.128.0.0/12")
 	_, err = n.client.Init(t.Context(), request)
 	check(t, err)
-	n.leads(t)
+	n.waitLeader(t)
 	n.eventually(t, "the pool", func() bool { return edge.last().Pool == request.Pool })
 	n.eventually(t, "the edge in the node's status", func() bool {
 		node := n.node(t)
 		return node.WireGuard == "userspace" && node.Firewall != nil && node.Firewall.Ready && node.Firewall.Generation == 1
 	})
-	edge.say(func(r *cluster.EdgeReport) {
+	edge.changeReport(func(r *cluster.EdgeReport) {
 		r.PeersAt, r.Peers = 1, []cluster.PeerStatus{{Node: "n2", MTU: 1420}}
 		r.Firewall = cluster.FirewallStatus{Reason: "operation not permitted", Generation: 2}
 		r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone")}
@@ -52,19 +52,19 @@ func TestDaemonWithEdge(t *testing.T) {
 		return node.Firewall != nil && !node.Firewall.Ready && strings.Contains(node.Reason, "no container starts: operation not permitted") && len(node.Peers) == 1
 	})
 	n.eventually(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
-	n.audited(t, "firewall-repaired", 1)
-	n.audited(t, string(cluster.KindReportMesh), 1)
+	n.wantAudited(t, "firewall-repaired", 1)
+	n.wantAudited(t, string(cluster.KindReportMesh), 1)
 	n.stop(t)
 
 	// The edge resends the first event to the next process.
-	edge.say(func(r *cluster.EdgeReport) {
+	edge.changeReport(func(r *cluster.EdgeReport) {
 		r.Events = []cluster.EdgeEvent{repaired(1, "rule 3 was gone"), repaired(2, "rule 4 was gone")}
 	})
 	n.start(t)
-	n.leads(t)
+	n.waitLeader(t)
 	n.eventually(t, "the acknowledgement", func() bool { return edge.pending() == 0 })
-	n.audited(t, "firewall-repaired", 2)
-	n.audited(t, string(cluster.KindReportMesh), 1)
+	n.wantAudited(t, "firewall-repaired", 2)
+	n.wantAudited(t, string(cluster.KindReportMesh), 1)
 	n.stop(t)
 }
 
@@ -79,8 +79,8 @@ func (n *testNode) node(t *testing.T) cluster.NodeStatus {
 	return status.Nodes[0]
 }
 
-// audited checks the number of audit entries of a type.
-func (n *testNode) audited(t *testing.T, kind string, want int) {
+// wantAudited checks the number of audit entries of a type.
+func (n *testNode) wantAudited(t *testing.T, kind string, want int) {
 	t.Helper()
 	var got []string
 	check(t, n.client.Audit(t.Context(), rpc.AuditRequest{Type: kind}, func(r cluster.AuditRecord) error {
@@ -92,9 +92,9 @@ func (n *testNode) audited(t *testing.T, kind string, want int) {
 	}
 }
 
-// TestJoinLooksAtRoutesFirst checks that a node whose routes overlap the pool cannot join, and that
-// its token stays valid.
-func TestJoinLooksAtRoutesFirst(t *testing.T) {
+// TestJoinChecksRoutesBeforeUsingToken checks that a node whose routes overlap the pool cannot
+// join, and that its token stays valid.
+func TestJoinChecksRoutesBeforeUsingToken(t *testing.T) {
 	one, two := newTestNode(t), newTestNode(t)
 	two.config.Name = "n2"
 	one.start(t)
@@ -103,7 +103,7 @@ func TestJoinLooksAtRoutesFirst(t *testing.T) {
 		ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}, Pool: netip.MustParsePrefix("10.128.0.0/12"),
 	})
 	check(t, err)
-	one.leads(t)
+	one.waitLeader(t)
 	token, err := one.client.IssueToken(t.Context(), cluster.TokenJoin, time.Hour)
 	check(t, err)
 
@@ -129,7 +129,7 @@ func TestJoinLooksAtRoutesFirst(t *testing.T) {
 	// The leader receives the other node's peers in one heartbeat, and keeps them after later
 	// heartbeats.
 	edge := startEdge(t, two.config.Edge.Socket)
-	edge.say(func(r *cluster.EdgeReport) {
+	edge.changeReport(func(r *cluster.EdgeReport) {
 		r.PublicKey = []byte(strings.Repeat("b", 32))
 		r.PeersAt, r.Peers = 1, []cluster.PeerStatus{{Node: "n1", MTU: 1420}}
 	})
@@ -139,7 +139,7 @@ func TestJoinLooksAtRoutesFirst(t *testing.T) {
 		return status.Nodes[len(status.Nodes)-1]
 	}
 	one.eventually(t, "the other's peers", func() bool { return len(other().Peers) == 1 && other().WireGuard == "userspace" })
-	edge.say(func(r *cluster.EdgeReport) { r.Firewall.Generation = 9 })
+	edge.changeReport(func(r *cluster.EdgeReport) { r.Firewall.Generation = 9 })
 	one.eventually(t, "another heartbeat", func() bool { return other().Firewall.Generation == 9 })
 	if n := other(); n.Name != "n2" || len(n.Peers) != 1 {
 		t.Errorf("after a heartbeat without news: %+v", n)

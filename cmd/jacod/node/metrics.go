@@ -66,7 +66,7 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(descRaftIndex, float64(s.Cluster.Index))
 	gauge(descRaftTerm, float64(s.Cluster.Term))
-	gauge(descRaftLeader, truth(s.Cluster.Leader != ""))
+	gauge(descRaftLeader, boolValue(s.Cluster.Leader != ""))
 	gauge(descNodes, float64(s.Cluster.Nodes))
 	gauge(descNodesReady, float64(s.Cluster.Ready))
 	gauge(descSyncState, 1, string(s.Sync.State))
@@ -89,8 +89,8 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	c.collectBackups(s, gauge)
 	for i := range s.Deployments {
 		d := &s.Deployments[i]
-		gauge(descSynced, truth(d.Sync == cluster.AxisSynced), d.Name)
-		gauge(descHealthy, truth(d.Health == cluster.HealthHealthy), d.Name)
+		gauge(descSynced, boolValue(d.Sync == cluster.AxisSynced), d.Name)
+		gauge(descHealthy, boolValue(d.Health == cluster.HealthHealthy), d.Name)
 		for j := range d.Services {
 			service := &d.Services[j]
 			gauge(descDesired, float64(service.Desired), d.Name, service.Name)
@@ -111,14 +111,14 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 func (c *statusCollector) collectBackups(s *cluster.Status, gauge func(*prometheus.Desc, float64, ...string)) {
 	for i := range s.Backups {
 		b := &s.Backups[i]
-		gauge(descBackup, truth(b.State == cluster.BackupOK), b.Deployment, b.Volume)
+		gauge(descBackup, boolValue(b.State == cluster.BackupOK), b.Deployment, b.Volume)
 		if b.SavedAt != nil {
 			gauge(descBackupSaved, float64(b.SavedAt.Unix()), b.Deployment, b.Volume)
 			gauge(descBackupBytes, float64(b.Size), b.Deployment, b.Volume)
 		}
 		if b.ProvedAt != nil {
 			gauge(descBackupProved, float64(b.ProvedAt.Unix()), b.Deployment, b.Volume)
-			gauge(descBackupChecked, truth(b.Verification == cluster.VerifiedChecked), b.Deployment, b.Volume)
+			gauge(descBackupChecked, boolValue(b.Verification == cluster.VerifiedChecked), b.Deployment, b.Volume)
 		}
 		seen := map[cluster.BackupWarningKind]bool{} // a duplicate series would fail the whole scrape
 		for _, w := range b.Warnings {
@@ -141,19 +141,19 @@ func (c *statusCollector) collectMesh(s *cluster.Status, out chan<- prometheus.M
 		if n.Name != s.Cluster.Node || n.Firewall == nil {
 			continue
 		}
-		gauge(descFirewall, truth(n.Firewall.Ready))
+		gauge(descFirewall, boolValue(n.Firewall.Ready))
 		gauge(descGeneration, float64(n.Firewall.Generation))
 		for _, p := range n.Peers {
 			if p.RTT > 0 {
 				gauge(descPeerRTT, p.RTT/1000, p.Node)
 			}
 			gauge(descPeerMTU, float64(p.MTU), p.Node)
-			gauge(descPeerBroken, truth(p.Reason != ""), p.Node)
+			gauge(descPeerBroken, boolValue(p.Reason != ""), p.Node)
 		}
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

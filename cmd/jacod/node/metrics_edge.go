@@ -15,14 +15,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// scrapeTime bounds the request for the edge's metrics.
-const scrapeTime = 2 * time.Second
+// edgeMetricsTimeout bounds the request for the edge's metrics.
+const edgeMetricsTimeout = 2 * time.Second
 
 // EdgeMetrics returns a Gatherer for the metrics of the edge at socket. An unreachable edge yields
 // no metrics and no error, because jaco_firewall_ready already shows the outage.
 func EdgeMetrics(socket string) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), scrapeTime)
+		ctx, cancel := context.WithTimeout(context.Background(), edgeMetricsTimeout)
 		defer cancel()
 		text, err := rpc.EdgeMetrics(ctx, socket)
 		if errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded) {

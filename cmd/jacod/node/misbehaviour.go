@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// reportAgain is the delay before a report that did not appear in the log is sent to the same
-	// leader again. A new leader gets it immediately.
-	reportAgain = 30 * time.Second
-	// reportTimeout bounds one report.
-	reportTimeout = 15 * time.Second
-	// lookForLeader is how often the node checks for a new leader while reports are outstanding.
-	lookForLeader = time.Second
+	// misbehaviourRetryDelay is the delay before a report that did not appear in the log is sent to
+	// the same leader again. A new leader gets it immediately.
+	misbehaviourRetryDelay = 30 * time.Second
+	// misbehaviourReportTimeout bounds one report.
+	misbehaviourReportTimeout = 15 * time.Second
+	// termPollInterval is how often the node checks for a new leader while reports are outstanding.
+	termPollInterval = time.Second
 )
 
-// noteMisbehaviour wakes reportMisbehaviour. The event is already in the verifier's journal.
-func (m *member) noteMisbehaviour(cluster.Event) {
+// onMisbehaviour wakes reportMisbehaviour. The event is already in the verifier's journal.
+func (m *member) onMisbehaviour(cluster.Event) {
 	select {
 	case m.misbehaved <- struct{}{}:
 	default:
@@ -47,7 +47,7 @@ func (m *member) reportMisbehaviour(ctx context.Context) error {
 }
 
 // awaitReport waits for new misbehaviour. If reports are left over, it waits for a new term or for
-// reportAgain instead. It returns false if ctx ends.
+// misbehaviourRetryDelay instead. It returns false if ctx ends.
 func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
 	if !left {
 		select {
@@ -57,8 +57,8 @@ func (m *member) awaitReport(ctx context.Context, term uint64, left bool) bool {
 			return true
 		}
 	}
-	for waited := time.Duration(0); waited < reportAgain && m.consensus.Term() == term; waited += lookForLeader {
-		if !pause(ctx, lookForLeader) {
+	for waited := time.Duration(0); waited < misbehaviourRetryDelay && m.consensus.Term() == term; waited += termPollInterval {
+		if !pause(ctx, termPollInterval) {
 			return false
 		}
 	}
@@ -78,14 +78,14 @@ func (m *member) reportAll(ctx context.Context) (left int, err error) {
 			return len(unreported), err
 		}
 		left = len(unreported)
-		if err := m.report(ctx, unreported[0]); err != nil {
+		if err := m.reportEvent(ctx, unreported[0]); err != nil {
 			return left, err
 		}
 	}
 }
 
-func (m *member) report(ctx context.Context, event cluster.Event) error {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+func (m *member) reportEvent(ctx context.Context, event cluster.Event) error {
+	ctx, cancel := context.WithTimeout(ctx, misbehaviourReportTimeout)
 	defer cancel()
 	return m.recordEvents(ctx, []cluster.Event{event})
 }

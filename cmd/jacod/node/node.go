@@ -41,7 +41,7 @@ type Node struct {
 	member    atomic.Pointer[member] // nil until the node belongs to a cluster
 	address   string                 // advertised host:port
 	machine   Machine
-	waits     *waits
+	waits     *waitReporter
 	// findings holds the preflight findings to report to other nodes. It is nil until the first
 	// check.
 	findings atomic.Pointer[string]
@@ -51,7 +51,7 @@ type Node struct {
 func New(config config.Config, logger *slog.Logger, clock func() time.Time, machine Machine) *Node {
 	d := &Node{
 		config: config, logger: logger, clock: clock, machine: machine,
-		genesis: make(chan genesisJob), joins: make(chan joinJob), restores: make(chan restoreJob), waits: newWaits(logger),
+		genesis: make(chan genesisJob), joins: make(chan joinJob), restores: make(chan restoreJob), waits: newWaitReporter(logger),
 	}
 	d.control = rpc.NewServer(d, d)
 	return d
@@ -83,13 +83,13 @@ func (d *Node) Run(ctx context.Context) error {
 		socket.Close()
 		return err
 	}
-	pages, err := dashboard.New(reader{d}, d.clock)
+	pages, err := dashboard.New(dashboardSource{d}, d.clock)
 	if err != nil {
 		socket.Close()
 		return err
 	}
 	defer context.AfterFunc(ctx, pages.Close)()
-	handler := newHTTPHandler(probe{pages: pages, name: d.config.Name, version: d.config.Version, status: d.Status, ready: d.notReady, repairs: d.repairs, webhook: webhook, edge: EdgeMetrics(d.config.Edge.Socket)})
+	handler := newHTTPHandler(httpDeps{pages: pages, name: d.config.Name, version: d.config.Version, status: d.Status, notReady: d.notReady, repairs: d.repairs, webhook: webhook, edge: EdgeMetrics(d.config.Edge.Socket)})
 
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return d.control.Serve(ctx, socket) })
@@ -100,7 +100,7 @@ func (d *Node) Run(ctx context.Context) error {
 	}
 	group.Go(func() error { return d.supervise(ctx) })
 	group.Go(func() error {
-		d.lookAround(ctx)
+		d.watchPreflight(ctx)
 		return nil
 	})
 	if err := host.Notify(ctx, "READY=1"); err != nil {
@@ -183,8 +183,8 @@ func (d *Node) runFirst(ctx context.Context) error {
 // errStarting is returned for requests that arrive before the member is open.
 var errStarting = errors.New("this node is starting: ask again in a moment")
 
-// free returns an error if this node already belongs to a cluster.
-func (d *Node) free() error {
+// checkNoCluster returns an error if this node already belongs to a cluster.
+func (d *Node) checkNoCluster() error {
 	if m := d.member.Load(); m != nil {
 		return fmt.Errorf("this node belongs to cluster %s already", m.info.Cluster)
 	}
@@ -209,7 +209,7 @@ func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 		return port, err
 	})
 	if err != nil {
-		return unlessOver(ctx, err)
+		return ignoreContextError(ctx, err)
 	}
 	m, err := d.openMember(info, port)
 	if err != nil {
@@ -220,22 +220,22 @@ func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	return m.Run(ctx)
 }
 
-// unlessOver returns err, or nil if err was caused by the end of ctx.
-func unlessOver(ctx context.Context, err error) error {
+// ignoreContextError returns err, or nil if err was caused by the end of ctx.
+func ignoreContextError(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return nil
 	}
 	return err
 }
 
-// prepareFirst prepares for an init, join or restore. It determines the node's address, runs the
+// prepareBootstrap prepares for an init, join or restore. It determines the node's address, runs the
 // preflight checks and opens the control port, so that the new member is reachable. notes are
 // warnings for the operator.
-func (d *Node) prepareFirst(ctx context.Context) (port net.Listener, notes []string, err error) {
+func (d *Node) prepareBootstrap(ctx context.Context) (port net.Listener, notes []string, err error) {
 	if err := d.findAddress(); err != nil {
 		return nil, nil, err
 	}
-	if notes, err = d.mustWork(ctx); err != nil {
+	if notes, err = d.requirePreflight(ctx); err != nil {
 		return nil, nil, err
 	}
 	port, err = rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
@@ -290,7 +290,7 @@ func (d *Node) repairs() uint64 {
 	if m == nil {
 		return 0
 	}
-	return m.feed.repaired()
+	return m.feed.repairCount()
 }
 
 // notReady returns why this node cannot run replicas, or "".
@@ -328,7 +328,7 @@ func (d *Node) findAddress() error {
 func (d *Node) serveHTTP(ctx context.Context, setting, address string, handler http.Handler) error {
 	listener, err := d.waits.open(ctx, setting, d.listen(setting, address))
 	if err != nil {
-		return unlessOver(ctx, err)
+		return ignoreContextError(ctx, err)
 	}
 	return serveHTTP(ctx, listener, handler, d.logger)
 }
@@ -347,7 +347,7 @@ func (d *Node) newWebhook() (http.Handler, error) {
 	}
 	poke := func() {
 		if m := d.member.Load(); m != nil {
-			m.poke()
+			m.pokeSync()
 		}
 	}
 	return gitsync.NewWebhook(secrets, poke, d.clock), nil

@@ -28,7 +28,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-const patience = 3 * time.Minute
+const testTimeout = 3 * time.Minute
 
 var noTime time.Time
 
@@ -110,7 +110,7 @@ func (n *testNode) start(t *testing.T) {
 // eventually waits for a condition, unless the daemon ends first.
 func (n *testNode) eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	ticker, over := time.NewTicker(10*time.Millisecond), time.After(patience)
+	ticker, over := time.NewTicker(10*time.Millisecond), time.After(testTimeout)
 	defer ticker.Stop()
 	for !holds() {
 		select {
@@ -133,7 +133,7 @@ func (n *testNode) stop(t *testing.T) {
 		if err != nil {
 			t.Errorf("the daemon ended with %v\n%s", err, n.log)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("the daemon does not end\n%s", n.log)
 	}
 }
@@ -150,8 +150,8 @@ func (n *testNode) get(t *testing.T, path string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-// leads waits until the daemon is the leader and has synced its repository.
-func (n *testNode) leads(t *testing.T) *cluster.Status {
+// waitLeader waits until the daemon is the leader and has synced its repository.
+func (n *testNode) waitLeader(t *testing.T) *cluster.Status {
 	t.Helper()
 	var status *cluster.Status
 	n.eventually(t, "a leader", func() bool {
@@ -189,7 +189,7 @@ func TestDaemon(t *testing.T) {
 	if _, err := n.client.Init(t.Context(), good); err == nil || !strings.Contains(err.Error(), "belongs to cluster "+result.ClusterID+" already") {
 		t.Errorf("a second init: %v", err)
 	}
-	first := n.leads(t)
+	first := n.waitLeader(t)
 	if first.Cluster.ID != result.ClusterID || first.Sync.Anchor != result.Anchor || first.Sync.Accepted != result.Anchor {
 		t.Errorf("init said %+v, status says %+v", result, first.Sync)
 	}
@@ -213,7 +213,7 @@ func TestDaemon(t *testing.T) {
 	// Simulate a crash before the last step of init.
 	check(t, os.WriteFile(filepath.Join(n.config.DataDir, datadir.UnfinishedFile), nil, 0o600))
 	n.start(t)
-	second := n.leads(t)
+	second := n.waitLeader(t)
 	if second.Cluster.ID != first.Cluster.ID || second.Sync.Accepted != first.Sync.Accepted || second.Cluster.Term <= first.Cluster.Term {
 		t.Errorf("after a restart status says %+v, before %+v", second.Cluster, first.Cluster)
 	}
@@ -306,7 +306,7 @@ func TestStatusOfNode(t *testing.T) {
 	alice := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
 	_, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
-	data, err := json.Marshal(n.leads(t))
+	data, err := json.Marshal(n.waitLeader(t))
 	check(t, err)
 	for _, list := range []string{"deployments", "nodes", "routes", "certificates", "signers", "pending", "refused", "peers"} {
 		if strings.Contains(string(data), `"`+list+`":null`) {

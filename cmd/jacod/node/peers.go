@@ -17,14 +17,14 @@ type peerService struct {
 	member *member
 }
 
-// networkLog implements rpc.PeerLog. It is a separate type because its Join method differs from
+// peerLogService implements rpc.PeerLog. It is a separate type because its Join method differs from
 // that of rpc.JoinServer.
-type networkLog struct {
+type peerLogService struct {
 	member *member
 }
 
 var (
-	_ rpc.PeerLog      = networkLog{}
+	_ rpc.PeerLog      = peerLogService{}
 	_ rpc.PeerLiveness = peerService{}
 	_ rpc.PeerSync     = peerService{}
 	_ rpc.PeerData     = peerService{}
@@ -37,12 +37,12 @@ func (m *member) serveMembers(ctx context.Context) error {
 	n, d := peerService{m}, admissionService{m}
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: networkLog{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Grants: newGrantService(m), Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Grants: newGrantService(m), Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 
 // Propose implements rpc.PeerLog. The leader replaces the entry's time with its own.
-func (n networkLog) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
+func (n peerLogService) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	m := n.member
 	if m.term.Load() == nil {
 		return cluster.Result{}, m.notLeader()
@@ -51,11 +51,11 @@ func (n networkLog) Propose(ctx context.Context, node string, entry cluster.Entr
 		return cluster.Result{}, err
 	}
 	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: node}, entry.Command)
-	return result, m.toPeer(err)
+	return result, m.toRPCError(err)
 }
 
-// toPeer converts a consensus error to the rpc error that tells another node to retry.
-func (m *member) toPeer(err error) error {
+// toRPCError converts a consensus error to the rpc error that tells another node to retry.
+func (m *member) toRPCError(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrDisk), errors.Is(err, consensus.ErrNotRunning):
 		return m.notLeader()
@@ -66,7 +66,7 @@ func (m *member) toPeer(err error) error {
 }
 
 // IssueToken implements rpc.PeerLog.
-func (n networkLog) IssueToken(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
+func (n peerLogService) IssueToken(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
 	if n.member.term.Load() == nil {
 		return nil, n.member.notLeader()
 	}
@@ -74,17 +74,17 @@ func (n networkLog) IssueToken(ctx context.Context, node string, request rpc.Iss
 		return nil, err
 	}
 	issued, err := n.member.issue(ctx, node, request)
-	return issued, n.member.toPeer(err)
+	return issued, n.member.toRPCError(err)
 }
 
 // Join implements rpc.PeerLog.
-func (n networkLog) Join(ctx context.Context, _ string, request *rpc.JoinRequest) (*rpc.Admission, error) {
+func (n peerLogService) Join(ctx context.Context, _ string, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	t := n.member.term.Load()
 	if t == nil {
 		return nil, n.member.notLeader()
 	}
 	admission, err := t.admit(ctx, request)
-	return admission, n.member.toPeer(err)
+	return admission, n.member.toRPCError(err)
 }
 
 // Heartbeat implements rpc.PeerLiveness.
@@ -93,7 +93,7 @@ func (n peerService) Heartbeat(_ context.Context, beat cluster.Heartbeat) (time.
 	if t == nil {
 		return time.Time{}, n.member.notLeader()
 	}
-	t.beat(beat)
+	t.handleHeartbeat(beat)
 	return n.member.clock(), nil
 }
 
@@ -140,7 +140,7 @@ func (n peerService) Poke(context.Context) error {
 
 // Refresh implements rpc.PeerSync.
 func (n peerService) Refresh(ctx context.Context, revision string) (string, bool, error) {
-	head, contains, err := n.member.refreshHere(ctx, revision)
+	head, contains, err := n.member.refreshLocal(ctx, revision)
 	if errors.Is(err, errNoSync) || errors.Is(err, gitsync.ErrNotRunning) {
 		// A new leader starts its sync shortly. These errors would reach the caller as plain text,
 		// and it would not retry.
@@ -164,8 +164,8 @@ func (n peerService) Segment(_ context.Context, first uint64, hash [32]byte) ([]
 	return nil, fmt.Errorf("audit segment %d: %w", first, cluster.ErrNotFound)
 }
 
-// segmentRetry is the delay before requesting an audit segment again that no node could provide.
-const segmentRetry = 5 * time.Second
+// segmentRetryDelay is the delay before requesting an audit segment again that no node could provide.
+const segmentRetryDelay = 5 * time.Second
 
 // fetchSegments downloads missing audit segments from other nodes. A raft snapshot refers to
 // segments but does not contain them.
@@ -174,7 +174,7 @@ func (m *member) fetchSegments(ctx context.Context) error {
 		changed := m.state.Changed()
 		var retry <-chan time.Time
 		if missing := m.state.Read().MissingSegments(); len(missing) > 0 && !m.fetchAll(ctx, missing) {
-			timer := time.NewTimer(segmentRetry)
+			timer := time.NewTimer(segmentRetryDelay)
 			defer timer.Stop()
 			retry = timer.C
 		}
@@ -201,7 +201,7 @@ func (m *member) fetchAll(ctx context.Context, missing []cluster.Segment) bool {
 
 func (m *member) fetchSegment(ctx context.Context, s cluster.Segment) error {
 	var errs []error
-	for _, peer := range m.known() {
+	for _, peer := range m.knownMembers() {
 		if peer.Name == m.info.Node {
 			continue
 		}

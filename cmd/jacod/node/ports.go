@@ -17,38 +17,38 @@ import (
 )
 
 const (
-	// portFirst and portLast bound the backoff for opening a port.
-	portFirst = 250 * time.Millisecond
-	portLast  = 5 * time.Second
+	// minListenRetryDelay and maxListenRetryDelay bound the backoff for opening a port.
+	minListenRetryDelay = 250 * time.Millisecond
+	maxListenRetryDelay = 5 * time.Second
 )
 
-// waits shows the operator what this process is waiting for. It logs each wait once, and lists all
-// current waits in the systemd unit's status.
-type waits struct {
+// waitReporter shows the operator what this process is waiting for. It logs each wait once, and
+// lists all current waits in the systemd unit's status.
+type waitReporter struct {
 	logger *slog.Logger
 	notify func(ctx context.Context, state ...string) error
 
-	mu  sync.Mutex        // guards the field below, and orders the notifications
-	now map[string]string // reasons, by awaited resource
+	mu      sync.Mutex        // guards the field below, and orders the notifications
+	reasons map[string]string // reasons, by awaited resource
 }
 
-func newWaits(logger *slog.Logger) *waits {
-	return &waits{logger: logger, notify: host.Notify, now: map[string]string{}}
+func newWaitReporter(logger *slog.Logger) *waitReporter {
+	return &waitReporter{logger: logger, notify: host.Notify, reasons: map[string]string{}}
 }
 
 // set records why the process is waiting for a resource. An empty reason ends the wait.
-func (w *waits) set(ctx context.Context, what, why string) {
+func (w *waitReporter) set(ctx context.Context, what, why string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	before, waited := w.now[what]
+	before, waited := w.reasons[what]
 	if before == why {
 		return
 	}
 	if why == "" {
-		delete(w.now, what)
+		delete(w.reasons, what)
 		w.logger.Info("goes on: what was waited for is there", "for", what)
 	} else {
-		w.now[what] = why
+		w.reasons[what] = why
 		if !waited {
 			w.logger.Warn("waits, and tries again by itself", "for", what, "reason", why)
 		}
@@ -58,29 +58,29 @@ func (w *waits) set(ctx context.Context, what, why string) {
 	}
 }
 
-func (w *waits) reasonsLocked() []string {
+func (w *waitReporter) reasonsLocked() []string {
 	var all []string
-	for _, what := range slices.Sorted(maps.Keys(w.now)) {
-		all = append(all, "waits: "+w.now[what])
+	for _, what := range slices.Sorted(maps.Keys(w.reasons)) {
+		all = append(all, "waits: "+w.reasons[what])
 	}
 	return all
 }
 
-// portMayCome reports whether a listen error may be temporary: another process has the port, or the
-// address is not assigned yet.
-func portMayCome(err error) bool {
+// isTemporaryListenError reports whether a listen error may be temporary: another process has the
+// port, or the address is not assigned yet.
+func isTemporaryListenError(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
 
 // open calls listen until it succeeds, fails permanently, or ctx ends.
-func (w *waits) open(ctx context.Context, what string, listen func(context.Context) (net.Listener, error)) (net.Listener, error) {
-	for wait := portFirst; ; wait = min(2*wait, portLast) {
+func (w *waitReporter) open(ctx context.Context, what string, listen func(context.Context) (net.Listener, error)) (net.Listener, error) {
+	for wait := minListenRetryDelay; ; wait = min(2*wait, maxListenRetryDelay) {
 		listener, err := listen(ctx)
 		if err == nil {
 			w.set(ctx, what, "")
 			return listener, nil
 		}
-		if !portMayCome(err) {
+		if !isTemporaryListenError(err) {
 			return nil, err
 		}
 		w.set(ctx, what, err.Error())

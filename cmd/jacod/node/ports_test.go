@@ -26,7 +26,7 @@ type fakePort struct{ net.Listener }
 func TestOpenPort(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		log := &safeBuffer{}
-		w := newWaits(slog.New(slog.NewTextHandler(log, nil)))
+		w := newWaitReporter(slog.New(slog.NewTextHandler(log, nil)))
 		var told []string
 		w.notify = func(_ context.Context, state ...string) error {
 			told = append(told, state...)
@@ -57,7 +57,7 @@ func TestOpenPort(t *testing.T) {
 }
 
 func TestOpenPortGivesUp(t *testing.T) {
-	w := newWaits(slog.New(slog.DiscardHandler))
+	w := newWaitReporter(slog.New(slog.DiscardHandler))
 	_, err := w.open(t.Context(), "http_listen", func(context.Context) (net.Listener, error) {
 		return nil, os.NewSyscallError("bind", syscall.EACCES)
 	})
@@ -74,33 +74,33 @@ func TestOpenPortGivesUp(t *testing.T) {
 	}
 }
 
-// take occupies a port until the test closes the listener.
-func take(t *testing.T, address string) net.Listener {
+// occupyPort occupies a port until the test closes the listener.
+func occupyPort(t *testing.T, address string) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
 	check(t, err)
 	return l
 }
 
-// TestStartBesideTakenPorts starts a member while its ports are in use and the network is not up.
-func TestStartBesideTakenPorts(t *testing.T) {
+// TestStartWithPortsInUse starts a member while its ports are in use and the network is not up.
+func TestStartWithPortsInUse(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
 	alice := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
 	request := &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}}
 
-	control := take(t, n.config.Listen)
+	control := occupyPort(t, n.config.Listen)
 	if _, err := n.client.Init(t.Context(), request); err == nil || !strings.Contains(err.Error(), "another process listens there") {
 		t.Errorf("init without a control port: %v", err)
 	}
 	control.Close()
 	_, err := n.client.Init(t.Context(), request)
 	check(t, err)
-	before := n.leads(t)
+	before := n.waitLeader(t)
 	n.stop(t)
 
-	control = take(t, n.config.Listen)
-	local := take(t, n.config.HTTPListen)
+	control = occupyPort(t, n.config.Listen)
+	local := occupyPort(t, n.config.HTTPListen)
 	n.config.AdvertiseAddress, n.noNetwork = "", true
 	n.start(t)
 	n.eventually(t, "a reason in status", func() bool {
@@ -111,7 +111,7 @@ func TestStartBesideTakenPorts(t *testing.T) {
 		t.Errorf("init of a member that is starting: %v", err)
 	}
 	control.Close()
-	if after := n.leads(t); after.Nodes[0].Address != before.Nodes[0].Address {
+	if after := n.waitLeader(t); after.Nodes[0].Address != before.Nodes[0].Address {
 		t.Errorf("its address was %s, now %s", before.Nodes[0].Address, after.Nodes[0].Address)
 	}
 	local.Close()

@@ -21,7 +21,7 @@ func TestQuotaLimitsEntriesPerNodeAndKind(t *testing.T) {
 	for range quotaOf(kind).entryBurst {
 		check(t, q.charge("n1", kind, 1, quotaStart))
 	}
-	if err := q.charge("n1", kind, 1, quotaStart); !errors.Is(err, rpc.ErrQuota) || !passing(err) {
+	if err := q.charge("n1", kind, 1, quotaStart); !errors.Is(err, rpc.ErrQuota) || !isTransient(err) {
 		t.Errorf("entry beyond the burst: %v, want an error that is retried", err)
 	}
 	check(t, q.charge("n2", kind, 1, quotaStart))
@@ -40,7 +40,7 @@ func TestQuotaLimitsBytes(t *testing.T) {
 	var q quotas
 	const kind = cluster.CommandKind("a-kind-without-its-own-quota")
 	limit := quotaOf(kind)
-	if err := q.charge("n1", kind, limit.maxSize+1, quotaStart); !errors.Is(err, cluster.ErrInvalid) || passing(err) {
+	if err := q.charge("n1", kind, limit.maxSize+1, quotaStart); !errors.Is(err, cluster.ErrInvalid) || isTransient(err) {
 		t.Errorf("oversized entry: %v, want an error that is not retried", err)
 	}
 	for range limit.byteBurst / limit.maxSize {

@@ -25,7 +25,8 @@ const (
 	witnessTimeout = time.Second
 	// maxWorkerWitnesses is how many workers are asked when no voter knows a leader.
 	maxWorkerWitnesses = 8
-	// refusedRaftWarningDuration is how long status shows a refused raft connection. A leader retries sooner.
+	// refusedRaftWarningDuration is how long status shows a refused raft connection. A leader
+	// retries sooner.
 	refusedRaftWarningDuration = time.Minute
 )
 
@@ -64,7 +65,7 @@ func (m *member) refusedRaftText() string {
 // count only if this node has no leader and no known voter has one: all may have been replaced.
 func (m *member) isConfirmedLeader(ctx context.Context, sender string, voters []string) bool {
 	var knownVoters, workers []string
-	for _, peer := range m.known() {
+	for _, peer := range m.knownMembers() {
 		switch {
 		case peer.Name == m.info.Node || peer.Name == sender:
 		case slices.Contains(voters, peer.Name):

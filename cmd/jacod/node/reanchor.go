@@ -16,11 +16,11 @@ import (
 // the other nodes can reanchor too.
 func (a *controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
 	m := a.member
-	source := signing.NewRecorder(m.everything())
+	source := signing.NewRecorder(m.objectSource())
 	trust, err := m.verifier.Reanchor(ctx, source, commit, operator)
 	if errors.Is(err, signing.ErrNotFound) {
 		return nil, fmt.Errorf("%w: it is neither in the evidence of this node nor in a copy of the repository here; "+
-			"begin with the node that follows the repository, %s", err, orNobody(m.syncNode()))
+			"begin with the node that follows the repository, %s", err, nodeOrPlaceholder(m.syncNode()))
 	}
 	if err != nil {
 		return nil, err
@@ -40,11 +40,11 @@ func (a *controlService) Reanchor(ctx context.Context, operator string, commit s
 	return result, nil
 }
 
-// everything returns a source for the evidence in the log and, if this node polls the repository,
+// objectSource returns a source for the evidence in the log and, if this node polls the repository,
 // for the repository's objects.
-func (m *member) everything() signing.Source {
+func (m *member) objectSource() signing.Source {
 	if syncer := m.syncer.Load(); syncer != nil {
-		return sources{m.objects, syncer}
+		return sourceChain{m.objects, syncer}
 	}
 	return m.objects
 }
@@ -57,7 +57,7 @@ func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 		if snapshot.HasObject(id) {
 			continue
 		}
-		object, err := m.everything().Object(id)
+		object, err := m.objectSource().Object(id)
 		if err != nil {
 			return err
 		}
@@ -71,11 +71,11 @@ func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 	return nil
 }
 
-// sources looks up an object in each source in turn.
-type sources []signing.Source
+// sourceChain looks up an object in each source in turn.
+type sourceChain []signing.Source
 
 // Object implements signing.Source.
-func (s sources) Object(id signing.Hash) (signing.Object, error) {
+func (s sourceChain) Object(id signing.Hash) (signing.Object, error) {
 	err := signing.ErrNotFound
 	for _, source := range s {
 		object, failed := source.Object(id)
@@ -90,7 +90,7 @@ func (s sources) Object(id signing.Hash) (signing.Object, error) {
 	return signing.Object{}, fmt.Errorf("object %s: %w", id, err)
 }
 
-func orNobody(node string) string {
+func nodeOrPlaceholder(node string) string {
 	if node == "" {
 		return "once there is one"
 	}

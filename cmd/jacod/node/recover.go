@@ -100,7 +100,7 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 		alive  []consensus.Survivor
 		errs   []error
 	)
-	known := m.known()
+	known := m.knownMembers()
 	for _, server := range servers {
 		if server.Name == m.info.Node || !slices.ContainsFunc(known, func(k rpc.MemberKey) bool { return k.Name == server.Name }) {
 			continue // its key is unknown, so it cannot be authenticated
@@ -119,7 +119,7 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 			switch {
 			case err == nil:
 				alive = append(alive, survivor)
-			case isGone(err):
+			case isUnreachable(err):
 			default:
 				errs = append(errs, err)
 			}
@@ -132,9 +132,9 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 	return alive, nil
 }
 
-// isGone reports whether err means that a node did not respond at all. A node that rejects the
+// isUnreachable reports whether err means that a node did not respond at all. A node that rejects the
 // certificate is alive: either this node was removed, or a clock is off by months.
-func isGone(err error) bool {
+func isUnreachable(err error) bool {
 	return errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, identity.ErrNotMember) && !strings.Contains(err.Error(), "certificate has expired")
 }
 
@@ -162,7 +162,7 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadir.Recovery {
 	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: m.clock().UTC(), Operator: operator}
 	keys := map[string]rpc.MemberKey{}
-	for _, member := range m.known() {
+	for _, member := range m.knownMembers() {
 		keys[member.Name] = member
 	}
 	for _, server := range plan.Servers {
@@ -189,7 +189,7 @@ func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*r
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	for {
-		if next := m.present(); next != m {
+		if next := m.activeMember(); next != m {
 			if r := next.saved.Load().Recovery; r != nil && r.Recorded {
 				return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{
 					fmt.Sprintf("Node %s leads the cluster, in epoch %d. Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", ")),
@@ -197,7 +197,7 @@ func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*r
 				}}, nil
 			}
 		}
-		if !pause(ctx, askAgain) {
+		if !pause(ctx, leaderRetryDelay) {
 			return nil, errors.New("the order to recover the cluster is on the disk, and this node does not lead yet: look at `jaco status` and at the log of jacod, and start jacod again if it has ended")
 		}
 	}
@@ -233,7 +233,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	}
 	for _, name := range lost {
 		reason := fmt.Sprintf("the cluster was recovered on %s without it", m.info.Node)
-		if err := m.proposeHere(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
+		if err := m.proposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
@@ -254,7 +254,7 @@ func (m *member) recordAddress(ctx context.Context) error {
 	}
 	expect := node.ModifyIndex
 	node.Address = m.info.Address
-	if err := m.proposeHere(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
+	if err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
 		return fmt.Errorf("record the address of this node: %w", err)
 	}
 	return nil

@@ -18,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// TestIsGone checks that a node that rejects this node does not count as lost.
-func TestIsGone(t *testing.T) {
+// TestIsUnreachable checks that a node that rejects this node does not count as lost.
+func TestIsUnreachable(t *testing.T) {
 	for want, errs := range map[bool][]error{
 		true: {
 			fmt.Errorf("it %w: connection refused", rpc.ErrUnreachable),
@@ -33,7 +33,7 @@ func TestIsGone(t *testing.T) {
 		},
 	} {
 		for _, err := range errs {
-			if isGone(err) != want {
+			if isUnreachable(err) != want {
 				t.Errorf("%q counts as gone: %v", err, !want)
 			}
 		}

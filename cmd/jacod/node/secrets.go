@@ -28,8 +28,8 @@ func (m *member) linesDirectory() string {
 	return filepath.Join(filepath.Dir(m.config.Socket), "lines", m.info.Cluster+"."+m.info.Node)
 }
 
-// derive returns the key of a unit. It succeeds only on a voter.
-func (m *member) derive(unit string) (*identity.UnitKey, error) {
+// deriveUnitKey returns the key of a unit. It succeeds only on a voter.
+func (m *member) deriveUnitKey(unit string) (*identity.UnitKey, error) {
 	snapshot := m.state.Read()
 	key, err := m.identity.UnitKey(snapshot, unit)
 	if err == nil {
@@ -46,8 +46,9 @@ func secretGeneration(s *cluster.Snapshot) uint32 {
 	return 0
 }
 
-// noVoter reports whether derive failed because this node does not have the cluster secret.
-func noVoter(err error) bool {
+// lacksClusterSecret reports whether deriveUnitKey failed because this node does not have the
+// cluster secret.
+func lacksClusterSecret(err error) bool {
 	return errors.Is(err, identity.ErrNotRecipient) || errors.Is(err, identity.ErrNoUnitSecret)
 }
 
@@ -105,7 +106,7 @@ func (u *unitKeys) Key(ctx context.Context, unit string) (agent.Key, error) {
 // key returns a unit's key from the cache, or else from a voter. A rotation of the cluster secret
 // outdates the cache, but the cached key still serves while no voter answers.
 func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, error) {
-	u.forget()
+	u.prune()
 	m := u.member
 	snapshot := m.state.Read()
 	generation := secretGeneration(snapshot)
@@ -120,8 +121,8 @@ func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, err
 	if cached != nil && cached.Generation >= generation {
 		return cached, nil
 	}
-	key, err := m.derive(unit)
-	if noVoter(err) {
+	key, err := m.deriveUnitKey(unit)
+	if lacksClusterSecret(err) {
 		err = m.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
 			if key, err = m.peers.UnitKey(ctx, voter, unit); err == nil && key.Generation < generation {
 				return fmt.Errorf("node %s does not have the new cluster secret yet", voter)
@@ -141,8 +142,8 @@ func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, err
 	return key, nil
 }
 
-// forget drops the keys that this node no longer needs.
-func (u *unitKeys) forget() {
+// prune drops the keys that this node no longer needs.
+func (u *unitKeys) prune() {
 	may := u.member.unitKeysOf(u.member.info.Node)
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -161,7 +162,7 @@ func (n peerService) UnitKey(_ context.Context, node, unit string) (*identity.Un
 	if !m.unitKeysOf(node)[unit] {
 		return nil, fmt.Errorf("%w: node %s runs nothing of deployment %s and serves no certificate of it, as far as node %s knows", rpc.ErrForbidden, node, unit, m.info.Node)
 	}
-	key, err := m.derive(unit)
+	key, err := m.deriveUnitKey(unit)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrNotFound, err)
 	}
@@ -171,7 +172,7 @@ func (n peerService) UnitKey(_ context.Context, node, unit string) (*identity.Un
 
 // Recipient implements rpc.PeerSecrets.
 func (n peerService) Recipient(_ context.Context, unit string) (string, error) {
-	key, err := n.member.derive(unit)
+	key, err := n.member.deriveUnitKey(unit)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", rpc.ErrNotFound, err)
 	}
@@ -180,11 +181,11 @@ func (n peerService) Recipient(_ context.Context, unit string) (string, error) {
 
 // Recipient implements rpc.Recipients.
 func (a *controlService) Recipient(ctx context.Context, unit string) (recipient string, err error) {
-	key, err := a.member.derive(unit)
+	key, err := a.member.deriveUnitKey(unit)
 	if err == nil {
 		return key.Recipient(), nil
 	}
-	if !noVoter(err) {
+	if !lacksClusterSecret(err) {
 		return "", err
 	}
 	err = a.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {

@@ -71,9 +71,9 @@ func (s *sealedState) apply(command cluster.Command) {
 	check(s.t, s.state.Apply(s.index, data).Err)
 }
 
-// TestUnitKeyIsForThoseWhoRunIt checks that a voter gives a unit's key only to nodes that run the
+// TestUnitKeyRequiresReplica checks that a voter gives a unit's key only to nodes that run the
 // unit.
-func TestUnitKeyIsForThoseWhoRunIt(t *testing.T) {
+func TestUnitKeyRequiresReplica(t *testing.T) {
 	s := newSealedState(t)
 	item, err := identity.SealUnitSecret(rand.Reader, map[string]string{"n1": s.one.identity.Recipient()})
 	check(t, err)
@@ -103,8 +103,8 @@ func TestUnitKeyIsForThoseWhoRunIt(t *testing.T) {
 	}
 }
 
-// TestUnitKeysAreForgotten checks that a node drops the key of a unit that it no longer runs.
-func TestUnitKeysAreForgotten(t *testing.T) {
+// TestUnusedUnitKeysAreDropped checks that a node drops the key of a unit that it no longer runs.
+func TestUnusedUnitKeysAreDropped(t *testing.T) {
 	s := newSealedState(t)
 	item, err := identity.SealUnitSecret(rand.Reader, map[string]string{"n1": s.one.identity.Recipient(), "n2": s.two.identity.Recipient()})
 	check(t, err)
@@ -124,9 +124,9 @@ func TestUnitKeysAreForgotten(t *testing.T) {
 	}
 }
 
-// TestRecipientsAreForever checks that each unit has its own recipient, which stays the same after
+// TestRecipientsSurviveRestart checks that each unit has its own recipient, which stays the same after
 // a restart.
-func TestRecipientsAreForever(t *testing.T) {
+func TestRecipientsSurviveRestart(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
 	if _, err := n.client.Recipient(t.Context(), "shop"); !errors.Is(err, rpc.ErrNotInitialized) {

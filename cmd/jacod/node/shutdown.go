@@ -19,9 +19,9 @@ type turnedOffList struct {
 	Containers []string `json:"containers"` // container IDs
 }
 
-// turnedOff returns the containers that were stopped at the last shutdown. Without this list, those
-// that exited with status 0 would count as completed.
-func (m *member) turnedOff() []string {
+// stoppedAtShutdown returns the containers that were stopped at the last shutdown. Without this
+// list, those that exited with status 0 would count as completed.
+func (m *member) stoppedAtShutdown() []string {
 	list, err := datadir.LoadNote[turnedOffList](m.config.DataDir, turnedOffFile)
 	if err != nil {
 		m.logger.Warn("not known which containers ended with the machine", "error", err)

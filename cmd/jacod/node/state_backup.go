@@ -109,7 +109,7 @@ func (m *member) writeState(directory string) error {
 		return err
 	}
 	snapshot := m.state.Read()
-	if err := m.sound.problem(snapshot); err != nil {
+	if err := m.guard.problem(snapshot); err != nil {
 		return err
 	}
 	if err := errors.Join(copyPart(datadir.IdentityDirectory), m.checkNoSecretRotationDue(snapshot)); err != nil {

@@ -19,17 +19,17 @@ const (
 	// bounds the probe itself, and is shorter so that a negative result arrives in time.
 	probeTimeout  = 2 * time.Second
 	answerTimeout = time.Second
-	// assessEvery is the minimum time between two liveness assessments.
-	assessEvery = 20 * time.Millisecond
+	// minAssessInterval is the minimum time between two liveness assessments.
+	minAssessInterval = 20 * time.Millisecond
 )
 
 // term holds the leader's soft state for one raft term.
 type term struct {
 	member     *member
-	begun      time.Time
+	startedAt  time.Time
 	elected    time.Time // the same moment on the monotonic clock
 	wake       chan struct{}
-	second     chan struct{}      // ticks with this node's own heartbeat, about once a second
+	tick       chan struct{}      // ticks with this node's own heartbeat, about once a second
 	assessing  chan struct{}      // semaphore held while an assessment runs and writes its results
 	departures cluster.Departures // used only by the reconciler
 	stale      staleFinder        // used only by the reconciler
@@ -38,17 +38,17 @@ type term struct {
 	// depends on the other.
 	admitting sync.Mutex
 
-	over <-chan struct{} // closed when the term ends
+	done <-chan struct{} // closed when the term ends
 
-	images comingImages
+	images prefetchReports
 
-	mu        sync.Mutex // guards the fields below
-	liveness  *cluster.Liveness
-	drains    cluster.Drains
-	heard     chan struct{} // closed and replaced when a heartbeat changes drains
-	massUntil time.Time
-	pressures cluster.Pressures
-	quiet     *cluster.Silences
+	mu            sync.Mutex // guards the fields below
+	liveness      *cluster.Liveness
+	drains        cluster.Drains
+	drainsChanged chan struct{} // closed and replaced when a heartbeat changes drains
+	massUntil     time.Time
+	pressures     cluster.Pressures
+	unreachable   *cluster.Silences
 }
 
 func newTerm(m *member, over <-chan struct{}) (*term, error) {
@@ -59,7 +59,7 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &term{member: m, begun: now, elected: time.Now(), over: over, liveness: liveness, wake: make(chan struct{}, 1), second: make(chan struct{}, 1), images: newComingImages(), assessing: make(chan struct{}, 1), heard: make(chan struct{}), quiet: cluster.NewSilences(time.Now())}, nil
+	return &term{member: m, startedAt: now, elected: time.Now(), done: over, liveness: liveness, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1), images: newPrefetchReports(), assessing: make(chan struct{}, 1), drainsChanged: make(chan struct{}), unreachable: cluster.NewSilences(time.Now())}, nil
 }
 
 // lead runs the leader's loops in every term in which this node is the leader.
@@ -71,41 +71,41 @@ func (m *member) lead(ctx context.Context) error {
 		// The state holds everything committed before this term.
 		index := m.state.Read().Index()
 		m.verifier.FollowLive(index)
-		m.catchUp.to(index)
+		m.catchUp.setTarget(index)
 		t, err := newTerm(m, ctx.Done())
 		if err != nil {
 			return err
 		}
 		if m.engineStatus.Load() != nil {
-			t.beat(m.heartbeat(noRound))
+			t.handleHeartbeat(m.heartbeat(noRound))
 		}
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
 		group, ctx := errgroup.WithContext(ctx)
-		for _, part := range []func(context.Context) error{t.watch, t.schedule, t.reconcile, t.tell, t.raiseFormat, t.noteDrained, t.recordRevocations, t.lookForMachines, m.syncRemote} {
+		for _, part := range []func(context.Context) error{t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained, t.recordRevocations, t.probeLostNodes, m.syncRemote} {
 			group.Go(func() error { return part(ctx) })
 		}
 		return group.Wait()
 	})
 }
 
-// beat processes a node's heartbeat.
-func (t *term) beat(hb cluster.Heartbeat) {
-	t.images.take(hb.Node, hb.Images)
+// handleHeartbeat processes a node's heartbeat.
+func (t *term) handleHeartbeat(hb cluster.Heartbeat) {
+	t.images.update(hb.Node, hb.Images)
 	t.mu.Lock()
 	t.liveness.Beat(hb, t.member.clock())
-	t.quiet.Heard(hb.Node, time.Now())
+	t.unreachable.Heard(hb.Node, time.Now())
 	if t.pressures.Beat(hb, t.member.clock()) {
 		poke(t.images.changed)
 	}
 	if t.drains.Beat(hb.Node, hb.Traffic) {
-		close(t.heard)
-		t.heard = make(chan struct{})
+		close(t.drainsChanged)
+		t.drainsChanged = make(chan struct{})
 	}
 	t.mu.Unlock()
 	poke(t.wake)
 	if hb.Node == t.member.info.Node {
-		poke(t.second)
+		poke(t.tick)
 	}
 }
 
@@ -154,8 +154,8 @@ func (t *term) status() *cluster.LeaderStatus {
 	return status
 }
 
-// watch derives the node states from received and missing heartbeats.
-func (t *term) watch(ctx context.Context) error {
+// watchLiveness derives the node states from received and missing heartbeats.
+func (t *term) watchLiveness(ctx context.Context) error {
 	probes, probing := errgroup.WithContext(ctx)
 	defer func() { _ = probes.Wait() }() // probes return no errors
 	for {
@@ -164,7 +164,7 @@ func (t *term) watch(ctx context.Context) error {
 		case <-t.wake: // this assessment covers the heartbeats received during the pause
 		default:
 		}
-		next, wanted, err := t.look(ctx)
+		next, wanted, err := t.assessNodes(ctx)
 		if err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (t *term) watch(ctx context.Context) error {
 			})
 		}
 		looked := time.Now()
-		timer := time.NewTimer(max(t.until(next), assessEvery))
+		timer := time.NewTimer(max(t.until(next), minAssessInterval))
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -185,7 +185,7 @@ func (t *term) watch(ctx context.Context) error {
 		case <-timer.C:
 		}
 		timer.Stop()
-		if early := assessEvery - time.Since(looked); early > 0 && !pause(ctx, early) {
+		if early := minAssessInterval - time.Since(looked); early > 0 && !pause(ctx, early) {
 			return ctx.Err()
 		}
 	}
@@ -201,13 +201,13 @@ func (t *term) until(next time.Time) time.Duration {
 
 // assess runs one assessment immediately, outside the watch loop.
 func (t *term) assess(ctx context.Context) error {
-	_, _, err := t.look(ctx)
+	_, _, err := t.assessNodes(ctx)
 	return err
 }
 
-// look assesses the nodes and writes the changes to the log. It returns when the next
+// assessNodes assesses the nodes and writes the changes to the log. It returns when the next
 // assessment is due, and the probes to send.
-func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe, err error) {
+func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []cluster.Probe, err error) {
 	select {
 	case t.assessing <- struct{}{}:
 		defer func() { <-t.assessing }()
@@ -225,14 +225,14 @@ func (t *term) look(ctx context.Context) (next time.Time, probes []cluster.Probe
 		if !m.permitNodeUpdate(&node) {
 			continue // the next assessment returns it again
 		}
-		err := m.proposeHere(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
+		err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
 		if err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return next, nil, fmt.Errorf("record the state of node %s: %w", node.Name, err)
 		}
 		m.logger.Info("node state", "node", node.Name, "state", string(node.State), "reason", node.Reason)
 	}
 	if len(found.Events) > 0 {
-		if err := m.proposeHere(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
+		if err := m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
 			return next, nil, fmt.Errorf("record events: %w", err)
 		}
 	}
@@ -245,7 +245,7 @@ func (t *term) probe(ctx context.Context, p cluster.Probe) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	unanswered := make(chan bool, 1)
-	go func() { unanswered <- t.member.unanswered(ctx, p.Node) }()
+	go func() { unanswered <- t.member.machineUnreachable(ctx, p.Node) }()
 	answers, err := t.member.peers.Probe(ctx, p.By, p.Node)
 	gone := <-unanswered
 	if err != nil {
@@ -266,9 +266,9 @@ func (t *term) probe(ctx context.Context, p cluster.Probe) {
 // because a node's replication progress and downtime are soft state.
 func (t *term) reconcile(ctx context.Context) error {
 	for {
-		t.makeWay(ctx)
+		t.transferIfUnfit(ctx)
 		changed := t.member.state.Changed()
-		again, err := t.step(ctx)
+		again, err := t.reconcileStep(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -286,7 +286,7 @@ func (t *term) reconcile(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-		case <-t.second:
+		case <-t.tick:
 		}
 	}
 }

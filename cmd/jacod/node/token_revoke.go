@@ -37,9 +37,9 @@ func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID st
 }
 
 // RevokeToken implements rpc.PeerLog.
-func (n networkLog) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
 	revoked, err := n.member.revoke(ctx, node, operator, nameOrID)
-	return revoked, n.member.toPeer(err)
+	return revoked, n.member.toRPCError(err)
 }
 
 // revoke revokes a token on the leader, for an operator of the given node. A voter may revoke any
@@ -79,7 +79,7 @@ func (t *term) recordRevocations(ctx context.Context) error {
 	for {
 		state, view := m.state.Changed(), m.verifier.Changed()
 		for _, command := range cluster.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
-			if err := m.proposeHere(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
+			if err := m.proposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
 				return fmt.Errorf("record the revocation of token %s: %w", command.ID, err)
 			}
 		}

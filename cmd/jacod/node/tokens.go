@@ -30,7 +30,7 @@ func (m *member) askLeader(ctx context.Context, action string, request func(lead
 		if err != nil {
 			return fmt.Errorf("cannot %s: the cluster has no leader; see `jaco status`", action)
 		}
-		if err := request(leader); !passing(err) || !pause(ctx, askAgain) {
+		if err := request(leader); !isTransient(err) || !pause(ctx, leaderRetryDelay) {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func defaultOwner(signers map[string]cluster.TokenOwner, login string) string {
 func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 	for {
 		data, err := m.verifier.Checkpoint(m.state.Read())
-		if !errors.Is(err, verifier.ErrUnsettled) || !pause(ctx, askAgain) {
+		if !errors.Is(err, verifier.ErrUnsettled) || !pause(ctx, leaderRetryDelay) {
 			return data, err
 		}
 	}

@@ -41,7 +41,7 @@ func startTokenCluster(t *testing.T) (voter, worker *testNode) {
 	alice := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
 	_, err := voter.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
-	voter.leads(t)
+	voter.waitLeader(t)
 	var join *rpc.IssuedToken
 	voter.eventually(t, "the newest log format", func() bool {
 		join, err = voter.client.IssueNamedToken(t.Context(), rpc.TokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Name: "for-n2"})
@@ -71,7 +71,7 @@ func (n *testNode) dialWithToken(t *testing.T, issued *rpc.IssuedToken) *rpc.Cli
 
 func TestTokensInCluster(t *testing.T) {
 	voter, worker := startTokenCluster(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	ci, kept := voter.issueReadToken(t, "ci"), worker.issueReadToken(t, "laptop")
 

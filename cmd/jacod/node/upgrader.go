@@ -24,12 +24,12 @@ func (m *member) openUpgrader() {
 			}
 			return nil
 		},
-		Changed: m.verifier.Changed, Look: m.lookAtVersions, Problem: m.notFollowing,
+		Changed: m.verifier.Changed, Look: m.upgradeSituation, Problem: m.healthProblem,
 		Format: func() (uint32, error) {
 			f, err := datadir.LoadFormat(m.config.DataDir, m.config.Version)
 			return f.Format, err
 		},
-		Download: upgrade.DefaultDownloader(), Record: (&reporter{member: m}).Record, Beat: m.pokeBeat,
+		Download: upgrade.DefaultDownloader(), Record: (&reporter{member: m}).Record, Beat: m.triggerHeartbeat,
 		Clock: m.clock, Logger: m.logger.With("component", "upgrade"),
 	})
 }
@@ -50,10 +50,10 @@ func (m *member) upgradeStatus() *cluster.UpgradeBeat {
 	return m.upgrader.Status()
 }
 
-// lookAtVersions collects the input for deciding which node upgrades next.
-func (m *member) lookAtVersions(context.Context) upgrade.Situation {
+// upgradeSituation collects the input for deciding which node upgrades next.
+func (m *member) upgradeSituation(context.Context) upgrade.Situation {
 	leader, _ := m.consensus.Leader()
-	now := upgrade.Situation{Nodes: m.state.Read().Nodes(), Leader: m.fromLeader(leader)}
+	now := upgrade.Situation{Nodes: m.state.Read().Nodes(), Leader: m.leaderStatus(leader)}
 	for _, server := range m.consensus.Servers() {
 		if server.Voter {
 			now.Voters = append(now.Voters, server.Name)
@@ -62,8 +62,8 @@ func (m *member) lookAtVersions(context.Context) upgrade.Situation {
 	return now
 }
 
-// notFollowing returns why this node is not Ready or lags behind the leader, or "".
-func (m *member) notFollowing(context.Context) string {
+// healthProblem returns why this node is not Ready or lags behind the leader, or "".
+func (m *member) healthProblem(context.Context) string {
 	if why := m.notReady(); why != "" {
 		return why
 	}
@@ -71,7 +71,7 @@ func (m *member) notFollowing(context.Context) string {
 	if leader == "" {
 		return "there is no leader"
 	}
-	status := m.fromLeader(leader)
+	status := m.leaderStatus(leader)
 	if status == nil {
 		return fmt.Sprintf("the leader, %s, does not answer", leader)
 	}

@@ -17,8 +17,8 @@ type usageMeter interface {
 	Usage(ctx context.Context, id string) (cpu time.Duration, memory int64, err error)
 }
 
-// meterTime bounds one round of usage sampling.
-const meterTime = 20 * time.Second
+// usageSampleTimeout bounds one round of usage sampling.
+const usageSampleTimeout = 20 * time.Second
 
 // recordUsage samples the usage of this node's replicas and routes every minute until ctx ends.
 func (m *member) recordUsage(ctx context.Context) error {
@@ -27,13 +27,13 @@ func (m *member) recordUsage(ctx context.Context) error {
 		if !pause(ctx, now.Truncate(time.Minute).Add(time.Minute).Sub(now)) {
 			return nil
 		}
-		m.noteUsage(ctx)
+		m.sampleUsage(ctx)
 	}
 }
 
-// noteUsage takes one sample. A source that does not respond leaves a gap in its series.
-func (m *member) noteUsage(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, meterTime)
+// sampleUsage takes one sample. A source that does not respond leaves a gap in its series.
+func (m *member) sampleUsage(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, usageSampleTimeout)
 	defer cancel()
 	if meter, able := m.engine.(usageMeter); able {
 		for _, r := range m.state.Read().ReplicasOnNode(m.info.Node) {
@@ -41,14 +41,14 @@ func (m *member) noteUsage(ctx context.Context) {
 				continue
 			}
 			if cpu, memory, err := meter.Usage(ctx, r.ContainerID); err == nil {
-				m.usage.replica(&r, m.clock(), cpu, memory)
+				m.usage.addReplicaSample(&r, m.clock(), cpu, memory)
 			}
 		}
 	}
 	if families, err := EdgeMetrics(m.config.Edge.Socket).Gather(); err == nil && len(families) > 0 {
-		m.usage.count(m.info.Node, m.clock(), routeCounts(families))
+		m.usage.addRouteSample(m.info.Node, m.clock(), routeCounts(families))
 	}
-	m.usage.forget(m.clock())
+	m.usage.prune(m.clock())
 }
 
 // routeCounts extracts the request and error counts of each route from the edge's metrics.
@@ -78,7 +78,7 @@ func routeCounts(families []*dto.MetricFamily) map[routeKey]routeCount {
 // Usage implements rpc.Log. It merges the usage records of all nodes.
 func (a *controlService) Usage(ctx context.Context, deployment string) (*cluster.Usage, error) {
 	m := a.member
-	usage := m.usage.of(deployment)
+	usage := m.usage.forDeployment(deployment)
 	var mu sync.Mutex // guards usage
 	var group errgroup.Group
 	for _, node := range m.state.Read().Nodes() {
@@ -106,5 +106,5 @@ func (a *controlService) Usage(ctx context.Context, deployment string) (*cluster
 
 // Usage implements rpc.PeerData.
 func (n peerService) Usage(_ context.Context, deployment string) (*cluster.Usage, error) {
-	return n.member.usage.of(deployment), nil
+	return n.member.usage.forDeployment(deployment), nil
 }

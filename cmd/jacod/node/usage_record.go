@@ -10,9 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// maxUsages limits the number of replicas in the record. A job that runs every minute creates 1,440
-// replicas a day.
-const maxUsages = 4096
+// maxUsageReplicas limits the number of replicas in the record. A job that runs every minute
+// creates 1,440 replicas a day.
+const maxUsageReplicas = 4096
 
 // usageRecord holds one day of per-minute usage for this node's replicas and routes. It is kept
 // only in memory.
@@ -49,22 +49,23 @@ func minuteBefore(now time.Time) time.Time {
 	return now.UTC().Truncate(time.Minute).Add(-time.Minute)
 }
 
-// extend pads a series that begins at start with -1, so that the next appended value is for minute.
-func extend[V int64 | float64](series []V, start, minute time.Time) []V {
+// padSeries pads a series that begins at start with -1, so that the next appended value is for minute.
+func padSeries[V int64 | float64](series []V, start, minute time.Time) []V {
 	for length := int(minute.Sub(start) / time.Minute); len(series) < length; {
 		series = append(series, -1)
 	}
 	return series
 }
 
-// older returns how many values of a series that begins at start are more than a day old at minute.
-func older(start, minute time.Time) int {
+// expiredValues returns how many values of a series that begins at start are more than a day old at
+// minute.
+func expiredValues(start, minute time.Time) int {
 	return max(0, int(minute.Sub(start)/time.Minute)+1-int(cluster.UsageSpan/time.Minute))
 }
 
-// replica records a sample for a replica. cpu is the cumulative CPU time since its container
+// addReplicaSample records a sample for a replica. cpu is the cumulative CPU time since its container
 // started.
-func (u *usageRecord) replica(r *cluster.Replica, now time.Time, cpu time.Duration, memory int64) {
+func (u *usageRecord) addReplicaSample(r *cluster.Replica, now time.Time, cpu time.Duration, memory int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	minute := minuteBefore(now)
@@ -86,14 +87,14 @@ func (u *usageRecord) replica(r *cluster.Replica, now time.Time, cpu time.Durati
 		cores = float64((cpu-use.cpu)*10_000/took) / 10_000
 	}
 	use.cpu, use.at = cpu, now
-	drop := older(use.Start, minute)
-	use.CPU = append(extend(use.CPU, use.Start, minute), cores)[drop:]
-	use.Memory = append(extend(use.Memory, use.Start, minute), memory)[drop:]
+	drop := expiredValues(use.Start, minute)
+	use.CPU = append(padSeries(use.CPU, use.Start, minute), cores)[drop:]
+	use.Memory = append(padSeries(use.Memory, use.Start, minute), memory)[drop:]
 	use.Start = use.Start.Add(time.Duration(drop) * time.Minute)
 }
 
-// count records a sample of the routes' counters, which are cumulative since the edge started.
-func (u *usageRecord) count(node string, now time.Time, counts map[routeKey]routeCount) {
+// addRouteSample records a sample of the routes' counters, which are cumulative since the edge started.
+func (u *usageRecord) addRouteSample(node string, now time.Time, counts map[routeKey]routeCount) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	minute, first := minuteBefore(now), u.routesAt.IsZero()
@@ -116,15 +117,15 @@ func (u *usageRecord) count(node string, now time.Time, counts map[routeKey]rout
 			since = counted
 		}
 		use.counted = counted
-		drop := older(use.Start, minute)
-		use.Requests = append(extend(use.Requests, use.Start, minute), since.requests)[drop:]
-		use.Errors = append(extend(use.Errors, use.Start, minute), since.errors)[drop:]
+		drop := expiredValues(use.Start, minute)
+		use.Requests = append(padSeries(use.Requests, use.Start, minute), since.requests)[drop:]
+		use.Errors = append(padSeries(use.Errors, use.Start, minute), since.errors)[drop:]
 		use.Start = use.Start.Add(time.Duration(drop) * time.Minute)
 	}
 }
 
-// forget drops series that ended more than a day ago, and the oldest replicas beyond maxUsages.
-func (u *usageRecord) forget(now time.Time) {
+// prune drops series that ended more than a day ago, and the oldest replicas beyond maxUsageReplicas.
+func (u *usageRecord) prune(now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	limit := now.Add(-cluster.UsageSpan)
@@ -132,16 +133,16 @@ func (u *usageRecord) forget(now time.Time) {
 	maps.DeleteFunc(u.routes, func(_ routeKey, r *routeUse) bool {
 		return r.Start.Add(time.Duration(len(r.Requests)) * time.Minute).Before(limit)
 	})
-	if len(u.replicas) > maxUsages {
+	if len(u.replicas) > maxUsageReplicas {
 		byAge := slices.SortedFunc(maps.Keys(u.replicas), func(a, b string) int { return u.replicas[a].at.Compare(u.replicas[b].at) })
-		for _, container := range byAge[:len(byAge)-maxUsages] {
+		for _, container := range byAge[:len(byAge)-maxUsageReplicas] {
 			delete(u.replicas, container)
 		}
 	}
 }
 
-// of returns a copy of a deployment's usage.
-func (u *usageRecord) of(deployment string) *cluster.Usage {
+// forDeployment returns a copy of a deployment's usage.
+func (u *usageRecord) forDeployment(deployment string) *cluster.Usage {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	usage := &cluster.Usage{Deployment: deployment, Replicas: []cluster.ReplicaUsage{}, Routes: []cluster.RouteUsage{}, Missing: []string{}}

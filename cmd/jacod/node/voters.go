@@ -11,13 +11,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
-// step makes at most one membership change, and reports whether another may be due.
-func (t *term) step(ctx context.Context) (again bool, err error) {
+// reconcileStep makes at most one membership change, and reports whether another may be due.
+func (t *term) reconcileStep(ctx context.Context) (again bool, err error) {
 	m := t.member
 	servers, snapshot, view, now := m.consensus.Servers(), m.state.Read(), m.verifier.View(), m.clock()
 	members := consensus.Members{
 		Leader: m.info.Node, Index: snapshot.Index(), Nodes: snapshot.Nodes(), View: view,
-		Heard: t.soft(), Term: now.Sub(t.begun), Leaving: t.departures.Due(snapshot, view, now),
+		Heard: t.soft(), Term: now.Sub(t.startedAt), Leaving: t.departures.Due(snapshot, view, now),
 	}
 	if servers == nil || len(members.Nodes) == 0 {
 		return false, nil
@@ -26,16 +26,16 @@ func (t *term) step(ctx context.Context) (again bool, err error) {
 		Servers: servers, Candidates: members.Candidates(), Leader: m.info.Node, LeaderIndex: m.consensus.LastIndex(),
 	})
 	if found {
-		return true, t.change(ctx, servers, change)
+		return true, t.applyChange(ctx, servers, change)
 	}
-	if err := t.seal(ctx, consensus.Voters(servers)); err != nil {
+	if err := t.encryptToVoters(ctx, consensus.Voters(servers)); err != nil {
 		return false, err
 	}
 	name, found := members.Dismissed(servers)
 	if !found {
 		return t.rotateKeys(ctx, consensus.Voters(servers))
 	}
-	err = m.proposeHere(ctx, &cluster.RemoveNode{Name: name, Reason: "cluster.yaml of " + view.Commit.Short() + " removes it"})
+	err = m.proposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: "cluster.yaml of " + view.Commit.Short() + " removes it"})
 	if err != nil {
 		return false, fmt.Errorf("remove node %s: %w", name, err)
 	}
@@ -43,12 +43,12 @@ func (t *term) step(ctx context.Context) (again bool, err error) {
 	return true, nil
 }
 
-// change applies a change to the raft configuration. The voters' secrets are encrypted to a node
+// applyChange applies a change to the raft configuration. The voters' secrets are encrypted to a node
 // before it is promoted. After a demotion, a later step re-encrypts them without that node.
-func (t *term) change(ctx context.Context, servers []consensus.Server, change consensus.Change) error {
+func (t *term) applyChange(ctx context.Context, servers []consensus.Server, change consensus.Change) error {
 	m := t.member
 	if change.Kind == consensus.ChangePromote {
-		if err := t.seal(ctx, append(consensus.Voters(servers), change.Node)); err != nil {
+		if err := t.encryptToVoters(ctx, append(consensus.Voters(servers), change.Node)); err != nil {
 			return err
 		}
 	}
@@ -59,15 +59,15 @@ func (t *term) change(ctx context.Context, servers []consensus.Server, change co
 	if change.Kind == consensus.ChangeTransfer {
 		return nil
 	}
-	return m.proposeHere(ctx, &cluster.RecordEvents{Events: []cluster.Event{{
+	return m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: []cluster.Event{{
 		Type: cluster.EventVoters, Node: change.Node, Message: change.String(),
 	}}})
 }
 
-// seal re-encrypts the voters' secrets to exactly the given voters. It also creates the cluster
-// secret if the cluster predates it. That happens only once, because the leader has applied all
-// earlier entries and a deposed leader cannot commit.
-func (t *term) seal(ctx context.Context, voters []string) error {
+// encryptToVoters re-encrypts the voters' secrets to exactly the given voters. It also creates the
+// cluster secret if the cluster predates it. That happens only once, because the leader has applied
+// all earlier entries and a deposed leader cannot commit.
+func (t *term) encryptToVoters(ctx context.Context, voters []string) error {
 	m, snapshot := t.member, t.member.state.Read()
 	recipients := identity.SealKeys(snapshot, voters)
 	items, err := m.identity.Reseal(snapshot.SealedItems(), recipients)
@@ -84,16 +84,16 @@ func (t *term) seal(ctx context.Context, voters []string) error {
 	if len(items) == 0 {
 		return nil
 	}
-	return m.proposeHere(ctx, &cluster.PutSealed{Items: items})
+	return m.proposeAsLeader(ctx, &cluster.PutSealed{Items: items})
 }
 
 func sameRecipients(names []string, recipients map[string]string) bool {
 	return identity.SealedTo(names, recipients)
 }
 
-// retire removes a node that has lost its log from the raft configuration. If it returned with its
-// old role, it could vote twice in one term.
-func (t *term) retire(ctx context.Context, name string) error {
+// removeFromRaft removes a node that has lost its log from the raft configuration. If it returned
+// with its old role, it could vote twice in one term.
+func (t *term) removeFromRaft(ctx context.Context, name string) error {
 	c := t.member.consensus
 	for _, s := range c.Servers() {
 		if s.Name != name {

@@ -1,0 +1,336 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// genesisJob passes an init request to the goroutine that owns the member.
+type genesisJob struct {
+	request *rpc.InitRequest
+	result  *rpc.InitResult // set before done receives a value
+	done    chan error
+}
+
+// genesisTimeout bounds a new cluster's first election and first log entries.
+const genesisTimeout = 30 * time.Second
+
+// Names of encrypted items in the state.
+const (
+	sealedCredential = cluster.SealedRepoCredential
+)
+
+// Init implements rpc.Initializer.
+func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitResult, error) {
+	if err := d.checkNoCluster(); err != nil {
+		return nil, err
+	}
+	job := genesisJob{request: request, result: new(rpc.InitResult), done: make(chan error, 1)}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case d.genesis <- job:
+	}
+	// Ignore ctx: an init that has started always runs to success or failure.
+	if err := <-job.done; err != nil {
+		return nil, err
+	}
+	return job.result, nil
+}
+
+// runGenesis creates the cluster and starts its first member. On success, wait blocks until the
+// member stops and returns the result of its Run. On failure, all changes are undone.
+func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, wait func() error, err error) {
+	dataDir := d.config.DataDir
+	port, notes, err := d.prepareBootstrap(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = port.Close() // the member may have closed it already
+		}
+	}()
+	if err := datadir.BeginInit(dataDir); err != nil {
+		return nil, nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, datadir.AbandonInit(dataDir))
+		}
+	}()
+	g := &genesis{daemon: d, request: job.request, result: job.result}
+	defer func() {
+		// This failure does not justify undoing the init.
+		if err := g.close(); err != nil {
+			d.logger.Warn("cannot close the repository after init", "error", err)
+		}
+	}()
+	if err := g.prepare(ctx); err != nil {
+		return nil, nil, err
+	}
+	if m, err = d.openMember(g.info, port); err != nil {
+		return nil, nil, err
+	}
+	if err := m.consensus.Bootstrap(); err != nil {
+		return nil, nil, errors.Join(err, m.Close())
+	}
+	runContext, stop := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- m.Run(runContext) }()
+	wait = func() error {
+		defer stop()
+		return <-ended
+	}
+	if err := g.propose(runContext, m); err != nil {
+		stop()
+		return nil, nil, errors.Join(err, wait())
+	}
+	if err := errors.Join(datadir.SaveMembership(dataDir, g.info), datadir.EndInit(dataDir)); err != nil {
+		stop()
+		return nil, nil, errors.Join(err, wait())
+	}
+	job.result.Lines = append(job.result.Lines, notes...)
+	return m, wait, nil
+}
+
+// genesis holds the intermediate results of one init.
+type genesis struct {
+	daemon  *Node
+	request *rpc.InitRequest
+	result  *rpc.InitResult
+
+	info      datadir.Membership
+	meta      cluster.Meta
+	node      cluster.Node
+	authority *identity.Authority
+	identity  *identity.Identity
+	evidence  []cluster.StoredObject
+	// repository is open until the end of init.
+	repository *gitsync.Opened
+}
+
+func (g *genesis) close() error {
+	if g.repository == nil {
+		return nil
+	}
+	return g.repository.Close()
+}
+
+// clusterNamePattern matches valid values of --cluster.
+var clusterNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+// prepare validates the request and creates everything on disk except the raft log.
+func (g *genesis) prepare(ctx context.Context) error {
+	d, request := g.daemon, g.request
+	if !clusterNamePattern.MatchString(request.ClusterName) {
+		return fmt.Errorf("cluster name %q: want letters, digits, dots, dashes and underscores, at most 63", request.ClusterName)
+	}
+	pool, note, err := d.choosePool(request.Pool)
+	if err != nil {
+		return err
+	}
+	var id [8]byte
+	if _, err := rand.Read(id[:]); err != nil {
+		return fmt.Errorf("draw a cluster id: %w", err)
+	}
+	g.info = datadir.Membership{Cluster: hex.EncodeToString(id[:]), Node: d.config.Name, Address: d.address}
+	repo, src, anchor, err := g.openRepository(ctx)
+	if err != nil {
+		return err
+	}
+	g.info.Branch = repo.Branch
+	trust, err := g.pin(src, anchor)
+	if err != nil {
+		return err
+	}
+	if g.authority, err = identity.NewAuthority(g.info.Cluster, d.clock(), rand.Reader); err != nil {
+		return err
+	}
+	if g.identity, err = datadir.Identity(d.config.DataDir, d.clock).Create(g.authority, d.config.Name); err != nil {
+		return err
+	}
+	g.meta = cluster.Meta{ID: g.info.Cluster, Name: request.ClusterName, CA: g.authority.CertificatePEM(), Repo: repo, Anchor: anchor, Pool: pool}
+	g.node = cluster.Node{
+		Name: d.config.Name, Address: d.address, CertificateKey: g.identity.KeyHash(), SealKey: g.identity.Recipient(),
+		State: cluster.NodeNotReady, Reason: "starting", Version: d.config.Version,
+	}
+	*g.result = rpc.InitResult{ClusterID: g.info.Cluster, Repo: repo.URL, Branch: repo.Branch, Anchor: anchor.String()}
+	g.result.Lines = slices.Concat(trustLines(trust), note, g.nextSteps())
+	return nil
+}
+
+// openRepository creates the embedded repository, or fetches the requested one. It also returns the
+// anchor.
+func (g *genesis) openRepository(ctx context.Context) (cluster.Repo, signing.Source, signing.Hash, error) {
+	d, request := g.daemon, g.request
+	repo := cluster.Repo{URL: request.Repo, Branch: request.Branch, KnownHosts: request.KnownHosts}
+	if repo.Branch == "" {
+		repo.Branch = "main"
+	}
+	if request.Repo == "" {
+		files, err := firstFiles(request)
+		if err != nil {
+			return repo, nil, signing.Hash{}, err
+		}
+		repo.URL, repo.Owner = filepath.Join(d.config.DataDir, datadir.RepoDirectory), d.config.Name
+		_, err = gitsync.CreateEmbedded(repo.URL, repo.Branch, files, "Pin who may sign", d.clock(), d.config.Group)
+		if err != nil {
+			return repo, nil, signing.Hash{}, fmt.Errorf("make the embedded repository: %w", err)
+		}
+	} else if filepath.IsAbs(request.Repo) {
+		repo.Owner = d.config.Name
+	}
+	source := gitsync.Repository{
+		URL: repo.URL, Branch: repo.Branch,
+		Credentials: gitsync.Credentials{SSHKey: request.SSHKey, Token: request.Token, KnownHosts: request.KnownHosts},
+	}
+	if err := source.Validate(); err != nil { // its errors redact credentials in the URL
+		return repo, nil, signing.Hash{}, err
+	}
+	opened, err := gitsync.OpenSource(ctx, source, filepath.Join(d.config.DataDir, datadir.MirrorDirectory))
+	if err != nil {
+		return repo, nil, signing.Hash{}, fmt.Errorf("open %s: %w", repo.URL, err)
+	}
+	g.repository = opened
+	anchor, err := chooseAnchor(request, opened)
+	return repo, opened, anchor, err
+}
+
+// openedSource is the part of a repository that init uses.
+type openedSource interface {
+	signing.Source
+	Head() signing.Hash
+	Contains(head signing.Hash, prefix string) (bool, error)
+}
+
+// chooseAnchor returns the requested commit, which must be in the branch's history. It returns the
+// tip for "tip" and for an embedded repository.
+func chooseAnchor(request *rpc.InitRequest, opened openedSource) (signing.Hash, error) {
+	head := opened.Head()
+	if request.Repo == "" || request.Anchor == "tip" {
+		return head, nil
+	}
+	anchor, err := signing.ParseHash(request.Anchor)
+	if err != nil {
+		return anchor, fmt.Errorf("anchor: %w; give the full hash, or tip", err)
+	}
+	found, err := opened.Contains(head, anchor.String())
+	if err != nil {
+		return anchor, fmt.Errorf("anchor: %w", err)
+	}
+	if !found {
+		return anchor, fmt.Errorf("anchor %s is not in the history of branch %s, whose tip is %s", anchor.Short(), request.Branch, head.Short())
+	}
+	return anchor, nil
+}
+
+// pin writes the trust store for the anchor. The objects that it reads become the cluster's initial
+// evidence.
+func (g *genesis) pin(src signing.Source, anchor signing.Hash) (*signing.Trust, error) {
+	recorder := signing.NewRecorder(src)
+	trust, err := verifier.PinAnchor(filepath.Join(g.daemon.config.DataDir, datadir.TrustDirectory), g.info.Cluster, recorder, anchor)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range recorder.IDs() {
+		object, err := src.Object(id)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", id.Short(), err)
+		}
+		g.evidence = append(g.evidence, cluster.StoredObject{ID: id, Object: object})
+	}
+	return trust, nil
+}
+
+// propose writes the first entries of the log.
+func (g *genesis) propose(ctx context.Context, m *member) error {
+	ctx, cancel := context.WithTimeout(ctx, genesisTimeout)
+	defer cancel()
+	if _, _, err := m.consensus.WaitLeader(ctx); err != nil {
+		return fmt.Errorf("wait for the first election: %w", err)
+	}
+	items, err := g.seal()
+	if err != nil {
+		return err
+	}
+	// The format comes before the first claim: verifier.PinAnchor pins the newest approval rules.
+	commands := []cluster.Command{&cluster.InitCluster{Meta: g.meta, Node: g.node}, &cluster.SetFormat{Format: cluster.FormatNewest}}
+	for _, chunk := range chunkObjects(g.evidence) {
+		commands = append(commands, &cluster.PutObjects{Objects: chunk})
+	}
+	commands = append(commands, &cluster.PutSealed{Items: items})
+	for _, command := range commands {
+		if err := m.propose(ctx, command); err != nil {
+			return fmt.Errorf("write the first entries: %s: %w", command.Kind(), err)
+		}
+	}
+	return nil
+}
+
+// seal encrypts the secrets that a leader needs to the first voter: the CA key, the cluster secret
+// and the repository credential.
+func (g *genesis) seal() ([]cluster.SealedItem, error) {
+	recipients := map[string]string{g.node.Name: g.node.SealKey}
+	key, err := g.authority.KeyPEM()
+	if err != nil {
+		return nil, err
+	}
+	item, err := identity.Seal(cluster.SealedCAKey, key, recipients)
+	if err != nil {
+		return nil, err
+	}
+	items := []cluster.SealedItem{item}
+	if item, err = identity.SealUnitSecret(rand.Reader, recipients); err != nil {
+		return nil, err
+	}
+	items = append(items, item)
+	credential, err := encodeCredential(g.request.SSHKey, g.request.Token)
+	if err != nil || credential == nil {
+		return items, err
+	}
+	if item, err = identity.Seal(sealedCredential, credential, recipients); err != nil {
+		return nil, err
+	}
+	return append(items, item), nil
+}
+
+// trustLines lists the pinned signers and keys, so that the operator sees what the cluster trusts.
+func trustLines(trust *signing.Trust) []string {
+	lines := []string{fmt.Sprintf("Pinned trust.yaml version %d:", trust.Version)}
+	for _, signer := range trust.Signers {
+		var keys []string
+		for _, key := range signer.Keys {
+			keys = append(keys, key.Fingerprint+" ("+key.Kind+")")
+		}
+		lines = append(lines, fmt.Sprintf("  %s: %s", signer.Name, strings.Join(keys, ", ")))
+	}
+	return lines
+}
+
+func (g *genesis) nextSteps() []string {
+	if g.request.Repo != "" {
+		return []string{"Nothing is deployed yet: the next signed commit on the branch is."}
+	}
+	return append([]string{
+		"Next: clone the repository, add deployments/NAME/compose.yaml, commit it signed, and push:",
+		"  git clone -b " + g.result.Branch + " " + g.result.Repo,
+		"If you are not root, run this first: git config --global --add safe.directory " + g.result.Repo,
+	}, mergeSteps(g.request.Merges)...)
+}

@@ -1,0 +1,177 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+)
+
+// joinJob passes a join request to the goroutine that owns the member.
+type joinJob struct {
+	request *rpc.JoinClusterRequest
+	result  *rpc.JoinClusterResult // set before done receives a value
+	done    chan error
+}
+
+const (
+	// admitTimeout bounds the admission request, including retries.
+	admitTimeout = 30 * time.Second
+	// replicationTimeout is how long the join command waits for the log to be replicated and verified.
+	// After that, replication continues in the background.
+	replicationTimeout = 60 * time.Second
+	// clockWarningOffset is the clock offset at which a join prints a warning.
+	clockWarningOffset = 5 * time.Second
+)
+
+// JoinCluster implements rpc.Joiner.
+func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest) (*rpc.JoinClusterResult, error) {
+	if err := d.checkNoCluster(); err != nil {
+		return nil, err
+	}
+	job := joinJob{request: request, result: new(rpc.JoinClusterResult), done: make(chan error, 1)}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case d.joins <- job:
+	}
+	if err := <-job.done; err != nil { // a started join always runs to success or failure
+		return nil, err
+	}
+	m := d.member.Load()
+	if m == nil {
+		return nil, errors.New("this node stopped while it joined")
+	}
+	job.result.Lines = append(m.awaitReplication(ctx), job.result.Lines...)
+	return job.result, nil
+}
+
+// runJoin gets this node admitted and opens its stores. On failure, all local changes are undone.
+func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) {
+	dataDir := d.config.DataDir
+	port, notes, err := d.prepareBootstrap(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = port.Close() // the member may have closed it already
+		}
+	}()
+	if err := datadir.BeginInit(dataDir); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, datadir.AbandonInit(dataDir))
+		}
+	}()
+	token := job.request.Token
+	client := rpc.NewJoinClient(job.request.Server, d.clock)
+	client.Dial = d.machine.Dial
+	client.Port = listenAddress(d.config.Listen).Port()
+	hello, err := client.Hello(ctx, token)
+	if err != nil {
+		return nil, err
+	}
+	if way := hello.Way; way.Unreached != "" && net.JoinHostPort(way.Seen, strconv.Itoa(int(client.Port))) == d.address {
+		return nil, fmt.Errorf("%s does not reach the control port of this node at %s (%s): open it in the firewalls between the two; the token is still good",
+			job.request.Server, d.address, way.Unreached)
+	}
+	if off := hello.Way.Behind; off.Abs() >= clockWarningOffset {
+		notes = append(notes, fmt.Sprintf("Worth mending, clock: it is %s off that of %s: timedatectl set-ntp true", off.Abs().Round(time.Second), job.request.Server))
+	}
+	record, err := verifier.PinCheckpoint(filepath.Join(dataDir, datadir.TrustDirectory), hello.Checkpoint, token.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	if record.ClusterID != hello.ClusterID {
+		return nil, fmt.Errorf("%s names itself cluster %s, and its checkpoint is of cluster %s", job.request.Server, hello.ClusterID, record.ClusterID)
+	}
+	if record.Branch != hello.Branch { // require_target is checked against the branch
+		return nil, fmt.Errorf("%s says that the cluster follows the branch %q, and its checkpoint that it is %q", job.request.Server, hello.Branch, record.Branch)
+	}
+	// Check the routes before the token is used up.
+	pool := poolOrDefault(hello.Pool)
+	if err := d.checkRoutes(pool, "take them away from this host, or give it other ones; the token is still good"); err != nil {
+		return nil, err
+	}
+	candidate, err := identity.NewCandidate(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	admission, err := d.requestAdmission(ctx, client, token, candidate)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := datadir.Identity(dataDir, d.clock).Admit(candidate, d.config.Name, hello.Authority, admission.Certificate); err != nil {
+		return nil, err
+	}
+	info := datadir.Membership{
+		Cluster: record.ClusterID, Node: d.config.Name, Address: d.address, Branch: record.Branch,
+		Joining: true, Peers: admission.Members,
+	}
+	if err := errors.Join(datadir.SaveMembership(dataDir, info), datadir.EndInit(dataDir)); err != nil {
+		return nil, err
+	}
+	*job.result = rpc.JoinClusterResult{ClusterID: info.Cluster, ClusterName: hello.ClusterName, Node: info.Node, Lines: notes}
+	return d.openMember(info, port)
+}
+
+// requestAdmission sends the join request. It retries the identical request if the response may
+// have been lost.
+func (d *Node) requestAdmission(ctx context.Context, client *rpc.JoinClient, token rpc.Token, candidate *identity.Candidate) (*rpc.Admission, error) {
+	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
+	defer cancel()
+	request, err := rpc.NewJoinRequest(token, candidate, d.config.Name, d.address, d.config.Version)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		admission, err := client.Join(ctx, token, request)
+		if !errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, rpc.ErrNotLeader) || !pause(ctx, time.Second) {
+			return admission, err
+		}
+	}
+}
+
+// awaitReplication waits until this node has received and verified the log, and returns the outcome
+// as lines for the operator.
+func (m *member) awaitReplication(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, replicationTimeout)
+	defer cancel()
+	for {
+		state, views := m.state.Changed(), m.verifier.Changed()
+		if problem := m.verifier.Problem(); errors.Is(problem, verifier.ErrForeignHistory) {
+			return []string{"This node runs nothing: " + problem.Error()}
+		}
+		if view := m.verifier.View(); view != nil && m.isCurrent() {
+			return []string{fmt.Sprintf("Verified up to commit %s under its own trust.", view.Commit.Short())}
+		}
+		select {
+		case <-ctx.Done():
+			return []string{"The cluster's log has not come whole yet: watch `jaco status nodes`."}
+		case <-state:
+		case <-views:
+		case <-m.current:
+		}
+	}
+}
+
+func (m *member) isCurrent() bool {
+	select {
+	case <-m.current:
+		return true
+	default:
+		return false
+	}
+}

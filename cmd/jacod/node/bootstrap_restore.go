@@ -1,0 +1,290 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// restoreJob passes a restore request to the goroutine that owns the member.
+type restoreJob struct {
+	directory string // holds the verified copy of the state
+	about     savedState
+	operator  string
+	notes     *[]string // preflight warnings; set before done receives a value
+	done      chan error
+}
+
+// newerBackupThreshold is how much newer another backup must be for the operator to be told about it.
+const newerBackupThreshold = 10 * time.Minute
+
+// Restore implements rpc.Initializer.
+func (d *Node) Restore(ctx context.Context, operator string, request *rpc.RestoreRequest) (*rpc.RestoreResult, error) {
+	if err := d.checkNoCluster(); err != nil {
+		return nil, fmt.Errorf("nothing was changed: %w: a cluster is restored on a machine that belongs to none", err)
+	}
+	if !d.restoring.TryLock() {
+		return nil, errors.New("a cluster is being restored on this node already: wait for that")
+	}
+	defer d.restoring.Unlock()
+	var result *rpc.RestoreResult
+	var notes []string
+	err := withDirectory(d.config.DataDir, "restore", func(directory string) error {
+		target, err := desired.ParseBackupTarget(request.Target)
+		if err != nil {
+			return err
+		}
+		found, err := stateRepositories(target)
+		if err != nil {
+			return err
+		}
+		chosen, lines, err := d.fetchState(ctx, found, request, directory)
+		if errors.Is(err, archive.ErrPassword) {
+			err = fmt.Errorf("%w (`jaco bootstrap backup key` printed it)", err)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", found.top, err)
+		}
+		about, err := readState(directory, d.clock)
+		if errors.Is(err, errBadState) {
+			return fmt.Errorf("%w; take an earlier one: --before %s", err, chosen.At.Add(-time.Minute).UTC().Format(rpc.MinuteFormat))
+		}
+		if err != nil {
+			return err
+		}
+		result = &rpc.RestoreResult{Backup: chosen.ID, Lines: append(d.restoreLines(&about), lines...)}
+		if !request.Confirmed {
+			return nil
+		}
+		job := restoreJob{directory: directory, about: about, operator: operator, notes: &notes, done: make(chan error, 1)}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case d.restores <- job:
+		}
+		return <-job.done // a started restore always runs to success or failure
+	})
+	if err != nil || !request.Confirmed {
+		return result, err
+	}
+	lines, err := d.awaitRestored(ctx)
+	result.Lines = slices.Concat(lines, notes)
+	return result, err
+}
+
+// stateRepositories returns the repositories that may hold backups of a cluster's state, for a
+// target whose secrets are in plaintext.
+func stateRepositories(t *desired.BackupTarget) (*repositories, error) {
+	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
+	if err != nil {
+		return nil, err
+	}
+	r := &repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, top: top}
+	r.targetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
+	passwords, err := new(backupTargetKeys).repositoryPasswords(r.targetPasswords, cluster.StateBackup)
+	r.setPasswords(passwords)
+	return r, err
+}
+
+// fetchState restores the requested backup into a directory. It also returns notes for the operator.
+func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
+	client := archive.New(thisProgram, filepath.Join(d.config.DataDir, "backup"), archive.Config{})
+	var lines []string
+	all, err := r.list(ctx, client, r.keys())
+	switch {
+	case len(all) == 0 && err != nil:
+		return archive.Snapshot{}, nil, err
+	case len(all) == 0:
+		return archive.Snapshot{}, nil, errors.New("this password opens no backup of a cluster's state: give the target that backup.cluster of cluster.yaml names, and the password that `jaco bootstrap backup key` printed last")
+	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
+		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
+	}
+	chosen, err := chooseState(all, d.config.Name, request)
+	if err != nil {
+		return chosen, nil, err
+	}
+	newer := map[string]time.Time{}
+	for _, s := range all {
+		if s.Source.Cluster == chosen.Source.Cluster && s.At.Sub(chosen.At) > newerBackupThreshold {
+			newer[s.Source.Volume] = s.At
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(newer)) {
+		lines = append(lines, fmt.Sprintf("There is a newer backup, of node %s as of %s.", node, newer[node].UTC().Format(time.DateTime)))
+	}
+	id, err := parseBackupID(chosen.ID)
+	if err != nil {
+		return chosen, nil, err
+	}
+	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
+		return client.RestoreFiles(ctx, place, id.snapshot, directory)
+	})
+}
+
+// chooseState selects the requested backup from all, which must be sorted by time.
+func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreRequest) (chosen archive.Snapshot, err error) {
+	own, others := map[string]bool{}, map[string]bool{}
+	var first time.Time
+	for _, s := range all {
+		switch {
+		case request.Cluster != "" && s.Source.Cluster != request.Cluster:
+			continue
+		case s.Source.Volume != node:
+			others[s.Source.Volume] = true
+			continue
+		}
+		own[s.Source.Cluster] = true
+		if first.IsZero() {
+			first = s.At
+		}
+		if request.Backup == s.ID || request.Backup == "" && (request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))) {
+			chosen = s
+		}
+	}
+	switch {
+	case len(own) == 0 && len(others) == 0:
+		return chosen, errors.New("there is no backup of a cluster's state: give the target that backup.cluster of cluster.yaml names")
+	case len(own) == 0:
+		return chosen, fmt.Errorf("there is no backup of node %s, but of %s: set name in jacod.yaml to one of them, and restart jacod and jacod-edge", node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
+	case len(own) > 1:
+		return chosen, fmt.Errorf("there are backups of a node %s of several clusters: say which one is meant: --cluster %s", node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
+	case chosen.ID == "" && request.Backup != "":
+		return chosen, errors.New("the backup that was shown is gone: look again")
+	case chosen.ID == "":
+		return chosen, fmt.Errorf("there is no backup of node %s as of then: the first is of %s", node, first.UTC().Format(time.DateTime))
+	}
+	return chosen, nil
+}
+
+// restoreLines describes the backup and the consequences of restoring it for the operator.
+func (d *Node) restoreLines(about *savedState) []string {
+	member := about.Member
+	lines := []string{
+		fmt.Sprintf("Found cluster %s (%s) as node %s backed it up at %s, with commit %s accepted. The last entry of the log is %d, written at %s.",
+			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(), about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
+		fmt.Sprintf("Node %s goes on from there, as the cluster's only voter. Newer commits are taken from the repository again.", member.Node),
+	}
+	var lost []string
+	for _, peer := range member.Peers {
+		if peer.Name != member.Node {
+			lost = append(lost, peer.Name)
+		}
+	}
+	lines = append(lines, fmt.Sprintf("Cut off for good: %s. When such a machine comes back it changes nothing, and has to join anew. Be sure that none runs on out of reach.",
+		strings.Join(append(lost, "the "+member.Node+" of before"), ", ")))
+	if about.Repository != "" {
+		lines = append(lines, fmt.Sprintf("The repository was on node %s: push a clone of it to a server, and name that with `jaco bootstrap repo --url URL`. Until then nothing new is deployed.", about.Repository))
+	}
+	return lines
+}
+
+// runRestore turns a copy of the state into the data directory. The caller then opens the member as
+// in a normal start. On failure, all changes are undone.
+func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
+	dataDir, info := d.config.DataDir, job.about.Member
+	port, notes, err := d.prepareBootstrap(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = port.Close() // the member may have closed it already
+		}
+	}()
+	if err := d.checkRoutes(poolOrDefault(job.about.Pool), "take them away from this host, or give it other ones"); err != nil {
+		return err
+	}
+	if err := datadir.BeginInit(dataDir); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, datadir.AbandonInit(dataDir))
+		}
+	}()
+	for _, part := range []string{datadir.IdentityDirectory, datadir.TrustDirectory, datadir.AuditDirectory} {
+		if err := os.Rename(filepath.Join(job.directory, part), filepath.Join(dataDir, part)); err != nil {
+			return fmt.Errorf("put the node's files in place: %w", err)
+		}
+	}
+	before := info.Peers
+	info.Address, info.Joining, info.Recovery, info.CutOff, info.Peers = d.address, false, nil, nil, nil
+	m, err := d.openMember(info, port)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(m.loadSavedState(filepath.Join(job.directory, stateFile), job.about.Log), m.Close()); err != nil {
+		return err
+	}
+	info.Recovery = d.restoreOrder(&job, before)
+	info.Peers, *job.notes = info.Recovery.Servers, notes
+	return errors.Join(datadir.SaveMembership(dataDir, info), datadir.EndInit(dataDir))
+}
+
+// loadSavedState initializes the raft log from a saved state. It decodes the state first, so that an
+// unreadable file never becomes this node's snapshot.
+func (m *member) loadSavedState(path string, end cluster.LogEnd) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := m.state.Load(file); err != nil {
+		return err
+	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return m.consensus.Restore(end, file)
+}
+
+// restoreOrder returns a recovery order that makes this node the only voter, like `jaco bootstrap
+// recover`.
+func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Recovery {
+	node := job.about.Member.Node
+	plan := consensus.Restored(consensus.Server{Name: node, Address: d.address}, job.about.Log, d.clock())
+	order := &datadir.Recovery{Epoch: plan.Epoch, Term: plan.Term, Log: plan.Log, Time: d.clock().UTC(), Operator: job.operator, Restored: job.about.Time}
+	for _, peer := range before {
+		if peer.Name == node {
+			order.Servers = []rpc.MemberKey{{Name: node, Address: d.address, Key: peer.Key}}
+		}
+		if peer.Name != node || peer.Address != d.address { // includes this node's former machine, if the address differs
+			order.Lost = append(order.Lost, peer)
+		}
+	}
+	return order
+}
+
+// awaitRestored waits until this node is the leader and has recorded the recovery in the log.
+func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
+	defer cancel()
+	for {
+		if m := d.member.Load(); m != nil {
+			if r := m.saved.Load().Recovery; r != nil && r.Recorded {
+				return []string{
+					fmt.Sprintf("Node %s leads the cluster, in epoch %d.", m.info.Node, r.Epoch),
+					"Add nodes until `jaco status` warns of no loss any more: jaco bootstrap token",
+					"Volumes come back by a signed commit with x-jaco-restore: latest (docs/restore.md).",
+				}, nil
+			}
+		}
+		if !pause(ctx, leaderRetryDelay) {
+			return nil, errors.New("the cluster's state is on the disk, and this node does not lead yet: look at `jaco status` and at the log of jacod, and start jacod again if it has ended")
+		}
+	}
+}

@@ -1,0 +1,250 @@
+//go:build !race
+
+// These tests run kopia, whose key derivation takes ten times as long under the race detector.
+// "make unit" runs them without it.
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/rig"
+)
+
+// TestRestore backs up a cluster's state and stops the node. It then restores the cluster on two
+// new machines with the same node name, one after the other.
+func TestRestore(t *testing.T) {
+	n, target, anchor := backedUp(t)
+	first := n.waitLeader(t)
+	if _, err := n.client.Restore(t.Context(), &rpc.RestoreRequest{Target: target}); err == nil || !strings.Contains(err.Error(), "belongs to cluster "+first.Cluster.ID) {
+		t.Errorf("on a node of a cluster: %v", err)
+	}
+	n.stop(t)
+	for range 2 {
+		next := newTestNode(t)
+		// Simulate the leftovers of an attempt that crashed.
+		check(t, os.MkdirAll(filepath.Join(next.config.DataDir, datadir.RaftDirectory), 0o700))
+		check(t, os.WriteFile(filepath.Join(next.config.DataDir, datadir.UnfinishedFile), nil, 0o600))
+		next.start(t)
+		found, err := next.client.Restore(t.Context(), &rpc.RestoreRequest{Target: target})
+		check(t, err)
+		said := strings.Join(found.Lines, "\n")
+		for _, want := range []string{"Found cluster test (" + first.Cluster.ID + ") as node n1 backed it up at", first.Sync.Accepted[:12] + " accepted", "Cut off for good: the n1 of before", "The repository was on node n1"} {
+			if !strings.Contains(said, want) {
+				t.Errorf("it does not say %q:\n%s", want, said)
+			}
+		}
+		if _, err := os.Stat(filepath.Join(next.config.DataDir, "member.json")); err == nil {
+			t.Error("it belongs to a cluster before that was confirmed")
+		}
+		done, err := next.client.Restore(t.Context(), &rpc.RestoreRequest{Target: target, Confirmed: true, Backup: found.Backup})
+		if err != nil {
+			t.Fatalf("%v\n%s", err, next.log)
+		}
+		if !strings.Contains(done.Lines[0], "in epoch 1") {
+			t.Errorf("it says %q", done.Lines)
+		}
+		next.isRestored(t, first, anchor)
+		next.stop(t)
+		next.start(t)
+		next.isRestored(t, first, anchor)
+		next.stop(t)
+	}
+}
+
+// isRestored checks that this node runs the restored cluster.
+func (n *testNode) isRestored(t *testing.T, before *cluster.Status, anchor string) {
+	t.Helper()
+	n.waitLeader(t)
+	var now *cluster.Status
+	_, port, _ := strings.Cut(n.config.Listen, ":")
+	n.eventually(t, "its own address in the member table", func() bool { // after the log is replayed
+		var err error
+		now, err = n.client.Status(t.Context())
+		return err == nil && len(now.Nodes) == 1 && strings.HasSuffix(now.Nodes[0].Address, ":"+port)
+	})
+	if now.Cluster.ID != before.Cluster.ID || now.Sync.Anchor != anchor || now.Sync.Accepted != before.Sync.Accepted {
+		t.Errorf("status says %+v %+v, before %+v %+v", now.Cluster, now.Sync, before.Cluster, before.Sync)
+	}
+	recipient, err := n.client.Recipient(t.Context(), "cluster")
+	check(t, err)
+	if recipient == "" {
+		t.Error("nobody can encrypt for the cluster")
+	}
+	n.verify(t, anchor)
+	if _, err := os.Stat(filepath.Join(stateDirectory(n.config.DataDir), "restore")); err == nil {
+		t.Error("the copy of the state is left")
+	}
+}
+
+// TestRestoreRefuses checks that a failed restore names the remedy and leaves no files on the node.
+func TestRestoreRefuses(t *testing.T) {
+	n, target, _ := backedUp(t)
+	n.stop(t)
+	text := string(target)
+	folder := strings.TrimPrefix(strings.Split(text, "\n")[0], "path: ")
+	password := strings.TrimSpace(strings.Split(text, "password: ")[1])
+	for name, c := range map[string]struct {
+		node   string
+		change func(request *rpc.RestoreRequest)
+		spoil  func(directory string)
+		want   string
+	}{
+		"another node":     {node: "n9", want: "there is no backup of node n9, but of n1: set name in jacod.yaml"},
+		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "the password that `jaco bootstrap backup key` printed last"},
+		"no target":        {change: func(r *rpc.RestoreRequest) { r.Target = nil }, want: "must have exactly one of path, s3 and sftp"},
+		"another place":    {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + t.TempDir() + "\npassword: x") }, want: "give the target that backup.cluster of cluster.yaml names"},
+		"another cluster":  {change: func(r *rpc.RestoreRequest) { r.Cluster = "c0ffee" }, want: "there is no backup of a cluster's state"},
+		"too early":        {change: func(r *rpc.RestoreRequest) { r.Before = time.Unix(0, 0) }, want: "there is no backup of node n1 as of then"},
+		"damaged":          {spoil: func(d string) { flip(t, filepath.Join(d, "trust/trust.json")) }, want: "--before 20"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fresh := newTestNode(t)
+			if c.node != "" {
+				fresh.config.Name = c.node
+			}
+			request := &rpc.RestoreRequest{Target: target, Confirmed: true}
+			if c.change != nil {
+				c.change(request)
+			}
+			if c.spoil != nil {
+				found, err := stateRepositories(&desired.BackupTarget{Path: folder, Password: password})
+				check(t, err)
+				request.Target = tamperedBackup(t, found.own[0], c.spoil)
+			}
+			fresh.start(t)
+			if _, err := fresh.client.Restore(t.Context(), request); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%v, want %q", err, c.want)
+			}
+			if _, err := os.Stat(filepath.Join(fresh.config.DataDir, "identity")); err == nil {
+				t.Error("it left a member's files")
+			}
+			fresh.stop(t)
+		})
+	}
+}
+
+// TestRestoreChecksState checks that readState refuses damaged copies, and copies from a newer jacod.
+func TestRestoreChecksState(t *testing.T) {
+	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
+	defer stop()
+	for name, c := range map[string]struct {
+		spoil func(directory string)
+		want  string // "" for no error
+	}{
+		"whole":         {spoil: func(string) {}},
+		"damaged":       {spoil: func(d string) { flip(t, filepath.Join(d, stateFile)) }, want: "is damaged"},
+		"damaged trust": {spoil: func(d string) { flip(t, filepath.Join(d, "trust/trust.json")) }, want: "is damaged"},
+		"half of it":    {spoil: func(d string) { check(t, os.Remove(filepath.Join(d, stateFile))) }, want: "is damaged"},
+		"a newer log": {spoil: func(d string) {
+			about, err := datadir.LoadNote[savedState](d, aboutFile)
+			check(t, err)
+			about.Format, about.Jacod = cluster.FormatNewest+1, "v9"
+			check(t, datadir.SaveNote(d, aboutFile, about))
+		}, want: "install jacod v9 or newer"},
+		"a newer backup": {spoil: func(d string) { check(t, os.WriteFile(filepath.Join(d, aboutFile), []byte(`{"version":99}`), 0o600)) }, want: "written by a newer jacod"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			directory := t.TempDir()
+			check(t, m.writeState(directory))
+			c.spoil(directory)
+			if _, err := readState(directory, compatTime); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%v, want %q", err, c.want)
+			}
+		})
+	}
+}
+
+// tamperedBackup saves a modified copy of the backup in a new repository, and returns its target.
+func tamperedBackup(t *testing.T, from archive.Place, change func(string)) []byte {
+	t.Helper()
+	client := archive.New(thisProgram, t.TempDir(), archive.Config{})
+	all, err := client.Snapshots(t.Context(), from, archive.Source{Deployment: cluster.StateBackup})
+	check(t, err)
+	copied, to := t.TempDir(), archive.Place{Path: filepath.Join(t.TempDir(), "repository"), Password: "other"}
+	check(t, client.RestoreFiles(t.Context(), from, all[0].ID, copied))
+	change(copied)
+	_, err = client.Save(t.Context(), to, all[0].Source, archive.Input{Directory: copied})
+	check(t, err)
+	return []byte("path: " + to.Path + "\npassword: other\n")
+}
+
+// flip changes a byte in the middle of a file.
+func flip(t *testing.T, path string) {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	check(t, err)
+	data[len(data)/2] ^= 1
+	check(t, os.WriteFile(path, data, 0o600))
+}
+
+// backedUp starts a cluster and waits for a verified backup of its state. It returns the target in
+// the form that an operator would keep.
+func backedUp(t *testing.T) (n *testNode, target []byte, anchor string) {
+	t.Helper()
+	n = newTestNode(t)
+	n.start(t)
+	git := rig.StartGit(t)
+	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
+	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
+	check(t, err)
+	n.waitLeader(t)
+	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
+	folder := filepath.Join(t.TempDir(), "backups")
+	rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{
+		"cluster.yaml": "backup:\n  targets: {main: {path: " + folder + "}}\n  cluster: {schedule: \"0 * * * *\"}\n",
+	}, rig.CommitOptions{Message: "Back up", Key: alice}))
+	check(t, repo.Push(t.Context()))
+	n.eventually(t, "a backup that was proved", func() bool {
+		status, err := n.client.Status(t.Context())
+		if err != nil || len(status.Backups) != 1 {
+			return false
+		}
+		b := status.Backups[0]
+		if b.State == cluster.BackupFailed || b.State == cluster.BackupUnproved {
+			t.Fatalf("%+v\n%s", b, n.log)
+		}
+		return b.ProvedAt != nil && b.Deployment+"/"+b.Volume == "cluster/n1"
+	})
+	if left, err := os.ReadDir(stateDirectory(n.config.DataDir)); err != nil && !os.IsNotExist(err) || len(left) > 0 {
+		t.Errorf("a copy of the state is left: %v, %v", left, err)
+	}
+	keys, err := n.client.BackupKeys(t.Context())
+	check(t, err)
+	return n, []byte("path: " + folder + "\npassword: " + keys[0].Password + "\n"), result.Anchor
+}
+
+// TestRestoreChoosesBackup checks which backup a restore request selects.
+func TestRestoreChoosesBackup(t *testing.T) {
+	at := time.Date(2026, 12, 21, 3, 0, 30, 0, time.UTC)
+	saved := func(id, cluster, node string, hours int) archive.Snapshot {
+		return archive.Snapshot{ID: id, Source: archive.Source{Cluster: cluster, Deployment: "cluster", Volume: node}, At: at.Add(time.Duration(hours) * time.Hour)}
+	}
+	all := []archive.Snapshot{saved("a0", "a", "n1", 0), saved("b0", "b", "n2", 0), saved("a1", "a", "n1", 1), saved("a2", "a", "n2", 2), saved("b3", "b", "n2", 3)}
+	for name, c := range map[string]struct {
+		node    string
+		request rpc.RestoreRequest
+		want    string
+	}{
+		"the newest":             {"n1", rpc.RestoreRequest{}, "a1"},
+		"of that minute":         {"n1", rpc.RestoreRequest{Before: at.Truncate(time.Minute)}, "a0"},
+		"the one that was shown": {"n1", rpc.RestoreRequest{Backup: "a0"}, "a0"},
+		"of one cluster":         {"n2", rpc.RestoreRequest{Cluster: "a"}, "a2"},
+		"of several clusters":    {"n2", rpc.RestoreRequest{}, "say which one is meant: --cluster a or b"},
+		"it is gone":             {"n1", rpc.RestoreRequest{Backup: "a9"}, "is gone: look again"},
+	} {
+		got, err := chooseState(all, c.node, &c.request)
+		if err == nil && got.ID != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %s, %v, want %s", name, got.ID, err, c.want)
+		}
+	}
+}

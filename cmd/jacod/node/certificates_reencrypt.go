@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+)
+
+const (
+	// reencryptInterval is the minimum time between two checks of the certificates' recipients.
+	reencryptInterval = time.Second
+	// reencryptTurnDelay is how long a node delays re-encryption for each eligible node that
+	// precedes it.
+	reencryptTurnDelay = 5 * time.Second
+	// maxReencryptValues and maxReencryptBytes limit the number and size of values that one command
+	// re-encrypts.
+	maxReencryptValues = 32
+	maxReencryptBytes  = 128 << 10
+)
+
+// maintainRecipients re-encrypts certificates whenever the ingress nodes change, so that exactly those
+// nodes can decrypt them. Any ingress node that can decrypt a value may do this; the first by name
+// starts immediately. It runs until ctx ends.
+func (c *certificateStore) maintainRecipients(ctx context.Context) error {
+	since := time.Time{} // when outdated values were first seen
+	for {
+		changed, view := c.deps.State.Changed(), c.deps.View()
+		s := c.deps.State.Read()
+		wanted := c.deps.Recipients()
+		next := time.Duration(0) // 0 means wait for a change
+		if stale, turn := c.outdatedValues(s, wanted); len(stale) > 0 {
+			if since.IsZero() {
+				since = c.deps.Clock()
+			}
+			if next = since.Add(time.Duration(turn) * reencryptTurnDelay).Sub(c.deps.Clock()); next <= 0 {
+				err := c.reencrypt(ctx, stale, wanted)
+				if err == nil {
+					continue // there may be more
+				}
+				if ctx.Err() == nil && !errors.Is(err, cluster.ErrConflict) {
+					c.deps.Logger.Warn("certificates are not sealed to all who need them", "values", len(stale), "error", err)
+				}
+				next = reencryptInterval
+			}
+		} else {
+			since = time.Time{}
+		}
+		if !pause(ctx, reencryptInterval) {
+			return nil
+		}
+		timer := time.NewTimer(max(next, reencryptInterval))
+		if next == 0 {
+			timer.Stop()
+		}
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return nil
+		case <-changed:
+		case <-view:
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+}
+
+// outdatedValues returns a batch of values that this node can decrypt and whose recipients are
+// outdated. turn is the number of nodes that should try to re-encrypt them before this node.
+func (c *certificateStore) outdatedValues(s *cluster.Snapshot, wanted map[string]string) (stale []cluster.CertificateValue, turn int) {
+	if _, own := wanted[c.deps.Node]; !own {
+		return nil, 0
+	}
+	size := 0
+	for _, v := range s.Certificates("") {
+		if sameRecipients(v.Recipients, wanted) || !slices.Contains(v.Recipients, c.deps.Node) || c.undecryptable[v.Key] == v.ModifyIndex {
+			continue
+		}
+		if size += len(v.Ciphertext); len(stale) > 0 && size > maxReencryptBytes || len(stale) == maxReencryptValues {
+			break
+		}
+		stale = append(stale, v)
+	}
+	if len(stale) == 0 {
+		return nil, 0
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if name == c.deps.Node {
+			break
+		}
+		if node, found := s.Node(name); found && node.State.Alive() && slices.Contains(stale[0].Recipients, name) {
+			turn++
+		}
+	}
+	return stale, turn
+}
+
+// reencrypt re-encrypts values to the wanted recipients.
+func (c *certificateStore) reencrypt(ctx context.Context, stale []cluster.CertificateValue, wanted map[string]string) error {
+	command := &cluster.WriteCertificates{Node: c.deps.Node, Reseal: true}
+	if err := c.deps.Draw(command.Request[:]); err != nil {
+		return fmt.Errorf("draw a request: %w", err)
+	}
+	for _, v := range stale {
+		plaintext, err := c.deps.Open(v.Sealed())
+		if err != nil {
+			c.deps.Logger.Warn("a certificate cannot be opened to seal it anew", "key", v.Key, "error", err)
+			c.undecryptable[v.Key] = v.ModifyIndex
+			continue
+		}
+		item, err := identity.Seal(cluster.SealedCertificate(v.Key), plaintext, wanted)
+		if err != nil {
+			return err
+		}
+		v.Recipients, v.Ciphertext = item.Recipients, item.Ciphertext
+		command.Put = append(command.Put, v)
+	}
+	if len(command.Put) == 0 {
+		return nil // none could be decrypted; they are skipped from now on
+	}
+	return c.deps.Propose(ctx, command)
+}

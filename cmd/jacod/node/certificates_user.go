@@ -1,0 +1,48 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// userCertificate decrypts a user-supplied certificate for the edge, and returns it with its private
+// key as PEM. It works only on an ingress node, and only for a secret that a route of an accepted
+// revision refers to.
+func (m *member) userCertificate(ctx context.Context, key string) ([]byte, error) {
+	view := m.verifier.View()
+	if !isIngress(view, m.info.Node) {
+		return nil, fmt.Errorf("%w: node %s is no ingress node, as far as it knows", rpc.ErrForbidden, m.info.Node)
+	}
+	all := view.RouteCertificates()
+	at := slices.IndexFunc(all, func(c cluster.EdgeCertificate) bool { return c.Key() == key })
+	if at < 0 {
+		return nil, fmt.Errorf("%w: no route has the certificate %s", rpc.ErrNotFound, key)
+	}
+	secret := view.Deployments[all[at].Deployment].Desired.RouteSecret(all[at].Secret)
+	identity, err := m.units.Key(ctx, all[at].Deployment)
+	if err != nil {
+		return nil, fmt.Errorf("the key to the secrets of %s: %w", all[at].Deployment, err)
+	}
+	plain, err := agent.Decrypt(identity, all[at].Deployment, &secret.File)
+	if err != nil {
+		return nil, fmt.Errorf("secret %s: %w", secret.File.Path, err)
+	}
+	text, err := plain.Bytes()
+	if err != nil {
+		return nil, fmt.Errorf("secret %s: %w", secret.File.Path, err)
+	}
+	values := map[string]string{}
+	if err := yaml.Unmarshal(text, &values); err != nil { // also parses JSON
+		return nil, fmt.Errorf("secret %s: it does not hold two texts", secret.File.Path) // omit err, which may quote the secret
+	}
+	return bytes.Join([][]byte{[]byte(values[desired.SecretCertificate]), []byte(values[desired.SecretKey])}, []byte("\n")), nil
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+const (
+	// lostProbeInterval is the interval for probing a Down node that has volumes with failover.
+	// After fastLostProbeRounds rounds it becomes slowLostProbeInterval, because the failover must
+	// then be waiting for something else.
+	lostProbeInterval     = 5 * time.Second
+	slowLostProbeInterval = time.Minute
+	fastLostProbeRounds   = 120
+)
+
+// silences returns how long each node has been unreachable, for the scheduler's failover decisions.
+func (t *term) silences() map[string]cluster.Silence {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.unreachable.All()
+}
+
+// lostWithData lists the nodes that are Down and fence a volume that is live or may still be in use.
+func (t *term) lostWithData() []string {
+	snapshot, lost := t.member.state.Read(), map[string]bool{}
+	for _, n := range snapshot.Nodes() {
+		if n.State != cluster.NodeDown {
+			continue
+		}
+		active := slices.ContainsFunc(snapshot.ReplicasOnNode(n.Name), func(r cluster.Replica) bool { return !r.Phase.Final() })
+		if slices.ContainsFunc(snapshot.VolumesOnNode(n.Name), func(v cluster.Volume) bool { return v.Fenced && (v.Binds() || active) }) {
+			lost[n.Name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(lost))
+}
+
+// probeLostNodes probes whether the machines of Down nodes with fenced volumes are reachable. It
+// sleeps while there are none.
+func (t *term) probeLostNodes(ctx context.Context) error {
+	for looks := 0; ; looks++ {
+		changed := t.member.state.Changed()
+		lost := t.lostWithData()
+		for _, node := range lost {
+			unanswered := t.member.machineUnreachable(ctx, node)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			t.mu.Lock()
+			t.unreachable.Asked(node, !unanswered, time.Now())
+			t.mu.Unlock()
+		}
+		if len(lost) > 0 {
+			poke(t.images.changed)
+			wait := lostProbeInterval
+			if looks >= fastLostProbeRounds {
+				wait = slowLostProbeInterval
+			}
+			if !pause(ctx, wait) {
+				return ctx.Err()
+			}
+			continue
+		}
+		looks = 0
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// reportRetryDelay is the delay before retrying a report that the log refused.
+const reportRetryDelay = 5 * time.Second
+
+// cleanPollInterval is how often the feed checks whether the containers of lost replicas are gone. Only
+// the reuse of their addresses depends on it, which is not urgent.
+const cleanPollInterval = time.Second
+
+// reportMesh keeps this node's mesh record up to date. It reports the edge's WireGuard key, port
+// and mode, and that the containers of lost replicas are gone.
+func (f *feed) reportMesh(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-f.deps.Current:
+	}
+	for {
+		state, _ := f.deps.Changed()
+		var report *cluster.EdgeReport
+		changed := f.read(func(t *cluster.EdgeTracker) { report = t.Report() })
+		place, known := f.deps.MeshNode()
+		said, dirty := report.Unsaid(f.deps.Node, place, known, f.deps.Clean)
+		if said != nil {
+			err := f.deps.ReportMesh(ctx, *said)
+			if err != nil && ctx.Err() == nil {
+				f.deps.Logger.Warn("the cluster does not take this node into its mesh", "error", err)
+				if !pause(ctx, reportRetryDelay) {
+					return nil
+				}
+				continue
+			}
+		}
+		var again <-chan time.Time
+		if dirty {
+			again = time.After(cleanPollInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-state:
+		case <-again:
+		}
+	}
+}
+
+// recordEvents writes the edge's events to the audit log, and acknowledges them to the edge.
+//
+// Delivery is at least once: the edge resends an event if either process exited before the
+// acknowledgement. Each event's text includes its number, so duplicates can be recognized and
+// skipped.
+func (f *feed) recordEvents(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-f.deps.Current:
+	}
+	for {
+		var report *cluster.EdgeReport
+		var fresh []cluster.EdgeEvent
+		changed := f.read(func(t *cluster.EdgeTracker) { report, fresh = t.Report(), t.Report().EventsAfter(t.Recorded()) })
+		if len(fresh) > 0 {
+			if err := f.record(ctx, report, fresh); err != nil && ctx.Err() == nil {
+				f.deps.Logger.Warn("what the edge repaired is not in the audit log yet", "events", len(fresh), "error", err)
+				if !pause(ctx, reportRetryDelay) {
+					return nil
+				}
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
+// record writes events to the audit log and marks them as recorded.
+func (f *feed) record(ctx context.Context, of *cluster.EdgeReport, fresh []cluster.EdgeEvent) error {
+	events := make([]cluster.Event, 0, len(fresh))
+	var newest, repairs uint64
+	for _, e := range fresh {
+		newest = max(newest, e.Number)
+		event := e.Entry(f.deps.Node)
+		if f.deps.Recorded(event) {
+			continue
+		}
+		events = append(events, event)
+		if event.Type == cluster.EventFirewallRepaired || event.Type == cluster.EventMeshRepaired {
+			repairs++
+		}
+	}
+	if len(events) > 0 {
+		if err := f.deps.Record(ctx, events); err != nil {
+			if errors.Is(err, cluster.ErrInvalid) {
+				// The log will never accept these events. Drop them, so that they do not block
+				// later events.
+				f.deps.Logger.Error("the cluster refuses what the edge says it repaired", "events", events, "error", err)
+			} else {
+				return err
+			}
+		}
+	}
+	f.update(func(t *cluster.EdgeTracker, _ time.Time) {
+		f.repairs += repairs
+		t.Record(of, newest)
+	})
+	return nil
+}
+
+// confirmTraffic triggers a heartbeat when the edge has applied a traffic change that the leader may be
+// waiting for (cluster.TrafficBeat.Settles).
+func (f *feed) confirmTraffic(ctx context.Context) error {
+	told := new(cluster.TrafficBeat)
+	for {
+		var now *cluster.TrafficBeat
+		changed := f.read(func(t *cluster.EdgeTracker) { now = t.Traffic() })
+		if now.Settles(told, f.deps.LastRelease()) {
+			f.deps.Beat()
+		}
+		told = now
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}

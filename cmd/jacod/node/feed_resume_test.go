@@ -1,0 +1,83 @@
+package node
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// TestFeedResumesFromEdgeState checks that a restarted jacod builds on the edge's saved state
+// first, and then on the states that it has sent itself.
+func TestFeedResumesFromEdgeState(t *testing.T) {
+	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
+	f, stop := startFeed(t, s, socket)
+	until(t, "a call", func() bool { return f.mesh().Firewall.Reason != "the edge was not asked yet" })
+	s.change(func() {})
+	if s.builtUpTo(1) {
+		t.Error("a state was built before the edge said what it has")
+	}
+	edge := startEdge(t, socket)
+	edge.changeReport(func(r *cluster.EdgeReport) {
+		r.ResumedFrom = &cluster.EdgeState{Node: "n1", Services: []cluster.EdgeService{{Name: "old"}}}
+	})
+	before := func() (name string) {
+		s.read(func() {
+			if s.before != nil && len(s.before.Services) > 0 {
+				name = s.before.Services[0].Name
+			}
+		})
+		return
+	}
+	until(t, "the first state", func() bool { return before() == "old" })
+	s.change(func() { s.edge.Services = []cluster.EdgeService{{Name: "new"}} })
+	until(t, "the next", func() bool { return len(edge.last().Services) == 1 })
+	s.change(func() {})
+	until(t, "the one after", func() bool { return before() == "new" })
+	stop()
+
+	_, _ = startFeed(t, s, socket)
+	until(t, "another process", func() bool { return before() == "old" }) // the fake edge always reports the same saved state
+}
+
+// TestFeedHoldsAnOlderState checks that a state older than the edge's is held back, and retried
+// automatically.
+func TestFeedHoldsAnOlderState(t *testing.T) {
+	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
+	s.edge.Cluster = "c1"
+	edge := startEdge(t, socket)
+	edge.changeReport(func(r *cluster.EdgeReport) {
+		r.ResumedFrom, r.PublicKey = &cluster.EdgeState{Cluster: "c1", Node: "n1", Index: 4}, nil // a key would cause a log entry
+	})
+	f, _ := startFeed(t, s, socket)
+	wantClosed(t, f, "this node's state is older than what its edge was told, at index 4", "shop_back")
+	if n := edge.stateCount(); n != 0 {
+		t.Errorf("the edge was told of %d states", n)
+	}
+	s.read(func() { s.clock = s.clock.Add(cluster.RestoredAfter) })
+	until(t, "the state", func() bool { return edge.stateCount() == 1 && edge.last().Index == 1 })
+}
+
+// TestFeedReportsCleanNode checks that the node reports itself clean only after the containers of lost
+// replicas are gone.
+func TestFeedReportsCleanNode(t *testing.T) {
+	s, socket := newFakeState(), filepath.Join(t.TempDir(), "edge.sock")
+	startEdge(t, socket)
+	_, _ = startFeed(t, s, socket)
+	state := func() (lost uint64, reported int) {
+		s.read(func() {
+			if reported = s.reported; s.node != nil {
+				lost = s.node.UncleanSince
+			}
+		})
+		return
+	}
+	until(t, "the first report", func() bool { _, n := state(); return n == 1 })
+	s.change(func() { s.node.UncleanSince, s.clean = 7, 6 })
+	until(t, "a second look", func() (asked bool) { s.read(func() { asked = s.asked > 1 }); return })
+	if lost, n := state(); lost != 7 || n != 1 {
+		t.Errorf("%d reports while the container of what was lost runs; lost at %d", n, lost)
+	}
+	s.read(func() { s.clean = 7 }) // without a state change
+	until(t, "the report", func() bool { lost, n := state(); return lost == 0 && n == 2 })
+}

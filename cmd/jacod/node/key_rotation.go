@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"reflect"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// rotateKeys takes the leader's next step of a key rotation, and reports whether it took one. It
+// runs in the loop that reseals items, so that the two never overwrite each other's changes.
+func (t *term) rotateKeys(ctx context.Context, voters []string) (bool, error) {
+	m := t.member
+	command, err := t.keyCommand(m.state.Read(), m.verifier.View(), voters)
+	if err == nil && command != nil {
+		err = m.proposeAsLeader(ctx, command)
+	}
+	if err != nil {
+		return false, fmt.Errorf("rotate the cluster's keys: %w", err)
+	}
+	return command != nil, nil
+}
+
+// keyCommand returns the next step of a key rotation, or nil if there is none now.
+func (t *term) keyCommand(s *cluster.Snapshot, view *cluster.View, voters []string) (cluster.Command, error) {
+	m, meta := t.member, s.Meta()
+	if meta == nil || view == nil {
+		return nil, nil
+	}
+	if plan := cluster.PlanKeys(s, view); plan.Ready() {
+		return m.identity.KeyCommand(s, plan, identity.SealKeys(s, voters), m.clock(), rand.Reader)
+	}
+	secret := meta.Keys.Secret
+	// A leader that has not accepted the newest claim does not know all encrypted files.
+	if last, _ := s.LastClaim(); !secret.OldValid || view.Claim != last.Number || view.Refusal != nil {
+		return nil, nil
+	}
+	values, err := m.encryptedValues()
+	if err != nil {
+		return nil, err
+	}
+	t.stale.reset(secret.Generation, m.deriveUnitKey)
+	stale, err := t.stale.find(s, view, values)
+	switch {
+	case err != nil:
+		return nil, err
+	case stale.Empty():
+		return m.identity.RetireSecrets(s, identity.SealKeys(s, voters))
+	case !reflect.DeepEqual(stale, secret.Stale):
+		return &cluster.RotateSecret{Step: cluster.RotationProgress, Generation: secret.Generation, Stale: stale}, nil
+	}
+	return nil, nil
+}
+
+// encryptedValues returns the encrypted values of the cluster.yaml in force.
+func (m *member) encryptedValues() ([]desired.EncryptedValue, error) {
+	active := m.verifier.Record().Units[signing.ClusterUnit].Active
+	if active == nil {
+		return nil, nil
+	}
+	data, err := signing.ReadObject(m.objects, active.Tree, signing.BlobObject)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", desired.ClusterFile, err)
+	}
+	return desired.EncryptedValues(data), nil
+}

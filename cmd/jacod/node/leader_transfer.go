@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/gitsync"
+)
+
+// leaderTransferCooldown is the minimum time between two leadership transfers by this node. If it is
+// elected again within that time, the other nodes are presumably no better.
+const leaderTransferCooldown = 5 * time.Minute
+
+// transferIfUnfit transfers the leadership if this node is unfit to lead.
+func (t *term) transferIfUnfit(ctx context.Context) {
+	m := t.member
+	why, to := t.transferReason()
+	if why == "" || !m.lastTransfer.IsZero() && time.Since(m.lastTransfer) < leaderTransferCooldown {
+		return
+	}
+	err := consensus.ErrNotVoter
+	if to != "" {
+		err = m.consensus.LeadershipTransferTo(ctx, to)
+	}
+	if errors.Is(err, consensus.ErrNotVoter) {
+		err = m.consensus.LeadershipTransfer(ctx)
+	}
+	if err != nil {
+		m.logger.Debug("the leadership was not handed over", "error", err)
+		return
+	}
+	m.lastTransfer = time.Now()
+	m.logger.Warn("handed the leadership over", "reason", why)
+}
+
+// transferReason returns why another node should lead, or "". If it matters which node, to names
+// it. The reasons are:
+//   - This node's clock is wrong. The leader's clock schedules jobs and dates claims, which the
+//     other nodes would refuse.
+//   - Only this node cannot reach some node. That node gets no updates, and eventually fences its
+//     volumes with failover.
+//   - The other nodes follow a claim that this node refused.
+//   - This node's disk cannot hold the repository mirror, even if the raft log still fits.
+func (t *term) transferReason() (why, to string) {
+	t.mu.Lock()
+	clock := t.liveness.OwnClock()
+	apart, by := t.liveness.Apart(t.member.clock())
+	t.mu.Unlock()
+	switch {
+	case clock != "":
+		return clock, ""
+	case apart != "":
+		return "node " + by + " reaches node " + apart + ", and this node does not", by
+	}
+	if view := t.member.verifier.View(); view != nil && view.Refusal != nil && t.agreement(view).Outvoted(time.Since(t.elected)) {
+		return "other nodes follow a claim that this node refused: " + view.RefusalText(), ""
+	}
+	syncer := t.member.syncer.Load()
+	if syncer == nil || t.member.state.Read().Meta().Repo.Owner != "" {
+		return "", ""
+	}
+	if err := syncer.Status().LastError; gitsync.OwnDisk(err) {
+		return "this node's disk keeps it from following the repository: " + err.Error(), ""
+	}
+	return "", ""
+}

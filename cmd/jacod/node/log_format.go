@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+)
+
+// formatWarningDelay is how long a leader waits for all members to report support for the newest log
+// format, before status lists those that have not.
+const formatWarningDelay = time.Minute
+
+// raiseFormat switches the log to the newest format once every member can read it. Any other member
+// would halt at the first entry in that format.
+func (t *term) raiseFormat(ctx context.Context) error {
+	m := t.member
+	if err := m.waitInitialized(ctx); err != nil {
+		return nil // the term ended first
+	}
+	for m.state.Read().Format() < cluster.FormatNewest {
+		if err := t.tryRaiseFormat(ctx); err != nil && ctx.Err() == nil {
+			m.logger.Warn("the log's format was not raised yet", "format", cluster.FormatNewest, "error", err)
+		}
+		if !pause(ctx, heartbeatInterval) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// tryRaiseFormat raises the format if all members can read it. It blocks admissions while it runs.
+func (t *term) tryRaiseFormat(ctx context.Context) error {
+	t.admitting.Lock()
+	defer t.admitting.Unlock()
+	m := t.member
+	if m.upgradeStatus().OnTrial() || len(olderMembers(m.state.Read().Nodes(), t.soft(), m.info.Node)) > 0 {
+		return nil
+	}
+	return m.proposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
+}
+
+// olderMembers returns the members that have not reported support for the newest format in this
+// term. That includes Down members, which must read the log when they return, and members on an
+// upgrade trial, which may roll back.
+func olderMembers(members []cluster.Node, soft map[string]cluster.NodeSoft, leader string) []string {
+	var older []string
+	for _, node := range members {
+		heard, ok := soft[node.Name]
+		// If a node was replaced, its record has the new machine's version while the soft state is
+		// still from the old machine.
+		if node.Name != leader && (!ok || heard.Reads() < cluster.FormatNewest || heard.Version != node.Version || heard.Upgrade.OnTrial()) {
+			older = append(older, node.Name)
+		}
+	}
+	return older
+}
+
+// formatHeldBy returns the members that block the newest format. It returns nil during the first
+// formatWarningDelay of the term.
+func (t *term) formatHeldBy() []string {
+	m := t.member
+	snapshot := m.state.Read()
+	if snapshot.Format() >= cluster.FormatNewest || m.clock().Sub(t.startedAt) < formatWarningDelay {
+		return nil
+	}
+	return olderMembers(snapshot.Nodes(), t.soft(), m.info.Node)
+}
+
+// checkJoinFormat returns an error if a joining node's version cannot read the log.
+func (t *term) checkJoinFormat(request *rpc.JoinRequest) error {
+	if have := t.member.state.Read().Format(); request.Format < have {
+		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's log (format %d): install jacod %s there and join again; the token is still good",
+			cluster.ErrInvalid, request.Name, request.Version, have, t.member.config.Version)
+	}
+	return nil
+}
+
+// haltedText explains why this node's state has halted, and names the required version if it is
+// known.
+func (m *member) haltedText(halted error, leader *cluster.LeaderStatus) string {
+	text := halted.Error()
+	if leader != nil && errors.Is(halted, cluster.ErrUnknownCommand) {
+		if needed := leader.Nodes[leader.Leader].Version; needed != "" && needed != m.config.Version {
+			text += fmt.Sprintf(" (jacod %s; this one is %s)", needed, m.config.Version)
+		}
+	}
+	return text + "; what runs here runs on, and nothing is started or stopped until then"
+}
+
+// raiseFormat implements consensus.Config.RaiseFormat. It also raises the trust store's version.
+// Versions of jacod that predate the format file check that instead, and so refuse to start their
+// agent.
+func (m *member) raiseFormat(format uint32) error {
+	have, err := datadir.LoadFormat(m.config.DataDir, m.config.Version)
+	if err != nil || have.Format >= format {
+		return err
+	}
+	if err := m.verifier.RaiseFormat(format); err != nil {
+		return err
+	}
+	if err := datadir.SaveFormat(m.config.DataDir, datadir.Format{Format: format, Jacod: m.config.Version}); err != nil {
+		return err
+	}
+	m.logger.Info("the data directory is of a newer format from now on; an older jacod refuses it", "format", format, "jacod", m.config.Version)
+	return nil
+}

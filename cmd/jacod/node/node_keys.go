@@ -1,0 +1,160 @@
+package node
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+)
+
+const (
+	// renewInterval is the time between checks of the certificate's expiry.
+	renewInterval = time.Hour
+	// renewRetryDelay is the wait after a failed renewal.
+	renewRetryDelay = time.Minute
+	// rotationRetryDelay is the wait after a failed step of a CA rotation.
+	rotationRetryDelay = 2 * time.Second
+	// rotationStepTimeout bounds one step, so that a cluster without a leader does not delay renewal.
+	rotationStepTimeout = time.Minute
+)
+
+// ownKeys maintains this node's identity files. It is their only writer.
+type ownKeys struct {
+	member *member
+	store  *identity.Store
+}
+
+// maintainKeys renews this node's certificate before it expires, and takes the node through CA
+// rotations. It runs until ctx ends.
+func (m *member) maintainKeys(ctx context.Context) error {
+	k := ownKeys{member: m, store: datadir.Identity(m.config.DataDir, m.clock)}
+	renewal := time.NewTimer(0)
+	defer renewal.Stop()
+	// A node with an expired certificate must renew it before it can receive the log. Rotation waits
+	// for the current state, because older entries would undo later steps.
+	current := m.current
+	var changed <-chan struct{}
+	var retry <-chan time.Time
+	var synced keyProgress
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-renewal.C:
+			renewal.Reset(k.renewIfDue(ctx))
+			continue
+		case <-current:
+			current = nil
+		case <-changed:
+		case <-retry:
+		}
+		changed, retry = m.state.Changed(), nil
+		snapshot := m.state.Read()
+		progress := progressOf(snapshot, m.info.Node)
+		if progress == synced {
+			continue
+		}
+		if err := k.rotate(ctx, snapshot); err == nil {
+			synced = progress
+		} else if ctx.Err() == nil {
+			m.logger.Warn("a step of the CA rotation failed and will be retried", "error", err)
+			changed, retry = nil, time.After(rotationRetryDelay)
+		}
+	}
+}
+
+// keyProgress holds everything in the state that decides a node's next step in a CA rotation.
+type keyProgress struct {
+	meta       uint64 // ModifyIndex
+	own        cluster.NodeRotation
+	allTrusted bool
+}
+
+func progressOf(s *cluster.Snapshot, name string) keyProgress {
+	meta := s.Meta()
+	node, member := s.Node(name)
+	if meta == nil || !member {
+		return keyProgress{}
+	}
+	allTrusted := node.Rotation.Stage == cluster.KeysTrusted && len(s.NodesBefore(cluster.KeysTrusted)) == 0
+	return keyProgress{meta: meta.ModifyIndex, own: node.Rotation, allTrusted: allTrusted}
+}
+
+// rotate takes the node's next step in a CA rotation, if there is one, and reports it.
+func (k ownKeys) rotate(ctx context.Context, s *cluster.Snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, rotationStepTimeout)
+	defer cancel()
+	m := k.member
+	report, err := k.store.Rotate(m.identity, s, identity.RotationDeps{
+		SaveMembers: func() error {
+			return m.updateSaved(func(saved *datadir.Membership) { saved.Joining, saved.Peers = false, memberKeys(s.Nodes()) })
+		},
+		Certify: func(key ed25519.PublicKey) error { return k.certify(ctx, key) },
+	})
+	if err != nil || report == nil {
+		return err
+	}
+	return m.propose(ctx, report)
+}
+
+// renewIfDue renews the certificate if it expires soon, and returns the time until the next check.
+func (k ownKeys) renewIfDue(ctx context.Context) time.Duration {
+	m := k.member
+	if !m.identity.NeedsRenewal(m.clock()) {
+		return renewInterval
+	}
+	if err := k.certify(ctx, m.identity.PublicKey()); err != nil {
+		m.logger.Warn("the node's certificate could not be renewed", "ends", m.identity.NotAfter(), "error", err)
+		return renewRetryDelay
+	}
+	m.logger.Info("certificate renewed", "ends", m.identity.NotAfter())
+	return renewInterval
+}
+
+// certify obtains and stores a certificate for one of the node's keys. A voter issues its own; other
+// nodes ask the members, voters first.
+func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
+	m := k.member
+	if certificate, err := m.identity.Certify(m.state.Read(), m.info.Node, key, m.clock(), rand.Reader); err == nil {
+		return k.store.Replace(m.identity, certificate)
+	}
+	errs := []error{errNoVoter}
+	for _, peer := range m.votersFirst() {
+		certificate, err := m.joinClient(peer.Address).Renew(ctx, m.identity, key)
+		if err == nil {
+			err = k.store.Replace(m.identity, certificate)
+		}
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+	}
+	return fmt.Errorf("request a certificate: %w", errors.Join(errs...))
+}
+
+// votersFirst returns the other members: the leader, then the other voters, then the rest.
+func (m *member) votersFirst() []rpc.MemberKey {
+	leader, _ := m.consensus.Leader()
+	voters := consensus.Voters(m.consensus.Servers())
+	rank := func(peer rpc.MemberKey) int {
+		switch {
+		case peer.Name == leader:
+			return 0
+		case slices.Contains(voters, peer.Name):
+			return 1
+		}
+		return 2
+	}
+	peers := slices.DeleteFunc(slices.Clone(m.knownMembers()), func(peer rpc.MemberKey) bool { return peer.Name == m.info.Node })
+	slices.SortStableFunc(peers, func(a, b rpc.MemberKey) int { return rank(a) - rank(b) })
+	return peers
+}

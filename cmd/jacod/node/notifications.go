@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/notify"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// sendNotifications sends notifications during one term of this leader.
+func (t *term) sendNotifications(ctx context.Context) error {
+	m := t.member
+	return notify.New(notify.Config{
+		State: m.state, Views: m.verifier, Status: (&controlService{member: m}).Status, Record: m.recordAsLeader, Content: m.contentAtTip,
+		Secrets: secretResolver{m.config.SecretFiles, m.units}, Transport: notify.NewTransport(), Now: m.clock,
+		Logger: m.logger.With("component", "notify"),
+	}).Run(ctx)
+}
+
+// contentAtTip identifies a unit's content at the last accepted commit, whether it is approved or
+// pending. It returns "" for an unknown unit.
+func (m *member) contentAtTip(name string) string {
+	unit, found := m.verifier.Record().Position.Units[name]
+	if !found {
+		return ""
+	}
+	return contentOf(unit)
+}
+
+// contentOf returns the hash of a unit's pending content, or else of its approved content.
+func contentOf(unit signing.Unit) string {
+	if len(unit.Vouched) > 0 {
+		return unit.Waits.String()
+	}
+	return unit.Tree.String()
+}
+
+// recordAsLeader records events without forwarding them to another leader, and returns the index of
+// their entry.
+func (m *member) recordAsLeader(ctx context.Context, events []cluster.Event) (uint64, error) {
+	for i := range events {
+		events[i].Node = m.info.Node
+	}
+	result, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(&cluster.RecordEvents{Events: events}))
+	return result.Index, err
+}
+
+// secretResolver resolves the secrets that cluster.yaml uses for notifications and the ACME account.
+type secretResolver struct {
+	files secretFiles
+	units agent.Keys
+}
+
+var _ notify.Secrets = secretResolver{}
+
+// Secret implements notify.Secrets: the secret is a file name or an encrypted value.
+func (s secretResolver) Secret(ctx context.Context, secret string) ([]byte, error) {
+	if !desired.IsEncrypted(secret) {
+		return s.files.secret(secret)
+	}
+	return s.units.Decrypt(ctx, secret)
+}
+
+// secretFiles maps secret names to the paths of files on this node.
+type secretFiles map[string]string
+
+// maxSecretFile is the maximum number of bytes read from a secret file.
+const maxSecretFile = 64 << 10
+
+// secret reads the named file on every call, so that changing a secret needs no restart.
+func (s secretFiles) secret(name string) ([]byte, error) {
+	path := s[name]
+	if path == "" {
+		return nil, fmt.Errorf("this node knows no secret of that name; set secret_files.%s in its jacod.yaml", name)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("secret_files.%s: %w", name, err)
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxSecretFile))
+	if err != nil {
+		return nil, fmt.Errorf("secret_files.%s: %w", name, err)
+	}
+	return data, nil
+}

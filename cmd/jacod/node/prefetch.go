@@ -1,0 +1,41 @@
+package node
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// prefetchReports holds the nodes' image prefetch reports that the leader has received in its term.
+type prefetchReports struct {
+	changed chan struct{} // wakes the scheduler; also used for pressure and lost nodes
+
+	mu      *sync.Mutex                   // guards the map
+	reports map[string]*cluster.ImageBeat // by node; nil if the node's version sends no report
+}
+
+func newPrefetchReports() prefetchReports {
+	return prefetchReports{changed: make(chan struct{}, 1), mu: new(sync.Mutex), reports: map[string]*cluster.ImageBeat{}}
+}
+
+// update stores a node's report, and signals if it has changed.
+func (c prefetchReports) update(node string, beat *cluster.ImageBeat) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if before, heard := c.reports[node]; heard && beat.Same(before) {
+		return
+	}
+	c.reports[node] = beat
+	select {
+	case c.changed <- struct{}{}:
+	default:
+	}
+}
+
+// all returns a copy of the reports, by node.
+func (c prefetchReports) all() map[string]*cluster.ImageBeat {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.reports)
+}

@@ -1,0 +1,162 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/cmd/preflight"
+)
+
+// NodeToCheck builds the input of the preflight checks from the configuration and the data
+// directory.
+func NodeToCheck(config config.Config, addresses func() ([]host.Address, error)) preflight.Node {
+	node := preflight.Node{
+		ConfigFile: configFile(config.Path), Engine: config.Engine, Interface: config.WireGuard.Interface,
+		DataDir: config.DataDir, Ports: portsToCheck(config), Pool: poolOrDefault(netip.Prefix{}),
+	}
+	node.Data = datadir.CheckFormat(config.DataDir, config.Version)
+	here, err := addresses()
+	if err == nil {
+		node.Address, err = host.Advertised(config, here)
+	}
+	node.AddressProblem = err
+	info, err := datadir.LoadMembership(config.DataDir)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			node.Data = cmp.Or(node.Data, err)
+		}
+		return node
+	}
+	if known, err := netip.ParseAddrPort(info.Address); err == nil {
+		node.Known = known.Addr()
+		// An advertised address behind NAT is not on any local interface.
+		node.Here = node.Address == node.Known || slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == node.Known })
+	}
+	// The edge's saved state contains the cluster's address pool.
+	node.Pool, node.Fixed = netip.Prefix{}, true
+	var kept cluster.EdgeState
+	if data, err := os.ReadFile(filepath.Join(config.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
+		node.Pool = poolOrDefault(kept.Pool)
+	}
+	return node
+}
+
+func configFile(path string) string { return cmp.Or(path, config.DefaultFile) }
+
+// portsToCheck returns the ports that a node listens on.
+func portsToCheck(config config.Config) []preflight.Port {
+	const others, clients = preflight.OtherNodes, "clients"
+	ports := []preflight.Port{
+		{Setting: "listen", Need: preflight.Fault, For: "the control port", From: others, Protocol: "tcp", Address: listenAddress(config.Listen)},
+		{Setting: "wireguard.port", Need: preflight.Fault, For: "WireGuard", From: others, Protocol: "udp", Address: anyAddress(uint16(config.WireGuard.Port))},
+		{Setting: "http_listen", Need: preflight.Warning, For: "health, metrics and the webhook", Protocol: "tcp", Address: listenAddress(config.HTTPListen)},
+	}
+	if address := config.Webhook.Listen; address != "" {
+		ports = append(ports, preflight.Port{Setting: "webhook.listen", Need: preflight.Warning, For: "the webhook", From: "the git host", Protocol: "tcp", Address: listenAddress(address)})
+	}
+	for _, port := range []preflight.Port{{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)}} {
+		port.Need, port.For, port.From = preflight.Warning, "a route with a domain", clients
+		ports = append(ports, port)
+	}
+	return ports
+}
+
+func anyAddress(port uint16) netip.AddrPort { return netip.AddrPortFrom(netip.IPv4Unspecified(), port) }
+
+// listenAddress parses a validated setting such as ":7000".
+func listenAddress(setting string) netip.AddrPort {
+	host, port, err := net.SplitHostPort(setting)
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	at, err := netip.ParseAddrPort(net.JoinHostPort(cmp.Or(host, "0.0.0.0"), port))
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	return at
+}
+
+const (
+	// preflightRetryInterval is the time between preflight checks while status shows a finding for
+	// this machine, and preflightInterval the time otherwise.
+	preflightRetryInterval = time.Minute
+	preflightInterval      = 10 * time.Minute
+)
+
+// watchPreflight runs the preflight checks periodically. It logs each finding once, and stores those
+// that the cluster should know about for the heartbeat.
+func (d *Node) watchPreflight(ctx context.Context) {
+	logged := map[preflight.Finding]bool{}
+	for {
+		findings := d.machine.Check(ctx, NodeToCheck(d.config, d.machine.Addresses))
+		if ctx.Err() != nil {
+			return
+		}
+		for _, f := range findings {
+			if f.Level == preflight.OK || logged[f] {
+				continue
+			}
+			level := slog.LevelInfo
+			if f.Level == preflight.Fault {
+				level = slog.LevelWarn
+			}
+			logged[f] = true
+			d.logger.Log(ctx, level, "to be mended on this machine; jaco bootstrap check looks again", "check", f.Check, "reason", f.String())
+		}
+		text, wait := preflight.ForOthers(findings), preflightInterval
+		d.findings.Store(&text)
+		if text != "" {
+			wait = preflightRetryInterval
+		}
+		if !pause(ctx, wait) {
+			return
+		}
+	}
+}
+
+// preflightFindings returns the preflight findings to report to other nodes, or "" in a single-node
+// cluster.
+func (m *member) preflightFindings() string {
+	if text := m.findings.Load(); text != nil && len(m.knownMembers()) > 1 {
+		return *text
+	}
+	return ""
+}
+
+// requirePreflight runs the preflight checks. It returns an error if a node cannot run on this
+// machine, and otherwise the warnings for the operator. The address pool is checked separately.
+func (d *Node) requirePreflight(ctx context.Context) (notes []string, err error) {
+	node := NodeToCheck(d.config, d.machine.Addresses)
+	node.Pool = netip.Prefix{}
+	findings := slices.Clone(d.machine.Check(ctx, node))
+	for i := range findings {
+		// The engine may start later. Until then, status shows it as unreachable.
+		if f := &findings[i]; f.Check == "engine" && f.Level == preflight.Fault {
+			f.Level = preflight.Warning
+		}
+	}
+	if err := preflight.Err(findings); err != nil {
+		return nil, fmt.Errorf("no node can work on this machine yet; `jaco bootstrap check` looks again:\n%w", err)
+	}
+	for _, f := range findings {
+		if f.Level == preflight.Warning {
+			notes = append(notes, "Worth mending, "+f.Check+": "+f.String())
+		}
+	}
+	return notes, nil
+}

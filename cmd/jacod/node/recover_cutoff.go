@@ -1,0 +1,188 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+)
+
+// The recovered cluster refuses the nodes that a recovery left behind. But several of them can be
+// a majority of their old membership and would continue as a second cluster, so the node that
+// recovered the cluster sends them a cut-off.
+
+const (
+	// cutOffInterval is how often a lost node is contacted that does not connect by itself.
+	cutOffInterval = 30 * time.Second
+	// cutOffRetryDelay is the minimum time between two attempts. Older versions refuse every one.
+	cutOffRetryDelay = time.Second
+	// refusedCutOffWarningDuration is how long status shows a cut-off that this node refused.
+	refusedCutOffWarningDuration = 10 * time.Minute
+)
+
+// handleUnknownKey is called when a peer connects with an unknown key. If a recovery left that peer
+// behind, it triggers a cut-off attempt.
+func (m *member) handleUnknownKey(key [32]byte) {
+	order := m.saved.Load().Recovery
+	if order != nil && slices.ContainsFunc(order.Lost, func(lost rpc.MemberKey) bool { return lost.HasKey(key) }) {
+		poke(m.lostNodeSeen)
+	}
+}
+
+// awaitCutOffAttempt waits until the next cut-off attempt is due. It returns false if ctx ends.
+func (m *member) awaitCutOffAttempt(ctx context.Context) bool {
+	if !pause(ctx, cutOffRetryDelay) {
+		return false
+	}
+	timer := time.NewTimer(cutOffInterval)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-m.lostNodeSeen:
+	case <-timer.C:
+	}
+	return true
+}
+
+// sendCutOffs sends a cut-off to each node that this node's recovery left behind, and retries until
+// that node acknowledges it.
+func (m *member) sendCutOffs(ctx context.Context) error {
+	order := m.saved.Load().Recovery
+	if order == nil {
+		return nil
+	}
+	peers := rpc.NewPeers(m.lostConfig, m.logger.With("component", "lost"))
+	peers.Dial = m.machine.Dial
+	told := map[[32]byte]bool{}
+	for m.awaitCutOffAttempt(ctx) {
+		for _, lost := range order.Lost {
+			if told[lost.Key] || m.hasRejoined(lost) {
+				continue
+			}
+			err := peers.CutOff(ctx, lost.Name, order.Epoch, order.Time)
+			peers.Keep(nil) // stop gRPC from reconnecting
+			if told[lost.Key] = err == nil; err == nil {
+				m.logger.Info("a node that was cut off is back, and takes no part any more", "node", lost.Name)
+			} else {
+				m.logger.Debug("a node that was cut off was not told yet", "node", lost.Name, "error", err)
+			}
+		}
+	}
+	return nil
+}
+
+// hasRejoined reports whether a lost machine has joined again with a new key.
+func (m *member) hasRejoined(lost rpc.MemberKey) bool {
+	return slices.ContainsFunc(m.knownMembers(), func(member rpc.MemberKey) bool {
+		return member.Key != lost.Key && (member.Name == lost.Name || member.Address == lost.Address)
+	})
+}
+
+// lostConfig returns the address and TLS configuration for connecting to a lost node.
+func (m *member) lostConfig(node string) (address string, config *tls.Config, err error) {
+	for _, lost := range m.saved.Load().Recovery.Lost {
+		if lost.Name == node {
+			only := func(key [32]byte) (string, bool) { return lost.Name, lost.HasKey(key) }
+			return lost.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, only), nil
+		}
+	}
+	return "", nil, fmt.Errorf("node %s: %w", node, identity.ErrNotMember)
+}
+
+// LogEnd implements rpc.PeerRecovery.
+func (n peerService) LogEnd(context.Context) (rpc.LogState, error) {
+	m, c := n.member, n.member.consensus
+	end, err := c.LogEnd()
+	return rpc.LogState{
+		End: end, Epoch: consensus.EpochOf(c.Term()), Voter: slices.Contains(consensus.Voters(c.Servers()), m.info.Node), Steady: m.continuity.steady(time.Now()),
+	}, err
+}
+
+// CutOff implements rpc.PeerRecovery. Only a voter can recover a cluster, and only while the cluster
+// has no leader. So the claim is refused if this node or another voter is steady (continuity).
+func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error {
+	m := n.member
+	saved := m.saved.Load()
+	if saved.CutOff != nil {
+		return nil
+	}
+	if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
+		return fmt.Errorf("%w: node %s is not a voter and cannot have recovered the cluster", rpc.ErrForbidden, node)
+	}
+	if have := consensus.EpochOf(m.consensus.Term()); epoch <= have {
+		return fmt.Errorf("%w: node %s is in epoch %d itself", cluster.ErrConflict, m.info.Node, have)
+	}
+	// The sender must not be able to shorten the question to the other voters with its deadline.
+	if slices.Contains(saved.IgnoreCutOff, node) || m.continuity.steady(time.Now()) || m.hasSteadyVoter(context.WithoutCancel(ctx), node) {
+		m.refusedCutOff.Store(&refusedPeer{by: node, at: m.clock()})
+		return fmt.Errorf("%w: node %s refuses the cut-off: its cluster is running", cluster.ErrConflict, m.info.Node)
+	}
+	cut := &datadir.CutOff{By: node, Epoch: epoch, Time: at}
+	if err := m.updateSaved(func(saved *datadir.Membership) { saved.CutOff = cut }); err != nil {
+		return err
+	}
+	m.consensus.CutOff(m.cutOffText(cut))
+	return nil
+}
+
+// refusedPeer records the last node whose request this node refused, for status.
+type refusedPeer struct {
+	by string
+	at time.Time
+}
+
+// refusedCutOffText returns the status warning for a recently refused cut-off, or "".
+func (m *member) refusedCutOffText() string {
+	refused := m.refusedCutOff.Load()
+	if refused == nil || m.clock().Sub(refused.at) > refusedCutOffWarningDuration {
+		return ""
+	}
+	return fmt.Sprintf("node %[1]s claims to have recovered the cluster without node %[2]s, which ignores the claim. "+
+		"If you ran `jaco bootstrap recover` or `restore` on %[1]s, two clusters are running: stop jacod here and join again. "+
+		"If not, %[1]s is compromised: remove it (docs/disaster.md#a-false-cut-off)", refused.by, m.info.Node)
+}
+
+// resume clears this node's cut-off and reopens its stores.
+func (m *member) resume(operator string) (*rpc.RecoverResult, error) {
+	cut := m.saved.Load().CutOff
+	if cut == nil {
+		return nil, fmt.Errorf("%w: node %s is not cut off", consensus.ErrNoRecovery, m.info.Node)
+	}
+	err := m.updateSaved(func(saved *datadir.Membership) {
+		saved.CutOff, saved.IgnoreCutOff = nil, append(slices.Clip(saved.IgnoreCutOff), cut.By)
+	})
+	if err != nil {
+		return nil, err
+	}
+	m.logger.Warn("the cut-off of this node was taken back", "by", cut.By, "operator", operator)
+	poke(m.reopen)
+	return &rpc.RecoverResult{Lines: []string{
+		fmt.Sprintf("Node %s takes part in its cluster again, and ignores further cut-offs from node %s.", m.info.Node, cut.By),
+		fmt.Sprintf("Run the same command on every node that was cut off, then remove node %s (docs/disaster.md#a-false-cut-off).", cut.By),
+	}}, nil
+}
+
+// cutOffText explains a cut-off, and what to do about it.
+func (m *member) cutOffText(cut *datadir.CutOff) string {
+	return fmt.Sprintf("the cluster was recovered on node %[1]s at %[2]s without this node, which makes no more changes; its containers keep running. "+
+		"To add the machine again, with its volumes: systemctl stop jacod jacod-edge && mv %[3]s %[3]s.old && systemctl start jacod-edge jacod, "+
+		"then jaco bootstrap join with a new token from %[1]s. If no operator recovered the cluster: jaco bootstrap recover --resume",
+		cut.By, cut.Time.UTC().Format(time.DateTime), m.config.DataDir)
+}
+
+// cutOffStatus returns cutOffText, or "" if this node is not cut off.
+func (m *member) cutOffStatus() string {
+	if cut := m.saved.Load().CutOff; cut != nil && errors.Is(m.consensus.Halted(), consensus.ErrCutOff) {
+		return m.cutOffText(cut)
+	}
+	return ""
+}

@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/gitsync"
+)
+
+// trialDirectory holds the test fetch of a new repository.
+const trialDirectory = datadir.MirrorDirectory + ".trial"
+
+// MoveRepository implements rpc.Member. It changes nothing until it has fetched the repository and
+// found the accepted commit in it. The request is not forwarded to the leader, so no other member
+// can move the repository.
+func (a *controlService) MoveRepository(ctx context.Context, operator string, request *rpc.MoveRequest) ([]string, error) {
+	m := a.member
+	if leader, _ := m.consensus.Leader(); leader != "" && leader != m.info.Node {
+		return nil, fmt.Errorf("only the leader takes this: run the command on node %s", leader)
+	}
+	if m.term.Load() == nil {
+		return nil, m.notLeader()
+	}
+	snapshot := m.state.Read()
+	repository, err := m.requestedRepository(snapshot, request)
+	if err != nil {
+		return nil, err
+	}
+	head, err := m.tryRepository(ctx, repository)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	move := &cluster.MoveRepo{URL: repository.URL, KnownHosts: repository.Credentials.KnownHosts}
+	credential, err := encodeCredential(repository.Credentials.SSHKey, repository.Credentials.Token)
+	if err != nil {
+		return nil, err
+	}
+	if credential != nil {
+		item, err := identity.Seal(sealedCredential, credential, identity.SealKeys(snapshot, consensus.Voters(m.consensus.Servers())))
+		if err != nil {
+			return nil, err
+		}
+		move.Credential = &item
+	}
+	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: operator + "@" + m.info.Node}
+	if _, err := m.consensus.Propose(ctx, actor, move); err != nil {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("The cluster fetches branch %s from %s, which is at %s. What was accepted stays.", repository.Branch, repository.URL, head)}, nil
+}
+
+// requestedRepository returns the repository that the request describes. The stored credential is
+// reused only if the URL is unchanged, so that it is never sent to another server.
+func (m *member) requestedRepository(snapshot *cluster.Snapshot, request *rpc.MoveRequest) (gitsync.Repository, error) {
+	repo := snapshot.Meta().Repo
+	r := gitsync.Repository{URL: request.URL, Branch: repo.Branch}
+	if r.URL == "" || r.URL == repo.URL {
+		if repo.Owner != "" {
+			return r, fmt.Errorf("the repository is %s on node %s, which needs no credential: name another with --url", repo.URL, repo.Owner)
+		}
+		var err error
+		if r, err = m.repository(snapshot); err != nil {
+			return r, err
+		}
+	}
+	if r.Local() {
+		return r, fmt.Errorf("repository %s: a path is on one node alone; every node that may lead has to reach it: want https:// or ssh", r.URL)
+	}
+	if len(request.SSHKey) > 0 || len(request.Token) > 0 {
+		r.Credentials.SSHKey, r.Credentials.Token = request.SSHKey, request.Token
+	}
+	if len(request.KnownHosts) > 0 {
+		r.Credentials.KnownHosts = request.KnownHosts
+	}
+	return r, r.Validate()
+}
+
+// tryRepository fetches a repository into trialDirectory and checks that it contains the accepted
+// commit. It returns the short ID of the branch's head.
+func (m *member) tryRepository(ctx context.Context, repository gitsync.Repository) (head string, err error) {
+	m.trialFetch.Lock()
+	defer m.trialFetch.Unlock()
+	directory := filepath.Join(m.config.DataDir, trialDirectory)
+	if err := os.RemoveAll(directory); err != nil { // left by an interrupted attempt
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
+	opened, err := gitsync.OpenSource(ctx, repository, directory)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, opened.Close()) }()
+	view := m.verifier.View()
+	if view == nil {
+		return "", errors.New("this node does not know yet what the cluster accepted: try again in a moment")
+	}
+	found, err := opened.Contains(opened.Head(), view.Commit.String())
+	if err != nil {
+		return "", err
+	}
+	if !found {
+		return "", fmt.Errorf("branch %s of %s, at %s, does not have the accepted commit %s: push the cluster's history there first",
+			repository.Branch, repository.URL, opened.Head().Short(), view.Commit)
+	}
+	return opened.Head().Short(), nil
+}

@@ -1,0 +1,303 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// errNoSync is returned while no node polls the repository.
+var errNoSync = errors.New("no node follows the repository right now")
+
+// syncRemote polls a remote repository during one term of this leader.
+func (m *member) syncRemote(ctx context.Context) error { return m.runSync(ctx, "") }
+
+// syncOwn polls a repository that is on this machine, even if another node leads. That is safe,
+// because every node verifies the evidence regardless of its source.
+func (m *member) syncOwn(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-m.current:
+	}
+	return m.runSync(ctx, m.info.Node)
+}
+
+// runSync runs the sync whenever the repository's owner is the given node, or "" for a remote
+// repository. It restarts the sync when the repository's location or credential changes.
+func (m *member) runSync(ctx context.Context, owner string) error {
+	if err := m.waitInitialized(ctx); err != nil {
+		return nil // the term ended first
+	}
+	for ctx.Err() == nil {
+		snapshot := m.state.Read()
+		if snapshot.Meta().Repo.Owner != owner {
+			m.awaitState(ctx, func(now *cluster.Snapshot) bool { return now.Meta().Repo.Owner == owner })
+			continue
+		}
+		repository, err := m.repository(snapshot)
+		if err != nil {
+			return err
+		}
+		here, leave := context.WithCancel(ctx)
+		var watch sync.WaitGroup
+		watch.Go(func() {
+			defer leave()
+			m.awaitState(here, m.repositoryChanged(snapshot, repository))
+		})
+		err = m.syncRepository(here, repository)
+		leave()
+		watch.Wait()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitState waits until the state satisfies the predicate or ctx ends.
+func (m *member) awaitState(ctx context.Context, such func(*cluster.Snapshot) bool) {
+	for {
+		changed := m.state.Changed()
+		if such(m.state.Read()) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+// repositoryChanged returns a predicate that reports whether the repository's location or
+// credential has changed. Re-encrypting the credential for other voters is not a change.
+func (m *member) repositoryChanged(was *cluster.Snapshot, repository gitsync.Repository) func(*cluster.Snapshot) bool {
+	owner := was.Meta().Repo.Owner
+	sealed, _ := was.Sealed(sealedCredential)
+	return func(now *cluster.Snapshot) bool {
+		repo := now.Meta().Repo
+		item, _ := now.Sealed(sealedCredential)
+		if repo.Owner != owner || repo.URL != repository.URL || !bytes.Equal(repo.KnownHosts, repository.Credentials.KnownHosts) {
+			return true
+		}
+		if item.ModifyIndex == sealed.ModifyIndex {
+			return false
+		}
+		sealed = item
+		present, err := m.repository(now)
+		return err != nil || !bytes.Equal(present.Credentials.SSHKey, repository.Credentials.SSHKey) ||
+			!bytes.Equal(present.Credentials.Token, repository.Credentials.Token)
+	}
+}
+
+// repository returns the repository to fetch, with its credential. The credential is encrypted to
+// the voters in the state.
+func (m *member) repository(snapshot *cluster.Snapshot) (gitsync.Repository, error) {
+	repo := snapshot.Meta().Repo
+	r := gitsync.Repository{URL: repo.URL, Branch: repo.Branch, Credentials: gitsync.Credentials{KnownHosts: repo.KnownHosts}}
+	item, found := snapshot.Sealed(sealedCredential)
+	if !found || repo.Owner != "" {
+		return r, nil
+	}
+	plaintext, err := m.identity.Open(item)
+	if err != nil {
+		return r, fmt.Errorf("open the repository's credential: %w", err)
+	}
+	return r, decodeCredential(plaintext, &r.Credentials)
+}
+
+// syncRepository runs the sync for one repository until ctx ends.
+func (m *member) syncRepository(ctx context.Context, repository gitsync.Repository) error {
+	settings := gitsync.DefaultConfig()
+	settings.Repository = repository
+	settings.Directory = filepath.Join(m.config.DataDir, datadir.MirrorDirectory)
+	settings.Logger = m.logger.With("component", "sync")
+	settings.Interval, settings.PollOnly = m.syncInterval, m.machine.PollOnly
+	syncer, err := gitsync.New(settings, syncEvaluator{m.verifier, m.misdated}, &syncLog{member: m})
+	if err != nil {
+		return err
+	}
+	m.syncer.Store(syncer)
+	// When the repository moves from this node to a server, the next syncer may already be stored.
+	defer m.syncer.CompareAndSwap(syncer, nil)
+	rules := cluster.RulesOf(m.state.Read().Format())
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return syncer.Run(ctx) })
+	group.Go(func() error {
+		for pause(ctx, misdatedCheckInterval) {
+			if m.misdated() {
+				syncer.Rejudge()
+			}
+		}
+		return nil
+	})
+	if rules < signing.RulesSections {
+		group.Go(func() error { // tags that did not count may count under the new rules
+			m.awaitState(ctx, func(now *cluster.Snapshot) bool { return cluster.RulesOf(now.Format()) > rules })
+			syncer.Rejudge()
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// misdatedCheckInterval is how often the sync checks whether a claim that was dated by a wrong
+// clock must be repeated.
+const misdatedCheckInterval = 10 * time.Second
+
+// misdated reports whether some node waits for the last claim to be made again.
+func (m *member) misdated() bool {
+	heard := func() map[string]cluster.NodeSoft {
+		leader, _ := m.consensus.Leader()
+		if status := m.leaderStatus(leader); status != nil {
+			return status.Nodes
+		}
+		return nil
+	}
+	view := m.verifier.View()
+	return m.verifier.Misdated(heard) || view.Untimely() && cluster.ClocksAgreeAgain(view, m.info.Node, heard())
+}
+
+func (m *member) syncInterval() time.Duration {
+	if view := m.verifier.View(); view != nil {
+		return view.Cluster.SyncInterval
+	}
+	return 0
+}
+
+// waitInitialized waits until the cluster is initialized. The last entry of init, which follows the
+// first election, stores the secrets that the sync needs.
+func (m *member) waitInitialized(ctx context.Context) error {
+	for {
+		changed := m.state.Changed()
+		snapshot := m.state.Read()
+		if _, sealed := snapshot.Sealed(cluster.SealedCAKey); sealed && snapshot.Meta() != nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		}
+	}
+}
+
+// syncNode returns the node that polls the repository, or "".
+func (m *member) syncNode() string {
+	meta := m.state.Read().Meta()
+	if meta != nil && meta.Repo.Owner != "" {
+		return meta.Repo.Owner
+	}
+	leader, _ := m.consensus.Leader()
+	return leader
+}
+
+// pokeSync wakes the sync on whichever node runs it. It does not block.
+func (m *member) pokeSync() {
+	if syncer := m.syncer.Load(); syncer != nil {
+		syncer.Poke()
+		return
+	}
+	select {
+	case m.pokes <- struct{}{}:
+	default: // a poke is already pending
+	}
+}
+
+// pokeTimeout bounds forwarding a poke. If that fails, the next poll finds the change.
+const pokeTimeout = 5 * time.Second
+
+// forwardPokes forwards pokes to the node that polls the repository.
+func (m *member) forwardPokes(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.pokes:
+			m.forwardPoke(ctx)
+		}
+	}
+}
+
+func (m *member) forwardPoke(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pokeTimeout)
+	defer cancel()
+	for {
+		if syncer := m.syncer.Load(); syncer != nil {
+			syncer.Poke()
+			return
+		}
+		if node := m.syncNode(); node != "" && node != m.info.Node {
+			err := m.peers.Poke(ctx, node)
+			if err == nil {
+				return
+			}
+			m.logger.Debug("the sync was not told", "node", node, "error", err)
+		}
+		if !pause(ctx, leaderRetryDelay) {
+			return
+		}
+	}
+}
+
+// refresh makes the sync fetch now, on whichever node runs it. It retries until ctx ends, because
+// no sync runs between two leaders.
+func (m *member) refresh(ctx context.Context, revision string) (head string, contains bool, err error) {
+	for {
+		node := m.syncNode()
+		switch node {
+		case "":
+			err = errNoSync
+		case m.info.Node:
+			head, contains, err = m.refreshLocal(ctx, revision)
+		default:
+			head, contains, err = m.peers.Refresh(ctx, node, revision)
+		}
+		if !isTransient(err) && !errors.Is(err, errNoSync) && !errors.Is(err, gitsync.ErrNotRunning) {
+			return head, contains, err
+		}
+		if !pause(ctx, leaderRetryDelay) {
+			return "", false, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// refreshLocal makes this node's own sync fetch now.
+func (m *member) refreshLocal(ctx context.Context, revision string) (string, bool, error) {
+	syncer := m.syncer.Load()
+	if syncer == nil {
+		return "", false, m.notLeaderOrOwner()
+	}
+	head, err := syncer.Refresh(ctx)
+	if err != nil {
+		return "", false, err
+	}
+	contains := false
+	if revision != "" {
+		if contains, err = syncer.Contains(head, revision); err != nil {
+			return "", false, err
+		}
+	}
+	return head.String(), contains, nil
+}
+
+// notLeaderOrOwner returns the error for a node that runs no sync. The error makes the caller retry
+// with the right node.
+func (m *member) notLeaderOrOwner() error {
+	if m.syncNode() == m.info.Node {
+		return errNoSync // the sync is about to start
+	}
+	return m.notLeader()
+}

@@ -1,0 +1,125 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// errStateOlder is returned for a state whose index is lower than one that this node has already acted
+// on.
+var errStateOlder = errors.New("the state is older than the one that this node acted on, and is not acted on for a minute: by then the log has come again, or the cluster was restored")
+
+// stateGuard protects the agent, the edge and the scheduler from acting on a bad state. A state
+// that is halted, empty, from another cluster or outdated must not be read as a request to stop
+// containers. During that time they get a nil view, which makes them change nothing, and the last
+// good state.
+type stateGuard struct {
+	state *cluster.State
+	views agent.Views
+	// halted returns an error if the log has halted, and follows if a state does not match this
+	// node's verified history.
+	halted  func() error
+	follows func(*cluster.Snapshot) error
+
+	mu   sync.Mutex // guards the fields below
+	last *cluster.Snapshot
+	// minIndex is the minimum acceptable index. A snapshot from the leader can briefly lower the
+	// state's index, until the later entries are applied again. A state that stays lower for
+	// cluster.RestoredAfter is accepted. graceEnded is closed at that time, and is nil when no such
+	// timer runs.
+	minIndex   uint64
+	graceEnded chan struct{}
+}
+
+// problem returns why the snapshot must not be acted on, or nil.
+func (s *stateGuard) problem(snapshot *cluster.Snapshot) error {
+	if err := s.halted(); err != nil {
+		return err
+	}
+	if err := s.follows(snapshot); err != nil {
+		return err
+	}
+	now := s.state.Read().Index() // use the live index; an earlier snapshot of a good state is fine
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now >= s.minIndex {
+		return nil
+	}
+	if s.graceEnded == nil {
+		s.graceEnded = make(chan struct{})
+		time.AfterFunc(cluster.RestoredAfter, s.endGrace)
+	}
+	return fmt.Errorf("%w (entry %d, before %d)", errStateOlder, now, s.minIndex)
+}
+
+// endGrace runs after cluster.RestoredAfter, and accepts the state even if its index is still too low.
+func (s *stateGuard) endGrace() {
+	now := s.state.Read().Index()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now < s.minIndex {
+		s.minIndex = 0
+	}
+	close(s.graceEnded)
+	s.graceEnded = nil
+}
+
+// read returns the current state if it is good, and otherwise the last good state. If there has
+// been none, it returns the current state unchecked; member.current keeps callers from acting on
+// it.
+func (s *stateGuard) read() *cluster.Snapshot {
+	snapshot := s.state.Read()
+	err := s.problem(snapshot)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.last == nil && err != nil:
+		return snapshot
+	case err == nil && snapshot.Index() >= s.minIndex:
+		s.last, s.minIndex = snapshot, snapshot.Index()
+	}
+	return s.last
+}
+
+// guardedViews provides this node's view, or nil while the state is bad.
+type guardedViews struct{ *stateGuard }
+
+var _ agent.Views = guardedViews{}
+
+// View implements agent.Views and scheduler.Views.
+func (s guardedViews) View() *cluster.View {
+	if s.problem(s.state.Read()) != nil {
+		return nil
+	}
+	return s.views.View()
+}
+
+// Changed implements agent.Views and scheduler.Views. While the state's index is too low, the
+// channel is closed when the state is accepted anyway. If the state catches up instead, callers see
+// that through the state's own Changed.
+func (s guardedViews) Changed() <-chan struct{} {
+	if errors.Is(s.problem(s.state.Read()), errStateOlder) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.graceEnded != nil {
+			return s.graceEnded
+		}
+	}
+	return s.views.Changed()
+}
+
+// agentState adapts stateGuard to agent.State.
+type agentState struct{ *stateGuard }
+
+var _ agent.State = agentState{}
+
+// Read implements agent.State.
+func (s agentState) Read() agent.Snapshot { return s.read() }
+
+// Changed implements agent.State.
+func (s agentState) Changed() <-chan struct{} { return s.state.Changed() }

@@ -1,0 +1,156 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// RequestRun implements gitsync.Log. It skips known tags, and expired tags that predate this
+// sync, because those were handled long ago.
+func (l *syncLog) RequestRun(ctx context.Context, tag gitsync.RunTag) (bool, error) {
+	m, snapshot := l.member, l.member.state.Read()
+	if snapshot.Format() < cluster.FormatJobs || m.verifier.View() == nil {
+		return false, nil
+	}
+	request, err := m.requestOf(tag, snapshot)
+	if _, known := snapshot.RunRequest(request.ID); known || tag.Earlier && errors.Is(err, verifier.ErrTooOld) {
+		return true, nil
+	}
+	if errors.Is(err, verifier.ErrTooEarly) {
+		if tag.ID == l.lastFutureTag || !l.refusals.allow(m.clock()) {
+			return false, nil
+		}
+		l.lastFutureTag = tag.ID
+		kind, action := cluster.EventRunRefused, "run"
+		if request.IsBackup() {
+			kind, action = cluster.EventBackupRefused, "backup"
+		}
+		return false, m.recordEvents(ctx, []cluster.Event{{
+			Type: kind, Deployment: request.Deployment, Service: request.Job, Message: fmt.Sprintf("the tag %s starts no %s yet: %s", tag.Name, action, err),
+		}})
+	}
+	if err != nil {
+		request.Refused = err.Error()
+		m.logger.Warn("a tag was refused", "tag", tag.Name, "reason", request.Refused)
+		if !l.refusals.allow(m.clock()) {
+			return true, nil
+		}
+	}
+	if cluster.FormatOf(&cluster.RequestRun{Request: request}) > snapshot.Format() {
+		notice := upgradeNotice(&request)
+		if _, known := snapshot.RunRequest(notice.ID); known || !l.refusals.allow(m.clock()) {
+			return false, nil
+		}
+		return false, m.propose(ctx, &cluster.RequestRun{Request: notice})
+	}
+	err = m.propose(ctx, &cluster.RequestRun{Request: request})
+	if errors.Is(err, cluster.ErrInvalid) || errors.Is(err, rpc.ErrForbidden) { // must not block other tags
+		m.logger.Warn("the leader rejected a tag", "tag", tag.Name, "error", err)
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// upgradeNotice returns the refusal that is recorded for a valid backup tag while the log format
+// is too old for it. The refusal has its own id, so the tag is still accepted after the upgrade.
+func upgradeNotice(q *cluster.RunRequest) cluster.RunRequest {
+	return cluster.RunRequest{
+		ID: sha256.Sum256(q.ID[:]), Tag: q.Tag, Deployment: q.Deployment,
+		Refused: fmt.Sprintf("some nodes run a version without backups on demand: upgrade every node (jaco status nodes); the backup starts then, but after %s it needs a new tag",
+			q.SignedAt.Add(cluster.RunRequestAge).UTC().Format(time.RFC3339)),
+	}
+}
+
+// requestOf builds the request for a tag. The error is the reason to refuse it.
+func (m *member) requestOf(tag gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.RunRequest, error) {
+	identity := tag.ID.String()
+	if tag.ID.IsZero() { // a lasting problem is recorded once a day
+		identity = m.clock().UTC().Format(time.DateOnly)
+	}
+	request := cluster.RunRequest{ID: sha256.Sum256([]byte(identity + " " + tag.Name)), Tag: tag.Name, Content: tag.Content}
+	if tag.Problem != "" {
+		return request, errors.New(tag.Problem)
+	}
+	run, err := readTag(&request)
+	if err != nil {
+		request.Content = nil
+		return request, err
+	}
+	request.ID, request.Deployment, request.Job, request.SignedAt = run.ID, run.Deployment, run.Job, run.Time
+	if request.Signer, err = m.verifier.JudgeRun(run, 0); err != nil {
+		return request, err
+	}
+	view := m.verifier.View().InForce(snapshot.DeploymentStatuses())
+	if request.IsBackup() {
+		request.Volumes, err = view.BackupVolumes(run.Deployment)
+		return request, err
+	}
+	return request, view.CheckOnDemand(run.Deployment, run.Job)
+}
+
+// readTag decodes the tag of a request.
+func readTag(q *cluster.RunRequest) (*signing.RunTag, error) {
+	if q.IsBackup() {
+		return signing.ReadBackupTag(q.Content)
+	}
+	return signing.ReadRunTag(q.Content)
+}
+
+// checkRequest verifies a recorded or proposed request under this node's own trust.
+func (m *member) checkRequest(q *cluster.RunRequest) error {
+	run, err := readTag(q)
+	if err != nil {
+		return err
+	}
+	signer, err := m.verifier.JudgeRun(run, cluster.ClockTolerance)
+	if errors.Is(err, verifier.ErrTooEarly) {
+		return fmt.Errorf("%w: %w", agent.ErrTooEarly, err)
+	}
+	if err != nil {
+		return err
+	}
+	if run.ID != q.ID || run.Name != q.Tag || run.Deployment != q.Deployment || run.Job != q.Job || signer != q.Signer || !run.Time.Equal(q.SignedAt) {
+		return fmt.Errorf("the tag says something else: %s, signed by %s", run.Name, signer)
+	}
+	return nil
+}
+
+// BackupResult implements agent.Reporter.
+func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
+	return r.member.propose(ctx, report)
+}
+
+const (
+	// refusalBurst and refusalInterval are the burst and refill interval for recording refused tags,
+	// so that permission to push tags is not enough to fill the raft log. Refusals over the limit
+	// still appear in jacod's log output.
+	refusalBurst    = 20
+	refusalInterval = time.Minute
+)
+
+// refusalLimit is a token bucket for recording refused tags.
+type refusalLimit struct {
+	full time.Time // when the bucket will be full again
+}
+
+func (l *refusalLimit) allow(now time.Time) bool {
+	if l.full.Before(now) {
+		l.full = now
+	}
+	next := l.full.Add(refusalInterval)
+	if next.Sub(now) > refusalBurst*refusalInterval {
+		return false
+	}
+	l.full = next
+	return true
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+const (
+	// releaseCheckInterval is the minimum time between two checks of whether a replica may be
+	// stopped. It coalesces the nodes' confirmations.
+	releaseCheckInterval = 5 * time.Millisecond
+	// releaseRetryDelay is the delay before retrying when there is no leader or it does not respond.
+	releaseRetryDelay = 100 * time.Millisecond
+)
+
+// release waits until every node has stopped sending traffic to the replicas in the request, or has
+// timed out.
+func (t *term) release(ctx context.Context, q cluster.ReleaseRequest) error {
+	for {
+		changed := t.member.state.Changed()
+		nodes := t.member.state.Read().Nodes()
+		t.mu.Lock()
+		heard, now := t.drainsChanged, t.member.clock()
+		answer := t.drains.Ask(q, nodes, now)
+		t.mu.Unlock()
+		t.recordUnconfirmed(ctx, answer.Missed)
+		if len(answer.Waits) == 0 {
+			return nil
+		}
+		var late <-chan time.Time
+		if !answer.Until.IsZero() {
+			late = time.After(answer.Until.Sub(now))
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for nodes %v: %w", answer.Waits, ctx.Err())
+		case <-t.done:
+			return t.member.notLeader()
+		case <-changed:
+		case <-heard:
+		case <-late:
+		}
+		pause(ctx, releaseCheckInterval)
+	}
+}
+
+// recordUnconfirmed records an audit event for each node that the leader has stopped waiting for.
+// It ignores the cancellation of ctx, because each node is reported only once.
+func (t *term) recordUnconfirmed(ctx context.Context, nodes []string) {
+	if len(nodes) == 0 {
+		return
+	}
+	events := make([]cluster.Event, len(nodes))
+	for i, node := range nodes {
+		events[i] = cluster.Event{Type: cluster.EventStopUnconfirmed, Node: node, Message: fmt.Sprintf(
+			"%s did not take out of names and routes within %s what is to stop: replicas are stopped without its word until it has caught up", node, cluster.ReleasePatience)}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.ReleasePatience)
+	defer cancel()
+	if err := t.member.proposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
+		t.member.logger.Warn("replicas are stopped without the word of nodes that do not follow", "nodes", nodes, "error", err)
+	}
+}
+
+// releaser forwards the agent's release requests to the leader.
+type releaser struct {
+	member *member
+}
+
+var _ agent.Traffic = releaser{}
+
+// Release implements agent.Traffic.
+func (r releaser) Release(ctx context.Context, q cluster.ReleaseRequest) error {
+	m := r.member
+	for {
+		err := errNoLeader
+		leader, _ := m.consensus.Leader()
+		if t := m.term.Load(); t != nil {
+			err = t.release(ctx, q)
+		} else if leader != "" && leader != m.info.Node {
+			err = m.peers.Release(ctx, leader, q)
+		}
+		if err == nil || !pause(ctx, releaseRetryDelay) {
+			return err
+		}
+	}
+}
+
+// errNoLeader is returned while the cluster has no leader.
+var errNoLeader = errors.New("the cluster has no leader")
