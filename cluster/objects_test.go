@@ -66,8 +66,8 @@ func testObjectStore(t *testing.T, store ObjectStore) {
 	if has, err := store.Has(missing); has || err != nil {
 		t.Errorf("has a missing object: %v, %v", has, err)
 	}
-	// What an id stands for never changes, whatever comes later; and the bytes
-	// are not looked at: signing does that where they are used.
+	// The store never overwrites an object. It also does not check content against ids, because
+	// package signing does that when it uses an object.
 	lie := StoredObject{ID: want[1].ID, Object: signing.Object{Type: signing.BlobObject, Data: []byte("lie")}}
 	stray := StoredObject{ID: missing, Object: lie.Object}
 	if err := store.Put([]StoredObject{lie, stray}); err != nil {
@@ -115,8 +115,8 @@ func TestDiskObjectsSurviveReopening(t *testing.T) {
 	}
 }
 
-// TestOpenObjectsRefusesDamage spoils a store's file in the ways of a disk: what
-// is gone must be missed now, not by the claim that needs it.
+// TestOpenObjectsRefusesDamage corrupts a store's file in the ways a disk might. The damage must be
+// detected on open, not later when a claim needs an object.
 func TestOpenObjectsRefusesDamage(t *testing.T) {
 	whole := filepath.Join(t.TempDir(), "objects.db")
 	d := openObjects(t, whole)
@@ -162,7 +162,7 @@ func TestOpenObjectsRefusesDamage(t *testing.T) {
 			}
 		})
 	}
-	openObjects(t, whole) // which nothing is wrong with
+	openObjects(t, whole) // the undamaged file still opens
 	if _, err := OpenObjects(filepath.Join(whole, "below", "a-file")); err == nil || errors.Is(err, ErrCorrupt) {
 		t.Errorf("a path below a file: %v", err)
 	}
@@ -171,7 +171,7 @@ func TestOpenObjectsRefusesDamage(t *testing.T) {
 	}
 }
 
-// noise returns bytes that do not compress, another sequence for each seed.
+// noise returns incompressible bytes. Each seed gives a different sequence.
 func noise(seed byte, size int) string {
 	random := []byte{seed}
 	for len(random) < size {
@@ -189,8 +189,8 @@ func TestOpenObjectsInUse(t *testing.T) {
 	}
 }
 
-// TestUnpackNeverTrustsTheFile damages stored values in every way that a byte
-// can: an error or other content, never a panic or much memory.
+// TestUnpackNeverTrustsTheFile corrupts and truncates a stored value at every byte. unpack may
+// return an error or wrong content, but must not panic or allocate much memory.
 func TestUnpackNeverTrustsTheFile(t *testing.T) {
 	d := &DiskObjects{}
 	value, err := d.pack(testObject(signing.BlobObject, "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa").Object)

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestPressures hears two values of a node for some minutes each, and says how it fared.
+// TestPressures feeds in constant CPU and memory pressure for several minutes per phase, and checks
+// the node's classification after each phase.
 func TestPressures(t *testing.T) {
 	type phase struct {
 		cpu, memory float64

@@ -14,8 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// commands draws commands that mostly make sense in the state that they come
-// to, so that sequences of them reach far.
+// commands generates random commands that are mostly valid in the current state, so that sequences
+// of them reach interesting states.
 type commands struct {
 	t *rapid.T
 	r *rig
@@ -75,7 +75,7 @@ func (c commands) mesh(s *Snapshot) Command {
 	}
 }
 
-// meshPlan draws few blocks and slices, so that they meet.
+// meshPlan draws blocks and slices from a small range, so that they often collide.
 func (c commands) meshPlan(s *Snapshot) Command {
 	p := &ApplyPlan{}
 	number := func(most int, what string) uint32 { return uint32(rapid.IntRange(0, most).Draw(c.t, what)) }
@@ -193,7 +193,7 @@ func (c commands) report(s *Snapshot) Command {
 	return p
 }
 
-// play applies random entries and hands each to check.
+// play applies random entries and calls check after each.
 func play(rt *rapid.T, r *rig, check func(data []byte, before *Snapshot, result Result)) {
 	draw := commands{rt, r}
 	for range rapid.IntRange(1, 30).Draw(rt, "entries") {
@@ -210,8 +210,8 @@ func play(rt *rapid.T, r *rig, check func(data []byte, before *Snapshot, result 
 	}
 }
 
-// TestEqualLogsGiveEqualBytes: a second node that applied the same entries,
-// and a third that was given a snapshot on the way, save to the same bytes.
+// TestEqualLogsGiveEqualBytes checks that snapshots are deterministic. Two nodes that applied the
+// same entries, and a third that loaded a snapshot partway through, must save identical bytes.
 func TestEqualLogsGiveEqualBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		first, second, third := newRig(t), newRig(t), newRig(t)
@@ -243,7 +243,7 @@ func TestEqualLogsGiveEqualBytes(t *testing.T) {
 	})
 }
 
-// TestEveryEntryKeepsTheRules checks what must hold of every step.
+// TestEveryEntryKeepsTheRules checks the state's invariants after each random entry.
 func TestEveryEntryKeepsTheRules(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := newRig(t)
@@ -276,7 +276,7 @@ func TestEveryEntryKeepsTheRules(t *testing.T) {
 	})
 }
 
-// tables encodes all but the position and the audit log.
+// tables encodes the state without its position and audit log.
 func tables(rt *rapid.T, s *Snapshot) []byte {
 	var out bytes.Buffer
 	rw := &recordWriter{w: &out, encoder: &encoder{}}
@@ -314,8 +314,8 @@ func checkReplicas(rt *rapid.T, before, after *Snapshot) {
 	}
 }
 
-// checkMembers: a token is used once, Since moves with the state alone, and who
-// is no member runs nothing.
+// checkMembers checks that a token is used at most once, that Node.Since changes only with
+// Node.State, and that only members have active replicas.
 func checkMembers(rt *rapid.T, before, after *Snapshot) {
 	for _, old := range before.Tokens() {
 		k, ok := after.Token(old.ID)
@@ -348,7 +348,8 @@ func checkMembers(rt *rapid.T, before, after *Snapshot) {
 	}
 }
 
-// checkMesh: only members are in the mesh, and nothing overlaps.
+// checkMesh checks that only members are in the mesh, that addresses lie in their slices and
+// blocks, and that no ranges overlap.
 func checkMesh(rt *rapid.T, s *Snapshot) {
 	places := map[string]MeshNode{}
 	var blocks, pieces []netip.Prefix

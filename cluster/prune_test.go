@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// apps returns a fleet of so many deployments.
+// apps returns the files of a fleet repository with n deployments.
 func apps(t testing.TB, n int) map[string]string {
 	t.Helper()
 	files := map[string]string{"trust.yaml": trustFile(t)}
@@ -24,9 +24,9 @@ func TestPruneGuard(t *testing.T) {
 	tests := []struct {
 		name          string
 		before, after int
-		cluster       string // cluster.yaml before
-		message       string // of a commit on top
-		want          string // in the refusal's detail; "" for none
+		cluster       string // cluster.yaml before the removal
+		message       string // message of an extra commit after the removal
+		want          string // substring of the refusal's detail; "" if no refusal is expected
 		advice        string
 	}{
 		{name: "one", before: 2, after: 1},
@@ -83,7 +83,7 @@ func TestPruneGuard(t *testing.T) {
 	}
 }
 
-// TestPruneGuardOnlyRoot: only root may allow it.
+// TestPruneGuardOnlyRoot checks that Allow-Prune counts only from a root signer.
 func TestPruneGuardOnlyRoot(t *testing.T) {
 	r := newSignedRig(t)
 	key, err := sshLine("bob")
@@ -112,8 +112,7 @@ func TestPruneGuardOnlyRoot(t *testing.T) {
 	}
 }
 
-// TestBundleWithAMassDeletion: a claim that no node may follow does not verify
-// offline either.
+// TestBundleWithAMassDeletion checks that offline verification also applies the prune guard.
 func TestBundleWithAMassDeletion(t *testing.T) {
 	r := newSignedRig(t)
 	r.pushFiles(apps(t, 6))

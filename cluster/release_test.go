@@ -10,8 +10,8 @@ import (
 
 var members3 = []Node{{Name: "a", State: NodeReady}, {Name: "b", State: NodeReady}, {Name: "c", State: NodeReady}}
 
-// TestReleaseWaitsForAll plays what a leader hears while one stop after the other is
-// asked for.
+// TestReleaseWaitsForAll interleaves heartbeats with a series of release requests, and checks which
+// nodes each request waits for.
 func TestReleaseWaitsForAll(t *testing.T) {
 	start := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	var r Drains
@@ -28,18 +28,18 @@ func TestReleaseWaitsForAll(t *testing.T) {
 	r.Beat("b", &TrafficBeat{Index: 11, Named: []string{"x"}, Busy: []string{"y"}})
 	ask(time.Second, ReleaseRequest{Index: 10}, []string{"c"}, nil)
 	ask(5*time.Second, ReleaseRequest{Index: 10}, nil, []string{"c"})
-	ask(5*time.Second, ReleaseRequest{Index: 10}, nil, nil) // said once
+	ask(5*time.Second, ReleaseRequest{Index: 10}, nil, nil) // a timeout is reported only once
 
-	// c hangs: it holds up no further stop, however late it gets to the first.
+	// c has timed out. It delays no further stop, even after it reaches the first index.
 	ask(6*time.Second, ReleaseRequest{Index: 11}, []string{"a"}, nil)
 	r.Beat("a", &TrafficBeat{Index: 11})
 	r.Beat("c", &TrafficBeat{Index: 10})
 	ask(6*time.Second, ReleaseRequest{Index: 11}, nil, nil)
 	r.Beat("c", &TrafficBeat{Index: 11})
 	ask(7*time.Second, ReleaseRequest{Index: 11}, nil, nil)
-	ask(7*time.Second, ReleaseRequest{Index: 12}, []string{"a", "b", "c"}, nil) // it has caught up
+	ask(7*time.Second, ReleaseRequest{Index: 12}, []string{"a", "b", "c"}, nil) // c has caught up and is waited for again
 
-	// c is late once more, and catches up before the next stop is asked for: that waits for it.
+	// c times out again, but catches up before the next request, so that request waits for it.
 	r.Beat("a", &TrafficBeat{Index: 12})
 	r.Beat("b", &TrafficBeat{Index: 12, Named: []string{"x"}, Busy: []string{"y"}})
 	ask(12*time.Second, ReleaseRequest{Index: 12}, nil, []string{"c"})
@@ -50,10 +50,10 @@ func TestReleaseWaitsForAll(t *testing.T) {
 
 	ask(8*time.Second, ReleaseRequest{Index: 11, Replica: "x"}, nil, nil)
 	ask(8*time.Second, ReleaseRequest{Index: 11, Replica: "x", Named: true}, []string{"b"}, nil)
-	ask(time.Minute, ReleaseRequest{Index: 11, Replica: "y"}, []string{"b"}, nil) // its caller's patience counts
+	ask(time.Minute, ReleaseRequest{Index: 11, Replica: "y"}, []string{"b"}, nil) // requests in flight are limited only by the caller's timeout
 }
 
-// TestReleaseWhoIsAsked says whose word is needed.
+// TestReleaseWhoIsAsked checks which nodes a release request waits for.
 func TestReleaseWhoIsAsked(t *testing.T) {
 	now := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	for _, tt := range []struct {
@@ -80,7 +80,7 @@ func TestReleaseWhoIsAsked(t *testing.T) {
 	}
 }
 
-// TestReleaseNews: a heartbeat wakes those who wait only when it may be an answer.
+// TestReleaseNews checks that Beat reports a change only if the heartbeat may affect a request.
 func TestReleaseNews(t *testing.T) {
 	var r Drains
 	for _, step := range []struct {
@@ -97,15 +97,16 @@ func TestReleaseNews(t *testing.T) {
 	}
 }
 
-// TestReleaseIsBounded: whatever nodes say and do not say, an index that is asked for is
-// released within the patience, none is while a node that is waited for is behind, and a
-// node is given up once until it has caught up.
+// TestReleaseIsBounded checks three properties under random heartbeats and requests:
+//   - a request is released within ReleasePatience;
+//   - until then, it waits for every lagging node that has not timed out before;
+//   - a node's timeout is reported only once until the node has caught up.
 func TestReleaseIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var r Drains
 		now := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 		follows := map[string]uint64{}
-		given := map[string]uint64{} // nodes that were given up, with the newest index asked for since
+		given := map[string]uint64{} // nodes that timed out, with the highest index requested since
 		asked := map[uint64]time.Time{}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * time.Millisecond)

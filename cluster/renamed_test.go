@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// fleetOf is a set of deployments, from "name:content volume…".
+// fleetOf builds units and deployments from descriptions of the form "name:content volume…".
 func fleetOf(texts ...string) (map[string]signing.Unit, map[string]*desired.Deployment) {
 	units, ds := map[string]signing.Unit{"cluster": {Tree: signing.Hash{99}}}, map[string]*desired.Deployment{}
 	for _, text := range texts {
@@ -21,9 +21,9 @@ func fleetOf(texts ...string) (map[string]signing.Unit, map[string]*desired.Depl
 		name, content, _ := strings.Cut(words[0], ":")
 		u := signing.Unit{Tree: signing.Hash{content[0]}}
 		switch content[1:] {
-		case "?": // waits, and never ran
+		case "?": // waiting for approval, and never accepted
 			u = signing.Unit{Since: signing.Hash{1}, Waits: signing.Hash{content[0]}}
-		case "-": // its removal waits
+		case "-": // its removal is waiting for approval
 			u.Since = signing.Hash{1}
 		}
 		units[name] = u
@@ -39,7 +39,7 @@ func fleetOf(texts ...string) (map[string]signing.Unit, map[string]*desired.Depl
 	return units, ds
 }
 
-// TestRenaming finds what git does not say.
+// TestRenaming checks which changes count as a renamed deployment folder.
 func TestRenaming(t *testing.T) {
 	for _, c := range []struct {
 		name          string
@@ -75,7 +75,7 @@ func TestRenaming(t *testing.T) {
 			if strings.Join(got, "; ") != c.want {
 				t.Errorf("left %q, want %q", got, c.want)
 			}
-			still := r // the next claim changes nothing
+			still := r // a further claim that changes nothing must keep the list
 			still.Before, still.Old = r.After, r.New
 			if diff := cmp.Diff(left, still.Left(left)); diff != "" {
 				t.Errorf("a claim later (-was +is):\n%s", diff)
@@ -84,7 +84,8 @@ func TestRenaming(t *testing.T) {
 	}
 }
 
-// TestManyLeftVolumes: many folders at once do not fill the record of every node.
+// TestManyLeftVolumes checks that the list stays within maxLeftVolumes when many folders are
+// renamed at once.
 func TestManyLeftVolumes(t *testing.T) {
 	var before, after []string
 	for i := range 60 {
@@ -100,7 +101,8 @@ func TestManyLeftVolumes(t *testing.T) {
 	}
 }
 
-// TestLeftVolumeAdvice names the line that leads to the data.
+// TestLeftVolumeAdvice checks that the advice includes the compose file line that takes over the
+// data.
 func TestLeftVolumeAdvice(t *testing.T) {
 	for engine, want := range map[string]string{"jaco_old_data": "`x-jaco-from: old/data`", "pg": "`name: pg`"} {
 		text := LeftVolume{Deployment: "new", Volume: "data", From: "old", Engine: engine}.Advice()
@@ -112,7 +114,8 @@ func TestLeftVolumeAdvice(t *testing.T) {
 	}
 }
 
-// TestGiveUpWarning is told for a day.
+// TestGiveUpWarning checks that status warns for one day about a Give-Up trailer that had no
+// effect.
 func TestGiveUpWarning(t *testing.T) {
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	state, err := NewState(NewMemoryObjects(), NewMemoryAudit())

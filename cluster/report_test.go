@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// fullReport has a value in every field.
+// fullReport returns a report in which every field is set.
 func fullReport(t *testing.T) ReplicaReport {
 	t.Helper()
 	full := ReplicaReport{
@@ -23,7 +23,8 @@ func fullReport(t *testing.T) ReplicaReport {
 	return full
 }
 
-// TestOverLosesNothing: what a later report leaves out stands, whatever fields reports get.
+// TestOverLosesNothing checks that merging keeps every field that the later report leaves empty,
+// including fields that are added in the future.
 func TestOverLosesNothing(t *testing.T) {
 	full := fullReport(t)
 	if diff := cmp.Diff(full, ReplicaReport{ID: "r1"}.Over(full)); diff != "" {
@@ -38,8 +39,8 @@ func TestOverLosesNothing(t *testing.T) {
 	}
 }
 
-// TestOver: the state takes reports one by one, names take those that are on their way
-// together. Both come to the same phase.
+// TestOver checks that applying two reports in turn, as the state does, gives the same phase as
+// merging them first, as DNS does for reports that are not committed yet.
 func TestOver(t *testing.T) {
 	phases := []Phase{"", Assigned, Preparing, Starting, Running, Healthy, Unhealthy, Stopping, Stopped, Failed}
 	for _, first := range phases {

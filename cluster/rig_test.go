@@ -9,10 +9,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// start is the time of the first entry that a rig applies.
+// start is the initial time of a rig's clock.
 var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// rig is a state under test that counts indexes and seconds by itself.
+// rig is a State under test. It assigns the raft index and time of each entry.
 type rig struct {
 	t       testing.TB
 	state   *State
@@ -33,8 +33,8 @@ func newRig(t testing.TB) *rig {
 	return r
 }
 
-// initialized returns a rig with a cluster of node-1 and node-2, whose anchor
-// is stored.
+// initialized returns a rig whose cluster has the members node-1 and node-2, and whose anchor
+// commit is stored.
 func initialized(t testing.TB) *rig {
 	t.Helper()
 	r := newRig(t)
@@ -58,10 +58,10 @@ func testNode(name string) Node {
 	return Node{Name: name, Address: name + ":7000", CertificateKey: [32]byte{1}, State: NodeReady, Version: "v1"}
 }
 
-// testObject returns an object with its right id.
+// testObject returns an object with its correct id.
 func testObject(kind signing.ObjectType, data string) StoredObject {
 	o := signing.Object{Type: kind, Data: []byte(data)}
-	id, _ := signing.HashObject(o) // fails for the marks of an attack only
+	id, _ := signing.HashObject(o) // fails only if the data looks like a SHA-1 collision attack
 	return StoredObject{ID: id, Object: o}
 }
 
@@ -75,7 +75,7 @@ func testReplica(slot int, serial uint64) Replica {
 	}
 }
 
-// apply applies a command as the next entry, a second after the one before.
+// apply applies a command as the next entry, one second after the previous entry.
 func (r *rig) apply(c Command) Result {
 	r.t.Helper()
 	return r.applyEntry(Entry{Time: r.now.Add(time.Second), Actor: Actor{Kind: ActorNode, Name: "node-1"}, Command: c})
@@ -96,7 +96,7 @@ func (r *rig) applyBytes(data []byte) Result {
 	return r.state.Apply(r.index, data)
 }
 
-// must applies a command that is not refused.
+// must applies a command, and fails the test if it is refused.
 func (r *rig) must(c Command) Result {
 	r.t.Helper()
 	result := r.apply(c)
@@ -106,7 +106,7 @@ func (r *rig) must(c Command) Result {
 	return result
 }
 
-// numbered returns n objects of the given size that differ.
+// numbered returns n distinct objects of the given size.
 func numbered(n, size int) []StoredObject {
 	out := make([]StoredObject, n)
 	for i := range out {

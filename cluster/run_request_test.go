@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// asked is a request of a number, signed so much after start.
+// asked returns a run request that is identified by number and was signed at start plus after.
 func asked(number int, after time.Duration) *RequestRun {
 	return &RequestRun{Request: RunRequest{
 		ID: RunID{byte(number >> 8), byte(number), 1}, Tag: fmt.Sprintf("run/shop/report/%d", number), Deployment: "shop", Job: "report",
@@ -26,8 +26,8 @@ func jobRun(serial uint64, of RunID) Replica {
 	}
 }
 
-// TestRequestRun: a request has one run, however often it is made, and another one only when its
-// node took the first along.
+// TestRequestRun checks that a request starts one run however often it is submitted, and a second
+// run only if the first was lost or rejected.
 func TestRequestRun(t *testing.T) {
 	r := initialized(t)
 	one := asked(1, 0)
@@ -80,8 +80,8 @@ func TestRequestRun(t *testing.T) {
 	}
 }
 
-// TestRunRequestsAreBounded: what was forgotten does not run again, and who may only push tags
-// pushes nothing out that has run.
+// TestRunRequestsAreBounded checks that an evicted request cannot run again, and that refused tags
+// do not evict accepted requests.
 func TestRunRequestsAreBounded(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatJobs})
@@ -115,12 +115,12 @@ func TestRunRequestsAreBounded(t *testing.T) {
 			t.Errorf("request %d would run again: %+v", i, q)
 		}
 	}
-	r.must(asked(5000, 1000*time.Hour)) // as a leader that lies may have it
+	r.must(asked(5000, 1000*time.Hour)) // a future-dated request, as a dishonest leader might record
 	r.must(asked(5001, time.Hour))
 	if q, _ := r.state.Read().RunRequest(asked(5001, 0).Request.ID); !q.Waits(start) {
 		t.Errorf("behind a request from the future: %+v", q)
 	}
-	r.must(asked(5002, 2*time.Hour)) // in the place that this left
+	r.must(asked(5002, 2*time.Hour)) // takes the place of the dropped future-dated request
 	var saved bytes.Buffer
 	if err := r.state.Save(&saved); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestEveryFieldSurvivesASnapshot fills every field of every record.
+// TestEveryFieldSurvivesASnapshot sets every field of every record type, then saves and loads the
+// state.
 func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	r := initialized(t)
 	o := testObject(signing.BlobObject, "body")
@@ -63,7 +64,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	if err := other.state.Load(bytes.NewReader(saved(t, r.state))); err != nil {
 		t.Fatal(err)
 	}
-	// Every table is read here; the count below fails when one is added.
+	// Read every table. The count below fails if a new table is missing here.
 	s := other.state.Read()
 	got := []any{
 		*metas().get(s.tx, single), *syncs().get(s.tx, single), *nodes().get(s.tx, node.Name), *replicas().get(s.tx, replica.ID),
@@ -85,7 +86,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)
 	}
-	if tables := len(r.state.db.DBSchema().Tables); tables != len(got)+1 { // and segments, which audit_test.go has
+	if tables := len(r.state.db.DBSchema().Tables); tables != len(got)+1 { // +1 for segments, which audit_test.go covers
 		t.Errorf("%d tables, %d are compared", tables, len(got)+1)
 	}
 	if body, err := other.objects.Object(o.ID); err != nil || string(body.Data) != "body" {
@@ -93,8 +94,8 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	}
 }
 
-// TestLoadRefusesDamage: cut anywhere, or with any byte changed, a snapshot is
-// refused with an error, and the state stays.
+// TestLoadRefusesDamage truncates and corrupts a snapshot at every byte. Load must return an error
+// and leave the state unchanged.
 func TestLoadRefusesDamage(t *testing.T) {
 	r := initialized(t)
 	r.must(&AdvanceRevision{Claim: Claim{Number: 1, From: signing.Hash{1}, Commit: anchorObject().ID}})
@@ -124,8 +125,8 @@ func TestLoadRefusesDamage(t *testing.T) {
 	}
 }
 
-// resum returns a snapshot with its records changed and the checksum made
-// right again.
+// resum passes each record of a snapshot through change, and returns the result with a valid
+// checksum. A record is dropped if change returns kind 0.
 func resum(t *testing.T, snapshot []byte, change func(kind recordKind, body []byte) (recordKind, []byte)) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -228,7 +229,7 @@ func TestLoadDoesNotTrustLengths(t *testing.T) {
 	}
 }
 
-// slow gives one byte a read and fails in the end.
+// slow is a reader that returns one byte per call, and err after the last byte.
 type slow struct {
 	data []byte
 	err  error
@@ -279,8 +280,8 @@ func TestLoadKeepsTheStateWhenObjectsCannotBeStored(t *testing.T) {
 	}
 }
 
-// FuzzLoad feeds hostile bytes to Load: it may not panic, and what it loads
-// must save and load again.
+// FuzzLoad checks that Load does not panic on arbitrary input, and that any state it loads can be
+// saved and loaded again.
 func FuzzLoad(f *testing.F) {
 	state, err := NewState(NewMemoryObjects(), NewMemoryAudit())
 	if err != nil {

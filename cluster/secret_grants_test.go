@@ -11,8 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// grantsView has a registry and a target for each of shop and blog. staging restores shop's volume,
-// and store has taken over the volume of a deployment named old.
+// grantsView returns a view in which the deployments shop and blog each have their own registry and
+// backup target. The deployment staging restores shop's volume, and store has taken over the volume
+// of a deployment named old.
 func grantsView() *View {
 	deployment := func(name, image string, volume desired.Volume) *Accepted {
 		volume.Name = "data"

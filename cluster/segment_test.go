@@ -11,7 +11,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// headAt is the link of an entry, as a checkpoint names it.
+// headAt returns the number and hash of an audit entry, as a checkpoint records them.
 func headAt(t *testing.T, s *Snapshot, number uint64) AuditHead {
 	t.Helper()
 	e, err := s.AuditEntry(number)
@@ -21,7 +21,7 @@ func headAt(t *testing.T, s *Snapshot, number uint64) AuditHead {
 	return AuditHead{Number: e.Number, Hash: e.Hash}
 }
 
-// joined is a node that was given a snapshot and has the stated segments.
+// joined returns a node that has loaded the snapshot and fetched the segments in have.
 func joined(t *testing.T, from *rig, snapshot []byte, have ...Segment) *rig {
 	t.Helper()
 	r := newRig(t)
@@ -68,7 +68,7 @@ func TestMissingSegments(t *testing.T) {
 	}
 }
 
-// readsOnly is an AuditStore that cannot tell what it has without reading.
+// readsOnly is an AuditStore without a HasSegment method.
 type readsOnly struct{ AuditStore }
 
 func TestMissingSegmentsByReading(t *testing.T) {
@@ -100,9 +100,8 @@ func TestDirAuditTellsWhatItHas(t *testing.T) {
 	}
 }
 
-// TestCheckSegmentRefuses gives it every way to lie about a segment, with the
-// hash of the bytes right: only a chain from First to Last that ends in Head
-// passes.
+// TestCheckSegmentRefuses forges segments whose bytes match their hash. Only an unbroken chain from
+// First to Last that ends in Head may pass.
 func TestCheckSegmentRefuses(t *testing.T) {
 	r := busy(t, recentAudit+1)
 	good := r.state.Read().Segments()[0]
@@ -187,7 +186,8 @@ func TestAuditPasses(t *testing.T) {
 	}
 }
 
-// TestAuditPassesDamage: a file that is damaged here says nothing of the state.
+// TestAuditPassesDamage checks that a damaged local segment is reported as ErrCorrupt, and is not
+// mistaken for a different history.
 func TestAuditPassesDamage(t *testing.T) {
 	r := busy(t, recentAudit+1)
 	head := headAt(t, r.state.Read(), 700)
@@ -200,8 +200,8 @@ func TestAuditPassesDamage(t *testing.T) {
 	}
 }
 
-// TestAuditPassesSplice: a true segment in front of another history does not
-// make that history true.
+// TestAuditPassesSplice checks that a different history does not pass when its first segment is
+// replaced with the genuine one.
 func TestAuditPassesSplice(t *testing.T) {
 	r := busy(t, recentAudit+segmentEntries+1)
 	head := headAt(t, r.state.Read(), 700)

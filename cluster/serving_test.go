@@ -43,8 +43,8 @@ func TestServing(t *testing.T) {
 	}
 }
 
-// TestStatusOfFinishedWork: a job that ended with status 0 is complete and counts; one that
-// failed, or that is to run again, is not.
+// TestStatusOfFinishedWork checks that a job that exited with status 0 is shown as Complete and
+// counted as healthy, unless its restart policy runs it again. A failed job is not.
 func TestStatusOfFinishedWork(t *testing.T) {
 	for _, test := range []struct {
 		name    string
@@ -74,7 +74,8 @@ func TestStatusOfFinishedWork(t *testing.T) {
 	}
 }
 
-// TestStatusJudgesByTheReplicasOwnSpec: one of the revision before is checked as that says.
+// TestStatusJudgesByTheReplicasOwnSpec checks that the health of a replica from the previous
+// revision is determined by that revision's healthcheck.
 func TestStatusJudgesByTheReplicasOwnSpec(t *testing.T) {
 	r := initialized(t)
 	r.replicaAt(1, 1, "1", ReplicaReport{Phase: Running, StartedAt: start, NoHealthcheck: true})
@@ -87,7 +88,8 @@ func TestStatusJudgesByTheReplicasOwnSpec(t *testing.T) {
 	}
 }
 
-// TestStatusOfGlobalService wants one replica a slot, whatever else ended there.
+// TestStatusOfGlobalService checks that a global service's desired count is its number of slots,
+// regardless of ended replicas in them.
 func TestStatusOfGlobalService(t *testing.T) {
 	r := initialized(t)
 	r.replicaAt(1, 1, "1", ReplicaReport{Phase: Failed, Reason: "exited with code 1"})
@@ -99,8 +101,8 @@ func TestStatusOfGlobalService(t *testing.T) {
 	}
 }
 
-// TestStatusOfWhatIsRemoved: how the rollout of a service stood that a commit takes away, with
-// its deployment or alone, is of no interest any more.
+// TestStatusOfWhatIsRemoved checks that status hides the rollout of a service once a commit removes
+// the service or its deployment.
 func TestStatusOfWhatIsRemoved(t *testing.T) {
 	r := initialized(t)
 	r.must(&ApplyPlan{Services: []Service{{Deployment: "shop", Name: "api", Reason: "no node", Rollout: Rollout{State: RolloutPaused, SpecHash: "1", Reason: "crashed"}}}})
@@ -116,7 +118,7 @@ func TestStatusOfWhatIsRemoved(t *testing.T) {
 	}
 }
 
-// TestStatusListsIgnoredFields says what of a file has no effect.
+// TestStatusListsIgnoredFields checks that status lists the compose fields that have no effect.
 func TestStatusListsIgnoredFields(t *testing.T) {
 	r := initialized(t)
 	a := accepted(newCommit, spec("api", "1"))

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestSilences: a silence is what somebody listened to, from the last sign of the machine on.
+// TestSilences checks that a silence is measured from the machine's last sign of life, and only
+// over time during which the leader was running.
 func TestSilences(t *testing.T) {
 	s, now := NewSilences(start), start
 	after := func(d time.Duration) time.Time {
@@ -33,7 +34,7 @@ func TestSilences(t *testing.T) {
 	want("the machine answers", 0, true)
 	s.Asked("n2", false, after(10*time.Second))
 	want("and no more", 10*time.Second, false)
-	now = now.Add(time.Hour) // this process was stopped
+	now = now.Add(time.Hour) // simulate a pause of this process
 	s.Heard("n1", now)
 	want("nobody listened", 0, false)
 	s.Asked("n2", false, after(5*time.Second))

@@ -13,7 +13,7 @@ func TestSlotMove(t *testing.T) {
 		state RolloutState
 		text  string
 		want  *SlotMove
-		on    [2]string // what is said of the replicas on n1 and n3.example
+		on    [2]string // expected moveOf for the replicas on n1 and n3.example
 	}{
 		{RolloutProgressing, "slot 2 moves from n1 to n3.example: n1 had 4 replicas, n3.example 1", &SlotMove{Moving, 2, "n1", "n3.example", "n1 had 4 replicas, n3.example 1", false},
 			[2]string{"moves to n3.example: n1 had 4 replicas, n3.example 1", "moves from n1: n1 had 4 replicas, n3.example 1"}},

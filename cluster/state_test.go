@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// failing is an ObjectStore and AuditStore whose disk is full.
+// failing is an ObjectStore and AuditStore that can simulate a full disk.
 type failing struct {
 	*MemoryObjects
 	*MemoryAudit
@@ -52,7 +52,7 @@ func TestApplyStopsWhenTheDiskIsFull(t *testing.T) {
 		t.Error("the state changed")
 	}
 	disk.full = false
-	r.index-- // the caller applies the same entry again
+	r.index-- // retry the same entry
 	if result := r.must(put); !result.Changed || !r.state.Read().HasObject(put.Objects[0].ID) {
 		t.Errorf("after room was made: %+v", result)
 	}
@@ -102,7 +102,7 @@ func TestPutObjectsBounds(t *testing.T) {
 		{"a larger one", numbered(1, MaxObjectBytes+1), true},
 		{"too many", numbered(maxPutObjects+1, 5), true},
 		{"none", nil, true},
-		{"bytes of another", []StoredObject{good, bad}, false}, // the first is known when the second comes
+		{"bytes of another", []StoredObject{good, bad}, false}, // the bad duplicate is skipped, because its id is already known
 		{"bytes that are not the id's", []StoredObject{bad, good}, true},
 		{"type of another", []StoredObject{{ID: good.ID, Object: signing.Object{Type: signing.TreeObject, Data: good.Data}}}, true},
 		{"no type", []StoredObject{{ID: good.ID, Object: signing.Object{Data: good.Data}}}, true},
@@ -258,7 +258,7 @@ func TestReadersAndSaveRunBesideApply(t *testing.T) {
 			}
 		})
 	}
-	// Index 3 has two nodes, and each entry from here on adds one.
+	// The state has two nodes at index 3, and each further entry adds one.
 	for i := range 100 {
 		r.must(&UpdateNode{Node: testNode(fmt.Sprintf("node-x%d", i))})
 	}
@@ -268,7 +268,7 @@ func TestReadersAndSaveRunBesideApply(t *testing.T) {
 
 func TestReplicaID(t *testing.T) {
 	id := ReplicaID("0123456789abcdef", "shop", "api", 1, 1)
-	if id != "uvrf2zhuw7ri" { // the label of containers that run
+	if id != "uvrf2zhuw7ri" { // must not change: running containers are labelled with these ids
 		t.Errorf("id %s", id)
 	}
 	others := map[string]bool{
@@ -282,8 +282,8 @@ func TestReplicaID(t *testing.T) {
 	}
 }
 
-// TestPhases compares what a report may do to a phase with the contract: only
-// forward, the live phases in any order, and nothing after a final one.
+// TestPhases checks every phase transition that a report can request. Phases move only forward,
+// except that the live phases may alternate, and a final phase never changes.
 func TestPhases(t *testing.T) {
 	forward := map[Phase][]Phase{
 		Assigned:  {Preparing, Starting, Running, Healthy, Unhealthy, Stopping, Stopped, Failed, Rejected, Lost},

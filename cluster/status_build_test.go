@@ -19,7 +19,7 @@ var (
 	newCommit = signing.Hash{2}
 )
 
-// spec is a service whose hash is its version.
+// spec returns a service that uses version as its spec hash and image tag.
 func spec(name, version string) desired.Service {
 	return desired.Service{
 		Name: name, Mode: desired.Replicated, Replicas: 2, SpecHash: version,
@@ -27,7 +27,7 @@ func spec(name, version string) desired.Service {
 	}
 }
 
-// accepted is a deployment shop at a revision with services.
+// accepted returns a revision of the deployment shop with the given services.
 func accepted(revision signing.Hash, services ...desired.Service) *Accepted {
 	return &Accepted{
 		Name: "shop", Revision: revision, Signers: []signing.Approval{{Signer: "alice"}},
@@ -35,7 +35,7 @@ func accepted(revision signing.Hash, services ...desired.Service) *Accepted {
 	}
 }
 
-// viewOf is a view of the deployment shop; nil: of none.
+// viewOf returns a view that contains the deployment shop, or no deployment if shop is nil.
 func viewOf(shop *Accepted) *View {
 	v := &View{Claim: 7, Commit: newCommit, Anchor: anchorObject().ID, Signers: []string{"alice"}, Deployments: map[string]*Accepted{}}
 	if shop != nil {
@@ -44,7 +44,7 @@ func viewOf(shop *Accepted) *View {
 	return v
 }
 
-// replicaAt is a replica of shop/api that reached a phase.
+// replicaAt creates a replica of shop/api on node-1 and applies the reports to it.
 func (r *rig) replicaAt(slot int, serial uint64, specHash string, reports ...ReplicaReport) Replica {
 	r.t.Helper()
 	replica := testReplica(slot, serial)
@@ -88,7 +88,7 @@ func TestStatusAxes(t *testing.T) {
 		converged signing.Hash
 		view      *View
 		health    DeploymentHealth
-		want      DeploymentState // without services
+		want      DeploymentState // Services and Ignored are not compared
 	}{
 		{"runs what is wanted", newCommit, viewOf(accepted(newCommit, spec("api", "1"))), DeploymentHealth{HealthHealthy, ""},
 			DeploymentState{Revision: newCommit.String(), Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisSynced, Health: HealthHealthy}},
@@ -130,7 +130,7 @@ func TestStatusAxes(t *testing.T) {
 	}
 }
 
-// TestStatusSignersOnce: who signed many commits of a deployment is one signer.
+// TestStatusSignersOnce checks that a signer who signed several commits is listed once.
 func TestStatusSignersOnce(t *testing.T) {
 	r, shop := initialized(t), accepted(newCommit, spec("api", "1"))
 	shop.Signers = []signing.Approval{{Signer: "bob", Key: "1"}, {Signer: "alice", Key: "2"}, {Signer: "bob", Key: "3"}}
@@ -139,7 +139,8 @@ func TestStatusSignersOnce(t *testing.T) {
 	}
 }
 
-// TestStatusRemovedDeployment follows a deployment that left the repository.
+// TestStatusRemovedDeployment checks that a removed deployment is listed until its last replica is
+// gone.
 func TestStatusRemovedDeployment(t *testing.T) {
 	r := initialized(t)
 	replica := r.replicaAt(1, 1, "1", ReplicaReport{Phase: Healthy})
@@ -157,7 +158,7 @@ func TestStatusRemovedDeployment(t *testing.T) {
 	}
 }
 
-// TestStatusService counts the replicas of one service.
+// TestStatusService checks a service's replica counts and the order of its replicas.
 func TestStatusService(t *testing.T) {
 	r := initialized(t)
 	r.must(&ApplyPlan{Services: []Service{{Deployment: "shop", Name: "api", NextSerial: 9, Rollout: Rollout{State: RolloutProgressing, SpecHash: "2"}}}})
@@ -196,8 +197,7 @@ func TestStatusService(t *testing.T) {
 	}
 }
 
-// TestStatusRollout: what is recorded of a rollout towards another spec is not
-// said of this one.
+// TestStatusRollout checks that status shows a recorded rollout only if it is for the current spec.
 func TestStatusRollout(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -249,14 +249,14 @@ func TestStatusSync(t *testing.T) {
 			Code: string(signing.ReasonUnsigned), At: start.Add(time.Duration(7-i) * time.Second),
 		})
 	}
-	want.Refused[0].Advice = "do third" // the others' branch has gone on
+	want.Refused[0].Advice = "do third" // only the currently refused head keeps its advice
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("sync (-want +got):\n%s", diff)
 	}
 }
 
-// TestAdviceOfRefusal: the way out is there from the entry of its refusal on, which is when
-// "status --wait" ends, and until the branch goes on.
+// TestAdviceOfRefusal checks that a refusal's advice is shown as soon as the refusal is applied,
+// which is when "status --wait" returns, and until the branch moves on.
 func TestAdviceOfRefusal(t *testing.T) {
 	r := initialized(t)
 	refuse := func(head byte, advice string) Command {
@@ -306,8 +306,8 @@ func TestStatusSoft(t *testing.T) {
 	}
 }
 
-// TestStatusSyncOfTheLeader: what the leader's sync saw is shown by every node,
-// beside what the node's own one saw later.
+// TestStatusSyncOfTheLeader checks that a node shows the leader's fetch results, unless its own are
+// more recent.
 func TestStatusSyncOfTheLeader(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetSync{State: SyncSynced, Head: oldCommit})
@@ -342,8 +342,8 @@ func TestStatusSyncOfTheLeader(t *testing.T) {
 	}
 }
 
-// TestStatusListsAreNeverNull looks at the JSON of states with little in them:
-// the values that may be null are named here, and none is a list.
+// TestStatusListsAreNeverNull checks the JSON of nearly empty states. Only the fields in mayBeNull
+// may be null, and none of them is a list.
 func TestStatusListsAreNeverNull(t *testing.T) {
 	mayBeNull := []string{"fetched_at", "invalid", "started_at", "restarts", "cpu_pressure", "memory_pressure", "disk_used", "firewall", "ingress", "index", "lag", "heartbeat_age", "clock_offset", "drain", "upgrade"}
 	null := regexp.MustCompile(`"([a-z_]+)":null`)
@@ -375,8 +375,8 @@ func TestStatusListsAreNeverNull(t *testing.T) {
 	}
 }
 
-// TestStatusIsPure builds the status of one state many times: maps must not
-// show in it.
+// TestStatusIsPure builds the status of one state repeatedly, to check that it does not depend on
+// map iteration order.
 func TestStatusIsPure(t *testing.T) {
 	r, view := initialized(t), viewOf(nil)
 	for _, name := range []string{"a", "b", "c", "d", "e"} {

@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestStatusAfterFailover says from which backup data goes on, and what becomes of the rest, until
-// what was left behind is gone.
+// TestStatusAfterFailover checks that status names the restored backup and explains the superseded
+// copy, until that copy is removed.
 func TestStatusAfterFailover(t *testing.T) {
 	a := accepted(newCommit, mounts(spec("api", "1"), "data"), spec("web", "1"))
 	a.Desired.Services[0].Replicas, a.Desired.Volumes = 1, []desired.Volume{{Name: "data"}}

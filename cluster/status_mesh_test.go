@@ -10,9 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// meshed is what the leader heard of the mesh of the nodes of grown: n1 and n2
-// lose full-size packets between each other, and nobody reaches n3, which is
-// Down, nor n4, which is Suspect.
+// meshed returns the leader's mesh reports for the cluster from grown. Full-size packets are lost
+// between n1 and n2. No node reaches n3, which is Down, or n4, which is Suspect.
 func meshed(index uint64) *LeaderStatus {
 	soft := heard(index)
 	silent := []PeerStatus{
@@ -22,7 +21,7 @@ func meshed(index uint64) *LeaderStatus {
 	for name, peers := range map[string][]PeerStatus{
 		"n1": append([]PeerStatus{{Node: "n2", HandshakeAge: 3, RTT: 0.5, MTU: 1280, Mode: "kernel", Reason: "packets of 1420 bytes are lost"}}, silent...),
 		"n2": append([]PeerStatus{{Node: "n1", HandshakeAge: 3, RTT: 0.5, MTU: 1280, Mode: "kernel", Reason: "packets of 1420 bytes get lost"}}, silent...),
-		"n3": {{Node: "n1", HandshakeAge: -1, Reason: "it does not answer"}}, // said before it was lost
+		"n3": {{Node: "n1", HandshakeAge: -1, Reason: "it does not answer"}}, // reported before n3 went down
 	} {
 		node := soft.Nodes[name]
 		node.Mesh = &MeshBeat{Mode: "kernel", Firewall: FirewallStatus{Ready: true, Generation: 4}, PeersAt: 9, Peers: peers}
@@ -63,7 +62,7 @@ func TestStatusNamesBrokenPairs(t *testing.T) {
 		t.Errorf("warnings (-want +got):\n%s", diff)
 	}
 
-	// The answering node knows its own edge itself, without a leader too.
+	// The answering node has its own edge's report even without a leader.
 	input.Soft.FromLeader = nil
 	input.Soft.Mesh = &MeshBeat{Mode: "userspace", Firewall: FirewallStatus{Ready: true, Generation: 5}, PeersAt: 1, Peers: []PeerStatus{{Node: "n2"}, {Node: "n1"}}}
 	for _, n := range BuildStatus(input).Nodes {
@@ -73,8 +72,8 @@ func TestStatusNamesBrokenPairs(t *testing.T) {
 	}
 }
 
-// TestManyBrokenPairsAreOneWarning: where a whole network is broken, its pairs are
-// counted.
+// TestManyBrokenPairsAreOneWarning checks that broken connections beyond maxPairWarnings are
+// summarized in one warning.
 func TestManyBrokenPairsAreOneWarning(t *testing.T) {
 	r := newRig(t)
 	r.must(testInit())
@@ -96,8 +95,8 @@ func TestManyBrokenPairsAreOneWarning(t *testing.T) {
 	}
 }
 
-// TestPeersAreToldOnce: of a round of probes one heartbeat to each leader tells,
-// and the leader keeps it.
+// TestPeersAreToldOnce checks that only one heartbeat per leader carries the results of a round of
+// probes, and that the leader keeps them.
 func TestPeersAreToldOnce(t *testing.T) {
 	full := &MeshBeat{Mode: "kernel", Firewall: FirewallStatus{Ready: true, Generation: 4}, PeersAt: 7}
 	for i := range 1000 {

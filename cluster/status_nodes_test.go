@@ -12,7 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// grown returns a cluster with a node in every state: n1 leads, n2 answers.
+// grown returns a cluster with a node in every state. Tests use n1 as the leader and usually n2 as
+// the answering node.
 func grown(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t)
@@ -32,7 +33,7 @@ func grown(t *testing.T) *rig {
 	return r
 }
 
-// heard is what the leader of grown knows.
+// heard returns the leader's heartbeat data for the cluster from grown.
 func heard(index uint64) *LeaderStatus {
 	cpu, memory := 12.5, 0.25
 	beat := func(index uint64) NodeSoft {
@@ -51,8 +52,8 @@ func threeVoters() map[string]bool {
 	return map[string]bool{"n1": true, "n2": true, "n3": true, "n4": false}
 }
 
-// TestStatusDocument pins the whole document of a cluster with something of
-// everything, as a node shows it with a leader and without.
+// TestStatusDocument compares the full status of a representative cluster with golden files, with
+// and without a leader.
 func TestStatusDocument(t *testing.T) {
 	r := newRig(t)
 	first := testInit()
@@ -90,7 +91,7 @@ func TestStatusDocument(t *testing.T) {
 	compare(t, "testdata/status-leaderless.json", BuildStatus(input))
 }
 
-// TestStatusNodes shows each state with its reason, as n2 does.
+// TestStatusNodes checks each node state and its reason, as seen from n2.
 func TestStatusNodes(t *testing.T) {
 	r := grown(t)
 	input := StatusInput{
@@ -103,7 +104,7 @@ func TestStatusNodes(t *testing.T) {
 	}
 	known := newCommit.String()
 	want := []row{
-		{"n1", "voter", "Ready", "active", known, "", 0}, // it leads: its heartbeat is as old as any
+		{"n1", "voter", "Ready", "active", known, "", 0}, // the leader never lags, even though its heartbeat is stale
 		{"n2", "voter", "Ready", "active", known, "", 0},
 		{"n3", "voter", "Down", "active", known, "does not answer since 2026-03-01T11:58:00Z, nor to node n2; its replicas run elsewhere; " +
 			"start it, or remove it with a signed nodes.n3.availability: removed", 4},
@@ -126,11 +127,11 @@ func TestStatusNodes(t *testing.T) {
 		t.Errorf("n1 %+v", n1)
 	}
 
-	input.Soft.FromLeader = heard(r.index - 1) // as it was an entry ago
+	input.Soft.FromLeader = heard(r.index - 1) // the leader's data is one entry old
 	if ahead := BuildStatus(input).Nodes[1]; *ahead.Index != r.index || *ahead.Lag != 0 {
 		t.Errorf("ahead of what the leader said n2 lags by %d", *ahead.Lag)
 	}
-	input.Soft.FromLeader = nil // then each node knows itself alone
+	input.Soft.FromLeader = nil // without a leader, a node has heartbeat data only for itself
 	for _, n := range BuildStatus(input).Nodes {
 		if n.Lag != nil || n.HeartbeatAge != nil || n.ClockOffset != nil || n.CPUPressure != nil || n.MemoryPressure != nil {
 			t.Errorf("without a leader: %+v", n)
@@ -144,8 +145,7 @@ func TestStatusNodes(t *testing.T) {
 	}
 }
 
-// TestStatusNodeReasons: what a person can act on is in the reason of the node,
-// and said once.
+// TestStatusNodeReasons checks that a node's reason mentions each actionable problem exactly once.
 func TestStatusNodeReasons(t *testing.T) {
 	refused := viewOf(nil)
 	refused.Refusal = &signing.Refusal{Reason: signing.ReasonUnsigned, Detail: "it has no signature"}
@@ -163,7 +163,7 @@ func TestStatusNodeReasons(t *testing.T) {
 		soft    SoftStatus
 		heard   *NodeSoft
 		view    *View
-		waiting bool // a replica is still its
+		waiting bool // a replica is still assigned to the node
 		state   NodeState
 		want    string
 	}{
@@ -240,7 +240,7 @@ func TestStatusWarnings(t *testing.T) {
 	const lostForGood = "; where they are lost for good, `jaco bootstrap recover` goes on without them"
 	for _, test := range []struct {
 		name  string
-		nodes string // of n1 to n5 in grown's order, those that are members: "n1 n2 n3!" (! is Down)
+		nodes string // the members, such as "n1 n2 n3!", where "!" marks a node as Down
 		soft  SoftStatus
 		want  []string
 	}{
@@ -316,8 +316,7 @@ func TestStatusWarnings(t *testing.T) {
 	}
 }
 
-// TestStatusLost: a lost replica is shown with its node until another one runs
-// in its slot.
+// TestStatusLost checks that a lost replica is listed until its replacement is running.
 func TestStatusLost(t *testing.T) {
 	r := initialized(t)
 	lost := r.replicaAt(1, 1, "2", ReplicaReport{Phase: Healthy})
@@ -345,8 +344,8 @@ func TestStatusLost(t *testing.T) {
 	}
 }
 
-// TestStatusCountsNoReplicaOfADownNode: what a node said before it went down
-// counts no more; what one that is merely silent said still does.
+// TestStatusCountsNoReplicaOfADownNode checks that replicas on a Down node are not counted as
+// running, while replicas on a Suspect node are.
 func TestStatusCountsNoReplicaOfADownNode(t *testing.T) {
 	r := initialized(t)
 	for i, state := range []NodeState{NodeReady, NodeSuspect, NodeDown} {
@@ -376,8 +375,8 @@ func TestRefusalText(t *testing.T) {
 	}
 }
 
-// TestStatusOfRemovedNode: a node that knows that it was removed does not wait
-// for voters that will never answer it.
+// TestStatusOfRemovedNode checks that a node that has accepted its own removal reports the removal,
+// and not a missing leader.
 func TestStatusOfRemovedNode(t *testing.T) {
 	view := &View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"n2": {Availability: desired.NodeRemoved}}}}
 	warned := func(node string, quorum bool) string {

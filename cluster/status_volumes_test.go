@@ -17,8 +17,9 @@ func mounts(s desired.Service, volumes ...string) desired.Service {
 	return s
 }
 
-// stored is a cluster with a volume in every state, most of them on node-1, and one
-// service, whose replica 1 runs there. Before its present revision it had wal.
+// stored returns a cluster with planned, held, missing and given-up volumes, mostly on node-1. Its
+// only service has one replica, which runs on node-1. The previous revision also mounted the volume
+// wal.
 func stored(t *testing.T) (*rig, *View) {
 	t.Helper()
 	r := withVolumes(t)
@@ -41,7 +42,7 @@ func stored(t *testing.T) (*rig, *View) {
 	return r, view
 }
 
-// TestStatusVolumes says of each volume who has it, and what to do with what nobody has.
+// TestStatusVolumes checks the users of each volume, and the advice for unused volumes.
 func TestStatusVolumes(t *testing.T) {
 	r, view := stored(t)
 	var got []string
@@ -81,14 +82,14 @@ func TestStatusVolumes(t *testing.T) {
 	if v := r.status(view).Volumes[8]; v.Deployment != "shop" || v.Name != "data" || v.Orphan {
 		t.Errorf("a volume that was made by hand is %+v", v)
 	}
-	for _, v := range r.status(nil).Volumes { // a node that accepted nothing yet knows no orphans
+	for _, v := range r.status(nil).Volumes { // without a view, no volume is an orphan
 		if v.Orphan {
 			t.Errorf("without a view %s is an orphan", v.Engine)
 		}
 	}
 }
 
-// TestVolumeLastUsed counts until the end of who had it, not from its beginning.
+// TestVolumeLastUsed checks that UsedAt is when the last replica ended, not when it started.
 func TestVolumeLastUsed(t *testing.T) {
 	r, view := stored(t)
 	id := r.state.Read().Replicas()[0].ID
@@ -101,8 +102,8 @@ func TestVolumeLastUsed(t *testing.T) {
 	}
 }
 
-// TestVolumesBeforeRecords has replicas tell of volumes while a member is of an earlier
-// build, so that the log cannot.
+// TestVolumesBeforeRecords checks that volumes are inferred from replicas while the log format has
+// no volume records.
 func TestVolumesBeforeRecords(t *testing.T) {
 	r := initialized(t)
 	ended := r.replicaAt(1, 1, "1", ReplicaReport{Phase: Failed})
@@ -116,8 +117,8 @@ func TestVolumesBeforeRecords(t *testing.T) {
 	}
 }
 
-// TestNodeWithVolumes does not send anybody to remove a node whose data is needed
-// without saying what that means.
+// TestNodeWithVolumes checks that status explains the effect on a node's volumes whenever it
+// suggests or reports the node's removal.
 func TestNodeWithVolumes(t *testing.T) {
 	const (
 		both    = `what uses its volumes jaco_shop_data, jaco_shop_wal waits until x-jaco-home names another node that has the data, or a commit of a root signer gives them up with a trailer for each, like "Give-Up: node-1/jaco_shop_data"`
@@ -128,7 +129,7 @@ func TestNodeWithVolumes(t *testing.T) {
 	for name, test := range map[string]struct {
 		state   NodeState
 		remove  bool
-		volumes []string // nil: the log has no records yet
+		volumes []string // nil means that the log format has no volume records yet
 		want    string
 	}{
 		"down":                           {NodeDown, false, []string{"jaco_shop_data", "jaco_shop_wal"}, down + both},
@@ -164,7 +165,8 @@ func TestNodeWithVolumes(t *testing.T) {
 	}
 }
 
-// TestSeparateData tells of several data sets where a service may mean one.
+// TestSeparateData checks the note for a service whose replicas each get their own copy of a
+// volume.
 func TestSeparateData(t *testing.T) {
 	change := func(f func(*desired.Service)) desired.Service {
 		s := mounts(spec("api", "1"), "data")

@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestStatusAwaits: what the repository as a whole waits for is shown by every
-// node, as long as it waits.
+// TestStatusAwaits checks that a missing approval that stalls the whole repository is shown as
+// pending until it is resolved.
 func TestStatusAwaits(t *testing.T) {
 	r := initialized(t)
 	awaits := &signing.Pending{
@@ -37,8 +37,7 @@ func TestStatusAwaits(t *testing.T) {
 	}
 }
 
-// TestStatusFreshness: that no commit came for long is an alert, once the policy
-// asks for it.
+// TestStatusFreshness checks the warning for exceeding the trust policy's freshness.max_age.
 func TestStatusFreshness(t *testing.T) {
 	const age = 72 * time.Hour
 	for name, test := range map[string]struct {
@@ -64,7 +63,8 @@ func TestStatusFreshness(t *testing.T) {
 	}
 }
 
-// TestClaimTags: the tags of a claim are there, in order, and few.
+// TestClaimTags checks that a claim's tags must be stored, sorted, unique and at most MaxClaimTags
+// in number.
 func TestClaimTags(t *testing.T) {
 	r := initialized(t)
 	a, b := testObject(signing.TagObject, "a"), testObject(signing.TagObject, "b")
@@ -88,7 +88,7 @@ func TestClaimTags(t *testing.T) {
 		refused(claim(1, tags...), ErrInvalid)
 	}
 	r.must(claim(1, a.ID))
-	r.must(claim(1, a.ID)) // the same again
+	r.must(claim(1, a.ID)) // repeating a claim is allowed
 	refused(claim(1, a.ID, b.ID), ErrConflict)
 	r.must(claim(2, a.ID, b.ID))
 	if got, _ := r.state.Read().Claim(2); !cmp.Equal(got.Tags, []signing.Hash{a.ID, b.ID}) {

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestInForce puts the revision before in the place of the one that was taken back, and only of
-// that.
+// TestInForce checks that a rolled-back revision is replaced by the converged revision, and that
+// nothing else in the view changes.
 func TestInForce(t *testing.T) {
 	revision := func(n byte, before *Accepted) *Accepted {
 		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
@@ -28,7 +28,7 @@ func TestInForce(t *testing.T) {
 	if v.Deployments["shop"].Revision != (signing.Hash{2}) || in.Deployments["blog"] != v.Deployments["blog"] {
 		t.Error("the view itself changed, or more than the one deployment")
 	}
-	// Behind what was taken back, the last good one is the one before.
+	// For the commit after a rollback, Previous is the last converged revision.
 	next := view(revision(3, revision(2, revision(1, nil)))).InForce(taken(2)).Deployments["shop"]
 	if next.Revision != (signing.Hash{3}) || next.Previous.Revision != (signing.Hash{1}) || next.Previous.Previous != nil {
 		t.Errorf("the next commit is %+v, behind %+v", next, next.Previous)
@@ -44,7 +44,7 @@ func TestInForce(t *testing.T) {
 	}
 }
 
-// TestTakenBackFormat keeps what an older member cannot read out of the log.
+// TestTakenBackFormat checks that a rollback cannot be recorded before FormatTakeBack.
 func TestTakenBackFormat(t *testing.T) {
 	r := newRig(t)
 	r.must(testInit())

@@ -15,7 +15,7 @@ func tokenRig(t *testing.T) *rig {
 	return r
 }
 
-// putNamedToken returns the command that issues a token of alice through node-2.
+// putNamedToken returns a command that issues a token owned by alice through node-2.
 func putNamedToken(number int, kind TokenKind, name string) *PutToken {
 	k := Token{ID: fmt.Sprintf("%016x", number), Kind: kind, Hash: [32]byte{1}, ExpiresAt: start.Add(24 * time.Hour), Name: name, Owner: "alice", Node: "node-2"}
 	if kind == TokenJoin {

@@ -10,7 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestTraceRevision follows a commit that came with a later one, to where it runs.
+// TestTraceRevision traces a commit that is not the tip of its claim through to its running
+// replica.
 func TestTraceRevision(t *testing.T) {
 	r, replica := traced(t)
 	claim, _ := r.state.Read().Claim(3)
@@ -48,7 +49,7 @@ func TestTraceRevision(t *testing.T) {
 	}
 }
 
-// TestRevisionsOf names fields that differ, and no values.
+// TestRevisionsOf checks that the history names changed fields without revealing their values.
 func TestRevisionsOf(t *testing.T) {
 	r, replica := traced(t)
 	of := func(password string) *desired.Deployment {
@@ -78,7 +79,8 @@ func TestProveEntry(t *testing.T) {
 	}
 }
 
-// TestTraceRevisionApprovedLater leads on to the commit at which files were approved that waited.
+// TestTraceRevisionApprovedLater checks that the trace of a commit that waited for approval points
+// to the later commit at which its files were approved.
 func TestTraceRevisionApprovedLater(t *testing.T) {
 	r, replica := traced(t)
 	r.must(&RecordEvents{Events: []Event{{Type: EventAwaitingApproval, Deployment: "bank", Revision: replica.Revision}}})

@@ -16,8 +16,8 @@ import (
 
 const testContainer = "c0ffee0000000000000000000000000000000000000000000000000000000001"
 
-// traced returns a cluster that runs one replica of the second of three
-// commits, which one claim brought together with the third.
+// traced returns a cluster with one running replica. One claim introduced both the replica's
+// revision and a later, unrelated commit.
 func traced(t *testing.T) (*signedRig, Replica) {
 	t.Helper()
 	r := newSignedRig(t)
@@ -95,8 +95,8 @@ func compare(t *testing.T, file string, v any) {
 	}
 }
 
-// TestTraceOfTheForgotten: a replica that was removed is put together from the
-// audit log, also when its entries are in a segment.
+// TestTraceOfTheForgotten checks that a removed replica is reconstructed from the audit log, even
+// if its entries have moved to a segment.
 func TestTraceOfTheForgotten(t *testing.T) {
 	r, replica := traced(t)
 	want := r.trace(testContainer)
@@ -114,8 +114,8 @@ func TestTraceOfTheForgotten(t *testing.T) {
 	}
 }
 
-// TestTraceOfAJob: what ended with status 0 and is not to begin anew is complete, also when
-// it is forgotten.
+// TestTraceOfAJob checks that a replica that exited with status 0 and will not be restarted is
+// traced as Complete, both before and after its record is removed.
 func TestTraceOfAJob(t *testing.T) {
 	r, replica := traced(t)
 	began := replica.CreatedAt.Add(time.Second)
@@ -148,7 +148,7 @@ func TestTraceErrors(t *testing.T) {
 			t.Errorf("trace of %q: %v, want %v", id, err, want)
 		}
 	}
-	// A revision that no claim brought is shown as it is.
+	// A revision that no claim introduced is reported with a zero claim.
 	if report := r.trace(second.ID); report.Claim != (TraceClaim{}) || report.Revision != second.Revision {
 		t.Errorf("claim %+v", report.Claim)
 	}

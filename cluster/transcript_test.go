@@ -21,10 +21,10 @@ import (
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-// TestTranscripts plays the files of testdata/transcripts to a state. A block
-// is a command and, after a line of dashes, what became of it: the outcome,
-// and the records that changed. Blocks end with an empty line. See transcript
-// for the commands; -update rewrites the outcomes.
+// TestTranscripts replays each file in testdata/transcripts against a new state. A file consists of
+// blocks separated by empty lines. Each block has a command, a line of dashes, and the expected
+// result: the outcome and the records that changed. See transcript.run for the commands. The
+// -update flag rewrites the expected results.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/transcripts/*.txt")
 	if err != nil || len(files) == 0 {
@@ -51,15 +51,15 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// transcript plays one file.
+// transcript replays one file.
 type transcript struct {
 	*rig
-	names map[string]string // of objects: "$name" to hash
+	names map[string]string // maps "$name" to an object's hash
 }
 
 const transcriptLine = "----"
 
-// play returns the file with the outcomes as they are.
+// play runs a transcript and returns it with the actual results in place of the expected results.
 func (p *transcript) play(file string) string {
 	var out strings.Builder
 	for i, block := range strings.Split(strings.TrimRight(file, "\n"), "\n\n") {
@@ -81,14 +81,14 @@ func (p *transcript) play(file string) string {
 	return out.String()
 }
 
-// run carries out one block:
+// run executes one block and returns its result. The commands are:
 //
-//	KIND [actor=NAME] [at=TIME]   apply the command, a Go type's name, with
-//	                              the JSON below; $NAME is a hash
-//	objects NAME=TYPE:TEXT …      PutObjects of objects, which it names
+//	KIND [actor=NAME] [at=TIME]   apply the command whose Go type is KIND, decoded
+//	                              from the JSON in body; "$NAME" stands for a hash
+//	objects NAME=TYPE:TEXT …      store the objects with PutObjects, and name them
 //	again                         apply the last index once more
 //	bytes HEX                     apply raw bytes
-//	reload                        replace the state by its own snapshot
+//	reload                        replace the state with its own snapshot
 //	audit                         print the audit log
 func (p *transcript) run(line, body string) string {
 	words := strings.Fields(line)
@@ -132,7 +132,7 @@ func (p *transcript) run(line, body string) string {
 	return p.step(func() Result { return p.applyEntry(e) })
 }
 
-// object makes the object of a word NAME=TYPE:TEXT and remembers its name.
+// object builds an object from a word of the form NAME=TYPE:TEXT, and records its name.
 func (p *transcript) object(word string) StoredObject {
 	name, content, _ := strings.Cut(word, "=")
 	kind, text, _ := strings.Cut(content, ":")
@@ -164,7 +164,7 @@ func (p *transcript) command(kind, body string) Command {
 	return nil
 }
 
-// step applies and says what came of it.
+// step calls apply and describes the outcome and the records that changed.
 func (p *transcript) step(apply func() Result) string {
 	before := p.dump()
 	audit := p.state.Read().AuditHead().Number
@@ -230,7 +230,7 @@ func (p *transcript) reload() string {
 	return "same\n"
 }
 
-// dump prints every record of the state, one a line.
+// dump formats the state's records, one per line.
 func (p *transcript) dump() []string {
 	s := p.state.Read()
 	var lines []string
@@ -261,7 +261,7 @@ func printAll[T any](p *transcript, what string, records []T) []string {
 	return lines
 }
 
-// print prints the fields of a record that are not zero.
+// print formats the non-zero fields of a record.
 func (p *transcript) print(record any) string {
 	v := reflect.ValueOf(record)
 	var fields []string
@@ -290,7 +290,7 @@ func (p *transcript) print(record any) string {
 	return strings.Join(fields, " ")
 }
 
-// named puts names in the place of hashes.
+// named replaces object hashes in text with their names.
 func (p *transcript) named(text string) string {
 	for name, hash := range p.names {
 		text = strings.ReplaceAll(text, hash, name)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestStatusOfUpgrade: status says of each node what an operator has to know of an upgrade.
+// TestStatusOfUpgrade checks how a node's reason describes each stage of an upgrade.
 func TestStatusOfUpgrade(t *testing.T) {
 	for _, test := range []struct {
 		beat *UpgradeBeat

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestReportCopy takes the word on a copy for the attempt that it is about, and that it is whole only
-// once nobody writes any more.
+// TestReportCopy checks that a report is accepted only for the current attempt, and CopyWhole only
+// after the writers have stopped.
 func TestReportCopy(t *testing.T) {
 	s := initialized(t)
 	s.must(&SetFormat{Format: FormatNewest})
@@ -53,7 +53,8 @@ func TestReportCopy(t *testing.T) {
 	}
 }
 
-// TestCopiesAreToldOf keeps what a node tells of its volumes from making data of a copy.
+// TestCopiesAreToldOf checks that a volume report cannot turn an incomplete or superseded copy into
+// the live copy.
 func TestCopiesAreToldOf(t *testing.T) {
 	s := initialized(t)
 	s.must(&SetFormat{Format: FormatNewest})
@@ -80,7 +81,7 @@ func TestCopiesAreToldOf(t *testing.T) {
 		t.Errorf("removed by hand: %+v", v)
 	}
 	s.must(&ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: "data", State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: 4, Source: "node-2"}}}})
-	tell() // it is still to be made
+	tell() // the node has not created the copy yet
 	if v := state(); !v.Follows() {
 		t.Errorf("not made yet: %+v", v)
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestReportFencing: a promise is about the volumes that a node has, and ends with the next one, or
-// with the node's place in the cluster.
+// TestReportFencing checks that a fencing promise covers only the node's recorded volumes, survives
+// volume reports, and ends when the node is removed.
 func TestReportFencing(t *testing.T) {
 	s := initialized(t)
 	promise := &ReportFencing{Node: "node-2", Volumes: []string{"jaco_shop_data", "jaco_shop_none"}}
@@ -57,7 +57,8 @@ func TestReportFencing(t *testing.T) {
 	}
 }
 
-// TestFormatOfFailover keeps from older members what they cannot read.
+// TestFormatOfFailover checks that the failover fields of a volume cannot be written before
+// FormatFailover.
 func TestFormatOfFailover(t *testing.T) {
 	restored := Volume{Node: "node-1", Engine: "jaco_shop_data", State: VolumePlanned, VolumeCopy: VolumeCopy{Restored: start}}
 	for name, c := range map[string]struct {

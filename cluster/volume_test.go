@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// withVolumes is a cluster whose members all read volumes.
+// withVolumes returns an initialized cluster at FormatVolumes.
 func withVolumes(t *testing.T) *rig {
 	t.Helper()
 	r := initialized(t)
@@ -19,7 +19,7 @@ func withVolumes(t *testing.T) *rig {
 	return r
 }
 
-// volumeLines prints what is recorded, a volume a line.
+// volumeLines formats the volume records, one per line.
 func volumeLines(r *rig) string {
 	var b strings.Builder
 	for _, v := range r.state.Read().Volumes() {
@@ -51,7 +51,7 @@ func TestVolumesNeedTheirFormat(t *testing.T) {
 		t.Error("a plan without volumes is of the first format")
 	}
 	r.must(&SetFormat{Format: FormatVolumes})
-	r.must(&SetFormat{Format: FormatFirst}) // it never falls
+	r.must(&SetFormat{Format: FormatFirst}) // the format never decreases
 	if got := r.state.Read().Format(); got != FormatVolumes {
 		t.Errorf("format %d", got)
 	}
@@ -59,7 +59,7 @@ func TestVolumesNeedTheirFormat(t *testing.T) {
 	r.must(plan)
 }
 
-// TestVolumeLife goes through what becomes of a volume.
+// TestVolumeLife follows a volume record through its life cycle.
 func TestVolumeLife(t *testing.T) {
 	r := withVolumes(t)
 	step := func(what, want string, c Command) {
@@ -90,8 +90,8 @@ func TestVolumeLife(t *testing.T) {
 	step("and goes when a commit had it removed", "", &ReportVolumes{Node: "node-2", Removed: []string{"old", "never there"}})
 }
 
-// TestVolumesOutliveTheirNode keeps the records of a node that goes, and asks the one
-// that comes in its place anew.
+// TestVolumesOutliveTheirNode checks that removing a node keeps its volume records but drops its
+// inventory, so that a replacement must report its volumes again.
 func TestVolumesOutliveTheirNode(t *testing.T) {
 	r := withVolumes(t)
 	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{Engine: "data"}}})
@@ -107,8 +107,8 @@ func TestVolumesOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestFoundVolumeIsNotTheNewest does not take what a node finds on its disk for what was
-// used last: a service would go back to old data.
+// TestFoundVolumeIsNotTheNewest checks that a volume found on a node's disk does not count as
+// recently used. Otherwise a service could return to old data.
 func TestFoundVolumeIsNotTheNewest(t *testing.T) {
 	r := withVolumes(t)
 	r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "data"}}})
@@ -119,8 +119,8 @@ func TestFoundVolumeIsNotTheNewest(t *testing.T) {
 	}
 }
 
-// TestFoundVolumeWasNotGivenUp does not count what was said before for a volume that its
-// node did not have then.
+// TestFoundVolumeWasNotGivenUp checks that an earlier Give-Up does not apply to a volume that
+// appeared on the node afterwards.
 func TestFoundVolumeWasNotGivenUp(t *testing.T) {
 	r := withVolumes(t)
 	r.must(&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{Engine: "first"}}})
@@ -131,8 +131,8 @@ func TestFoundVolumeWasNotGivenUp(t *testing.T) {
 	}
 }
 
-// TestUnnamedElsewhere lets a slot begin empty once every member has told what it has, and
-// none has what the slot kept.
+// TestUnnamedElsewhere checks that a slot may start with an empty unnamed volume only after every
+// member has reported its volumes and none has the slot's data.
 func TestUnnamedElsewhere(t *testing.T) {
 	r := withVolumes(t)
 	replica := Replica{Node: "node-1", Deployment: "shop", Service: "db", Slot: 1}

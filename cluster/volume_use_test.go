@@ -10,7 +10,7 @@ func withMounts(name string, mounts ...desired.Mount) desired.Service {
 	return desired.Service{Name: name, Container: desired.Container{Mounts: mounts}}
 }
 
-// TestMayShare lists who may write to a volume beside whom.
+// TestMayShare checks which pairs of services may write to a volume at the same time.
 func TestMayShare(t *testing.T) {
 	data := desired.Mount{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}
 	media := desired.Mount{Kind: desired.VolumeMount, Volume: "media", Target: "/media"}
