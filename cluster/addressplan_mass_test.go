@@ -13,16 +13,16 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// meshWorld lets members come and go, and networks grow and shrink, as a leader
-// does: every plan comes from an AddressPlan, and the real state applies it.
+// meshWorld simulates a leader while members join and leave, and networks grow and shrink. Every
+// plan comes from an AddressPlan and is applied to a real State.
 type meshWorld struct {
 	rig      *rig
-	draw     func(n int) int // below n
+	draw     func(n int) int // returns a random number below n
 	failf    func(format string, args ...any)
 	key      uint32
 	networks int
 	members  []string
-	refused  int // requests for which the pool had nothing
+	refused  int // requests that failed because the pool was exhausted
 }
 
 func newMeshWorld(t *testing.T, networks int, pool string, draw func(int) int, failf func(string, ...any)) *meshWorld {
@@ -35,7 +35,7 @@ func newMeshWorld(t *testing.T, networks int, pool string, draw func(int) int, f
 	return w
 }
 
-// enter lets a member's edge report.
+// enter adds a member to the mesh by applying its ReportMesh.
 func (w *meshWorld) enter(name string) {
 	w.members = append(w.members, name)
 	w.key++
@@ -65,7 +65,8 @@ func (w *meshWorld) apply(c Command) {
 	}
 }
 
-// grow gives networks slices on a number of nodes, in one plan.
+// grow allocates slices for random networks and nodes in one plan, and checks that allocation is
+// deterministic.
 func (w *meshWorld) grow(requests int) {
 	s := w.rig.state.Read()
 	p, again := w.addresses(s), w.addresses(s)
@@ -96,7 +97,7 @@ func (w *meshWorld) addresses(s *Snapshot) *AddressPlan {
 	return NewAddressPlan(s.Meta().Pool, s.MeshNodes(), s.Slices())
 }
 
-// release gives back some of a node's slices.
+// release drops random slices of a random node.
 func (w *meshWorld) release() {
 	plan := &ApplyPlan{}
 	for _, s := range w.rig.state.Read().SlicesOnNode(w.members[w.draw(len(w.members))]) {
@@ -109,7 +110,7 @@ func (w *meshWorld) release() {
 
 func network(n int) string { return fmt.Sprintf("jaco_d%03d_net", n) }
 
-// view declares all networks.
+// view returns a view that declares all networks.
 func (w *meshWorld) view() *View {
 	v := &View{Claim: 1, Deployments: map[string]*Accepted{}}
 	for i := range w.networks {
@@ -119,11 +120,11 @@ func (w *meshWorld) view() *View {
 	return v
 }
 
-// check compares what all nodes are told: every prefix is of one network, on one
-// node, in the eyes of all.
+// check builds the EdgeState of up to the given number of nodes. All of them must agree on each
+// network's prefixes, no prefixes may overlap, and each slice must be in its node's blocks.
 func (w *meshWorld) check(nodes int) {
 	s, v := w.rig.state.Read(), w.view()
-	seen := map[netip.Prefix]string{} // whose a prefix is
+	seen := map[netip.Prefix]string{} // network name by prefix
 	members := map[string][]netip.Prefix{}
 	var all []netip.Prefix
 	for _, name := range w.members[:min(nodes, len(w.members))] {
@@ -163,9 +164,8 @@ func (w *meshWorld) check(nodes int) {
 	}
 }
 
-// TestAddressesOfThousandNodes lets a thousand nodes join, lets hundreds leave and
-// others come while networks grow and shrink, and compares what all are told, or
-// with -short what some are.
+// TestAddressesOfThousandNodes joins 1,000 nodes, and then replaces hundreds of them while networks
+// grow and shrink. It checks the EdgeState of every node, or of 50 nodes with -short.
 func TestAddressesOfThousandNodes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	w := newMeshWorld(t, 200, "10.0.0.0/9", r.IntN, t.Fatalf)
@@ -194,7 +194,8 @@ func TestAddressesOfThousandNodes(t *testing.T) {
 	}
 }
 
-// TestAddressesProperty does the same on a few nodes, in a pool that is used up.
+// TestAddressesProperty runs random operations on a few nodes, with a pool that is small enough to
+// be exhausted.
 func TestAddressesProperty(t *testing.T) {
 	refused := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -209,13 +210,13 @@ func TestAddressesProperty(t *testing.T) {
 		})
 		refused += w.refused
 	})
-	if refused == 0 && !testing.Short() { // few cases need not come so far
+	if refused == 0 && !testing.Short() { // the few cases of -short may not exhaust the pool
 		t.Error("no pool was used up")
 	}
 }
 
-// BenchmarkBuildEdge tells one node of a thousand what it needs to know, with 20
-// networks on it of 20,000 slices.
+// BenchmarkBuildEdge builds the EdgeState for a node with 20 networks, in a cluster with 1,000
+// nodes and 20,000 slices.
 func BenchmarkBuildEdge(b *testing.B) {
 	r := newRig(b)
 	init := testInit()

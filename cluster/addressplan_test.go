@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// given is a node with blocks, by name.
+// given returns a MeshNode with a name and blocks.
 func given(name string, blocks ...string) MeshNode {
 	n := MeshNode{Node: name}
 	for _, b := range blocks {
@@ -24,7 +24,8 @@ func sliceOf(node, network string, serial int, prefix string) Slice {
 	return Slice{Node: node, Network: network, Serial: serial, Prefix: netip.MustParsePrefix(prefix)}
 }
 
-// ask says what a plan answers to "block NODE" and "slice NETWORK NODE CONTAINERS".
+// ask runs the request "block NODE" or "slice NETWORK NODE CONTAINERS" and returns the result as
+// text.
 func ask(t *testing.T, p *AddressPlan, question string) string {
 	t.Helper()
 	var network, node string
@@ -49,7 +50,7 @@ func ask(t *testing.T, p *AddressPlan, question string) string {
 
 func TestAddressPlan(t *testing.T) {
 	pool := netip.MustParsePrefix("10.64.0.0/18") // four blocks
-	// A node all but two of whose smallest slices are given.
+	// In this node's block, only two minimum-size slices are free.
 	full := given("n1", "10.64.0.0/20")
 	crowd := []Slice{sliceOf("n1", "crowd", 1, "10.64.0.128/25")}
 	for i := 1; i < 16; i++ {
@@ -67,7 +68,7 @@ func TestAddressPlan(t *testing.T) {
 		name   string
 		nodes  []MeshNode
 		slices []Slice
-		asked  []string // question: answer
+		asked  []string // "request: expected result"
 	}{
 		{"blocks in their order, and no more than there are", []MeshNode{given("n1"), given("n2", "10.64.16.0/20"), given("n3")}, nil, []string{
 			"block n1: 10.64.0.0/20", "block n3: 10.64.32.0/20", "block n1: 10.64.48.0/20",
@@ -141,7 +142,7 @@ func TestAddressPlanUsedUp(t *testing.T) {
 	}
 }
 
-// benchMesh is 1,000 nodes with 20 networks each.
+// benchMesh returns 1,000 nodes with 20 slices each.
 func benchMesh() (nodes []MeshNode, slices []Slice) {
 	for i := range 1000 {
 		n := MeshNode{Node: fmt.Sprintf("node-%04d", i), Blocks: []netip.Prefix{netip.PrefixFrom(addressAt(10<<24|64<<16+uint32(i)<<12), 20)}}
@@ -156,7 +157,7 @@ func benchMesh() (nodes []MeshNode, slices []Slice) {
 	return nodes, slices
 }
 
-// BenchmarkAddressPlan gives one node of a thousand one slice.
+// BenchmarkAddressPlan allocates one slice in a cluster of 1,000 nodes.
 func BenchmarkAddressPlan(b *testing.B) {
 	nodes, given := benchMesh()
 	b.ReportAllocs()
@@ -167,7 +168,7 @@ func BenchmarkAddressPlan(b *testing.B) {
 	}
 }
 
-// BenchmarkAddressPlanFull gives each of a thousand nodes a block and 20 slices.
+// BenchmarkAddressPlanFull allocates a block and 20 slices to each of 1,000 nodes.
 func BenchmarkAddressPlanFull(b *testing.B) {
 	nodes, _ := benchMesh()
 	for i := range nodes {

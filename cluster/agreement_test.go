@@ -13,8 +13,8 @@ func TestAgreement(t *testing.T) {
 	for _, test := range []struct {
 		name                    string
 		accepted                bool
-		said                    []Heartbeat // by the other members
-		down                    int         // more members
+		said                    []Heartbeat // heartbeats of the other members
+		down                    int         // number of additional members that are Down
 		atOnce, later, outvoted bool
 	}{
 		{name: "nothing was refused", accepted: true, said: []Heartbeat{against, against}, atOnce: true, later: true},

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestEvents reads events back both ways, out of segments too.
+// TestEvents reads events in both directions, including events in segments.
 func TestEvents(t *testing.T) {
 	r := initialized(t)
 	first := r.state.Read().AuditHead().Number
@@ -16,7 +16,7 @@ func TestEvents(t *testing.T) {
 			{Type: EventConverged, Message: fmt.Sprint(n, "a")}, {Type: EventNotified, Message: fmt.Sprint(n, "b")},
 		}})
 	}
-	r.apply(&RecordEvents{}) // refused: there is nothing in it
+	r.apply(&RecordEvents{}) // refused, because it has no events
 	r.must(&UpdateNode{Node: testNode("node-3")})
 
 	read := func(after uint64, newestFirst bool) (messages []string, numbers []uint64) {
@@ -24,7 +24,7 @@ func TestEvents(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if e.Index != e.Number || e.Time.IsZero() { // every entry of the rig leaves one
+			if e.Index != e.Number || e.Time.IsZero() { // in this rig, every raft entry adds an audit entry
 				t.Fatalf("event %+v", e)
 			}
 			messages, numbers = append(messages, e.Message), append(numbers, e.Number)
@@ -52,6 +52,6 @@ func TestEvents(t *testing.T) {
 		}
 	}
 	for range r.state.Read().Events(0, true) {
-		break // a walk that is left does no more
+		break // the iterator must stop when the loop exits early
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// busy returns a rig whose audit log has so many entries.
+// busy returns a rig whose audit log has the given number of entries.
 func busy(t *testing.T, entries uint64) *rig {
 	t.Helper()
 	r := initialized(t)
@@ -134,7 +134,7 @@ func TestSegmentBytes(t *testing.T) {
 	}
 	for i := range body {
 		if i == len(segmentMagic) {
-			continue // no entries is a form
+			continue // a segment without entries is well-formed
 		}
 		cut := body[:i]
 		if _, err := decodeSegment(Segment{Hash: sha256.Sum256(cut)}, cut); !errors.Is(err, ErrCorrupt) && !wholeEntries(body, i) {
@@ -143,7 +143,7 @@ func TestSegmentBytes(t *testing.T) {
 	}
 }
 
-// wholeEntries reports whether a segment cut at i ends behind an entry.
+// wholeEntries reports whether offset i of a segment is the end of an entry.
 func wholeEntries(body []byte, i int) bool {
 	r := &byteReader{data: body[len(segmentMagic):]}
 	for len(r.data) > 0 {
@@ -180,7 +180,7 @@ func TestAuditEntryBytes(t *testing.T) {
 	}
 }
 
-// TestAuditHashCoversEveryField changes each field alone.
+// TestAuditHashCoversEveryField checks that changing any single field changes the hash.
 func TestAuditHashCoversEveryField(t *testing.T) {
 	base := AuditEntry{Number: 1, Index: 2, Time: start, Received: []byte("ab"), Outcome: "c", Previous: [32]byte{3}}
 	sums := map[[32]byte]string{base.sum(): "nothing"}
@@ -297,7 +297,8 @@ func TestDirAudit(t *testing.T) {
 	if info, err := files[0].Info(); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
-	// A damaged file is written anew, and another history does not collide.
+	// PutSegment overwrites a damaged file. A segment with the same numbers but another hash gets
+	// its own file.
 	if err := os.WriteFile(filepath.Join(dir, files[0].Name()), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestRoutesFollowHold checks that routes keep leading to the running revision while the next
-// one waits for its backup.
+// TestRoutesFollowHold checks that routes keep pointing to the running revision while the next
+// revision waits for its backup.
 func TestRoutesFollowHold(t *testing.T) {
 	r := edgeRig(t)
 	r.must(&SetFormat{Format: FormatNewest})

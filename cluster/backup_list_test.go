@@ -34,7 +34,8 @@ func backupReport(s *rig, node, engine, deployment string) *ReportBackup {
 	}}
 }
 
-// TestBackupRecordOwner lets only the node with the live copy of a volume write its backup record.
+// TestBackupRecordOwner checks that only the node with the live copy of a volume can write its
+// backup record.
 func TestBackupRecordOwner(t *testing.T) {
 	for name, other := range map[string]VolumeReport{
 		"an unrelated volume":           {Engine: "own"},

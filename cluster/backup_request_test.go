@@ -67,7 +67,7 @@ func TestReportBackupResult(t *testing.T) {
 	if got := r.state.Read().BackupResults(); len(got) != 1 || !got[0].Done() {
 		t.Errorf("a success is not final: %+v", got)
 	}
-	r.must(asked(1, -3*RunRequestAge)) // drops the backup tag as too far ahead
+	r.must(asked(1, -3*RunRequestAge)) // an old request, which makes the backup tag too far ahead and drops it
 	if got := r.state.Read().BackupResults(); len(got) != 0 {
 		t.Errorf("results outlive their request: %+v", got)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestReportBackup takes the word of the node that has a volume, and of no other.
+// TestReportBackup checks that a report is accepted only if it is valid and comes from the node
+// that has the volume.
 func TestReportBackup(t *testing.T) {
 	s := initialized(t)
 	began := s.now
@@ -51,7 +52,7 @@ func TestReportBackup(t *testing.T) {
 	}
 }
 
-// TestBackupStatus says how the backups of a volume stand.
+// TestBackupStatus checks the state, reason and warnings that status shows for a volume's backups.
 func TestBackupStatus(t *testing.T) {
 	now := time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 	view := &View{Deployments: map[string]*Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{
@@ -99,7 +100,8 @@ func TestBackupStatus(t *testing.T) {
 	}
 }
 
-// TestStateBackups has each voter speak for what it keeps of the cluster, until it is removed.
+// TestStateBackups checks that a node can report only on its own backup of the cluster's state,
+// that status lists each voter, and that removing a node deletes its record.
 func TestStateBackups(t *testing.T) {
 	s := initialized(t)
 	s.must(&SetFormat{Format: FormatNewest})

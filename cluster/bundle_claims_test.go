@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestRefusedClaimsAreReported: a bad leader's claim that the nodes refused and
-// reported does not spoil the history; one that nobody refused does.
+// TestRefusedClaimsAreReported checks that an invalid claim fails verification unless a node
+// reported that it refused the claim. In that case it causes only a warning.
 func TestRefusedClaimsAreReported(t *testing.T) {
 	r := newSignedRig(t)
 	unsigned := r.history.commit(r.at.Commit, fleet(t, "evil:1"), "no signature", nil)
@@ -24,7 +24,7 @@ func TestRefusedClaimsAreReported(t *testing.T) {
 		t.Fatalf("a bad claim: %v", err)
 	}
 	r.must(&RecordEvents{Events: []Event{{Type: EventLeaderMisbehaviour, Node: "node-1", Revision: unsigned, Message: "claim 3 refused"}}})
-	r.push("shop:4") // from the commit that was accepted
+	r.push("shop:4") // continues from the last accepted commit
 	report, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
 	if err != nil {
 		t.Fatal(err)
@@ -37,16 +37,15 @@ func TestRefusedClaimsAreReported(t *testing.T) {
 	}
 }
 
-// TestClaimsRefusedForTheirTime: a claim that is right but for the time of its
-// entry, which nodes that followed live refused, is not what later ones are
-// judged from.
+// TestClaimsRefusedForTheirTime checks that a claim that a node refused only for its timestamp is
+// skipped, so that the next claim is verified from the position before it.
 func TestClaimsRefusedForTheirTime(t *testing.T) {
 	r := newSignedRig(t)
 	at := r.at
 	r.push("shop:3")
 	refused := r.at.Commit
 	r.at = at
-	r.push("shop:4") // beside it
+	r.push("shop:4") // a sibling of the refused commit
 	_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
 	var failed *VerificationError
 	if !errors.As(err, &failed) || failed.Entry != r.index {
@@ -70,8 +69,8 @@ func TestClaimsRefusedForTheirTime(t *testing.T) {
 	}
 }
 
-// TestWrongClockOfOneNode: the last claim counts again once the node that refused it says that
-// its own clock was wrong; the word of another node stands.
+// TestWrongClockOfOneNode checks that a claim is accepted again once the node that refused it
+// reports that its own clock was wrong. No other node can withdraw that refusal.
 func TestWrongClockOfOneNode(t *testing.T) {
 	r := newSignedRig(t)
 	before := r.at.Commit
@@ -105,8 +104,8 @@ func TestWrongClockOfOneNode(t *testing.T) {
 	accepted(r.at.Commit)
 }
 
-// TestBackDatedClaim has a leader date a claim back to when a signer's time was not up: every
-// node refuses it, and so does whoever verifies offline.
+// TestBackDatedClaim checks that offline verification rejects a claim that was backdated to before
+// its signer's key expired.
 func TestBackDatedClaim(t *testing.T) {
 	r := newSignedRig(t)
 	bob, err := sshLine("bob")
@@ -135,7 +134,8 @@ func TestBackDatedClaim(t *testing.T) {
 	}
 }
 
-// TestBundleOfANewcomer: a node signs a bundle as soon as it was admitted.
+// TestBundleOfANewcomer checks that a node can sign a bundle as soon as it is admitted, and not
+// before.
 func TestBundleOfANewcomer(t *testing.T) {
 	r := newSignedRig(t)
 	r.signer = r.ca.node(t, "node-2")

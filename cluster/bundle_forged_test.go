@@ -12,9 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestWhatAMemberCanForge: whatever a member makes of a bundle, hashed and signed again, it is
-// refused, or says of what was accepted nothing that its signers did not sign. That the rest
-// is the member's word alone stands in docs/trust.md.
+// TestWhatAMemberCanForge modifies a bundle at random and signs it again with a member's key. The
+// bundle must either fail verification, or report only properly signed commits as accepted. The
+// rest of a bundle depends on trust in that member; see docs/trust.md.
 func TestWhatAMemberCanForge(t *testing.T) {
 	r := newSignedRig(t)
 	signed := []signing.Hash{r.state.Read().Meta().Anchor}
@@ -60,12 +60,12 @@ func TestWhatAMemberCanForge(t *testing.T) {
 	}
 }
 
-// anyChange changes the nth record in one of the ways that leave it readable.
+// anyChange returns a random change to one record. The record remains decodable.
 func anyChange(t *testing.T, rt *rapid.T, last int, commits []signing.Hash) func(bundlePart) []bundlePart {
 	n, way := rapid.IntRange(1, last).Draw(rt, "record"), rapid.IntRange(0, 7).Draw(rt, "way")
 	commit := rapid.SampledFrom(commits).Draw(rt, "commit")
 	number := rapid.Uint64Range(0, 30).Draw(rt, "number")
-	var held []bundlePart // moved behind the next
+	var held []bundlePart // a record to emit after the next record
 	return func(p bundlePart) []bundlePart {
 		n--
 		if n != 0 {
@@ -94,7 +94,7 @@ func anyChange(t *testing.T, rt *rapid.T, last int, commits []signing.Hash) func
 			case 5:
 				moved := time.Duration(int64(number)-15) * time.Hour
 				entry.Time, e.Time = entry.Time.Add(moved), e.Time.Add(moved)
-			case 6: // the nodes are said to have refused it
+			case 6: // forge a report that a node refused a claim
 				entry.Command = &RecordEvents{Events: []Event{{Type: EventLeaderMisbehaviour, Node: "node-1", Revision: commit, Message: "claim 2 refused (wrong-time): x"}}}
 			default:
 				if a, ok := entry.Command.(*AdvanceRevision); ok {

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestBundleAfterOperatorsMovedThePin: what no signature leads to verifies only
-// for who trusts the commit that the operators named.
+// TestBundleAfterOperatorsMovedThePin checks that a claim after a manual reanchor verifies only if
+// the caller lists the new anchor in BundleOptions.Reanchors.
 func TestBundleAfterOperatorsMovedThePin(t *testing.T) {
 	r := newSignedRig(t)
 	anchor := r.history.commit(signing.Hash{}, fleet(t, "shop:9"), "another history", testKey("alice"))

@@ -23,7 +23,7 @@ func TestBundleRules(t *testing.T) {
 				r.must(&SetFormat{Format: FormatRevocation})
 			}
 			files["cluster.yaml"] = "backup: {targets: {mine: {path: /tmp/elsewhere}}}\n"
-			r.pushFiles(files) // by root: it waits for bob under the old rules, and is approved under the new ones
+			r.pushFiles(files) // signed by root: pending bob's approval under the old rules, approved under the new rules
 			r.must(&SetFormat{Format: FormatRevocation})
 			_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
 			var failed *VerificationError

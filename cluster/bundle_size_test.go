@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestEvidenceIsSmall: 20 signed commits to a folder of 50 files add less than
-// 64 KiB to a bundle, the audit log's part included.
+// TestEvidenceIsSmall checks that 20 signed commits to a folder of 50 files add less than 64 KiB to
+// a bundle, including their audit entries.
 func TestEvidenceIsSmall(t *testing.T) {
 	r := newSignedRig(t)
 	files := fleet(t, "shop:3")
@@ -44,7 +44,7 @@ func TestEvidenceIsSmall(t *testing.T) {
 	}
 }
 
-// pushFiles claims a signed commit that makes the repository hold the files.
+// pushFiles creates and claims a signed commit that contains exactly the given files.
 func (r *signedRig) pushFiles(files map[string]string) {
 	r.t.Helper()
 	tip := r.history.commit(r.at.Commit, files, "change", testKey("alice"))
@@ -52,7 +52,7 @@ func (r *signedRig) pushFiles(files map[string]string) {
 	r.claim(tip)
 }
 
-// claimEvidence claims a tip with what judging it reads, as a leader does.
+// claimEvidence claims a tip and, like a leader, stores only the objects that verification reads.
 func (r *signedRig) claimEvidence(tip signing.Hash) {
 	r.t.Helper()
 	recorder := signing.NewRecorder(r.objects)
@@ -77,8 +77,7 @@ func (r *signedRig) claimEvidence(tip signing.Hash) {
 	r.claim(tip)
 }
 
-// BenchmarkAuditVerify verifies a bundle of 1,000 activations of 20 deployments
-// offline.
+// BenchmarkAuditVerify verifies a bundle with 1,000 claims across 20 deployments.
 func BenchmarkAuditVerify(b *testing.B) {
 	r := newSignedRig(b)
 	files := fleet(b, "shop:3")

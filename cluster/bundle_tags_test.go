@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// tag makes a signed tag of a commit.
+// tag creates a signed tag for a commit.
 func (h *history) tag(name string, of signing.Hash, key ed25519.PrivateKey) signing.Hash {
 	h.t.Helper()
 	payload := fmt.Sprintf("object %s\ntype commit\ntag %s\ntagger B <b@example.com> 1767225600 +0000\n\napprove\n", of, name)
@@ -36,7 +36,7 @@ func (h *history) tag(name string, of signing.Hash, key ed25519.PrivateKey) sign
 	return h.add(signing.TagObject, []byte(payload+armor+"-----END SSH SIGNATURE-----\n"))
 }
 
-// twoPeople is a policy by which it takes alice and bob.
+// twoPeople returns a trust policy that requires approvals from both alice and bob.
 func twoPeople(t *testing.T) string {
 	t.Helper()
 	bob, err := sshLine("bob")
@@ -47,7 +47,8 @@ func twoPeople(t *testing.T) string {
 		"approvals: 1", "approvals: 2").Replace(trustFile(t))
 }
 
-// approvedRig is a cluster in which bob approved alice's change by a tag.
+// approvedRig returns a cluster with a pending change by alice, and bob's approval tag for it. The
+// tag is stored but not claimed yet.
 func approvedRig(t *testing.T) (r *signedRig, tag signing.Hash) {
 	t.Helper()
 	r = newSignedRig(t)
@@ -66,8 +67,8 @@ func approvedRig(t *testing.T) (r *signedRig, tag signing.Hash) {
 
 func waits(p signing.Position, unit string) bool { return len(p.Units[unit].Vouched) > 0 }
 
-// claimTags claims the accepted commit again, with the tags named and those that
-// are judged by.
+// claimTags claims the accepted commit again. The claim lists the tags in named, but its digest is
+// computed with the tags in judged.
 func (r *signedRig) claimTags(named, judged []signing.Hash) {
 	r.t.Helper()
 	verdict, err := signing.Verify(r.objects, r.at, r.at.Commit, signing.Options{Now: r.now, Tags: judged})
@@ -85,8 +86,8 @@ func (r *signedRig) claimTags(named, judged []signing.Hash) {
 	r.at = verdict.Position
 }
 
-// TestBundleWithTags: an approval by tag verifies from the bundle alone, and is
-// named in the report.
+// TestBundleWithTags checks that an approval tag can be verified from the bundle alone, and appears
+// in the report.
 func TestBundleWithTags(t *testing.T) {
 	r, tag := approvedRig(t)
 	r.claimTags([]signing.Hash{tag}, []signing.Hash{tag})
@@ -103,8 +104,8 @@ func TestBundleWithTags(t *testing.T) {
 	}
 }
 
-// TestBundleWithoutItsTag: a claim that says what only a tag makes true, and
-// names another one or none, does not verify.
+// TestBundleWithoutItsTag checks that a claim whose digest depends on an approval tag fails
+// verification if it lists no tag or the wrong tag.
 func TestBundleWithoutItsTag(t *testing.T) {
 	for name, names := range map[string]func(r *signedRig) []signing.Hash{
 		"none": func(*signedRig) []signing.Hash { return nil },
@@ -131,8 +132,8 @@ func TestBundleWithoutItsTag(t *testing.T) {
 	}
 }
 
-// TestBundleAfterAWrongClock: a node whose clock was wrong refused the claim that named a tag,
-// and said so. The claims after it name the tag no more, and the history verifies to its end.
+// TestBundleAfterAWrongClock covers a claim with an approval tag that one node refused because its
+// own clock was wrong. Later claims do not list the tag again, but must still verify.
 func TestBundleAfterAWrongClock(t *testing.T) {
 	r, tag := approvedRig(t)
 	r.claimTags([]signing.Hash{tag}, []signing.Hash{tag})

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// options are those of somebody who knows the anchor and the authority.
+// options returns BundleOptions that pin the rig's anchor and CA.
 func (r *signedRig) options() BundleOptions {
 	anchor := r.state.Read().Meta().Anchor
 	hash := sha256.Sum256(r.ca.cert.Raw)
@@ -62,12 +62,12 @@ func TestBundleWithoutARootSaysSo(t *testing.T) {
 type bundlePart struct {
 	kind  bundleKind
 	body  []byte
-	start int // of the record in the bundle
+	start int // offset of the record in the bundle
 	end   int
-	entry uint64 // of the audit entry that it holds
+	entry uint64 // number of the audit entry in the record, or 0
 }
 
-// parts takes a bundle apart.
+// parts splits a bundle into its records.
 func parts(t *testing.T, bundle []byte) []bundlePart {
 	t.Helper()
 	var out []bundlePart
@@ -83,7 +83,7 @@ func parts(t *testing.T, bundle []byte) []bundlePart {
 	return out
 }
 
-// checkFlip flips bits of one byte and checks that the record is named.
+// checkFlip flips bits in one byte and checks that the error identifies the right record.
 func checkFlip(t testing.TB, opts BundleOptions, bundle []byte, records []bundlePart, at int, mask byte) {
 	t.Helper()
 	damaged := bytes.Clone(bundle)
@@ -97,7 +97,7 @@ func checkFlip(t testing.TB, opts BundleOptions, bundle []byte, records []bundle
 	for i, p := range records {
 		if at >= p.start && at < p.end {
 			record = i + 1
-			if at > p.start { // a changed kind is no audit entry's any more
+			if at > p.start { // with a changed kind byte, the record is no longer an audit entry
 				entry = p.entry
 			}
 		}
@@ -107,7 +107,7 @@ func checkFlip(t testing.TB, opts BundleOptions, bundle []byte, records []bundle
 	}
 }
 
-// TestEveryFlippedByteIsFound changes every byte of a bundle.
+// TestEveryFlippedByteIsFound flips a bit in each byte of a bundle in turn.
 func TestEveryFlippedByteIsFound(t *testing.T) {
 	r := newSignedRig(t)
 	bundle := r.bundle()
@@ -117,7 +117,7 @@ func TestEveryFlippedByteIsFound(t *testing.T) {
 	}
 }
 
-// TestFlippedBytesOfALargerBundle samples a bundle that has segments.
+// TestFlippedBytesOfALargerBundle flips random bytes in a bundle whose audit log has segments.
 func TestFlippedBytesOfALargerBundle(t *testing.T) {
 	r := newSignedRig(t)
 	for r.state.Read().AuditHead().Number <= recentAudit+10 {
@@ -151,9 +151,8 @@ func TestBundleCutOrExtended(t *testing.T) {
 	}
 }
 
-// forge rebuilds a bundle after change: every audit entry chained and hashed
-// again, every record chained again, the head right again. The signature is
-// kept when signer is nil.
+// forge applies change to every record of a bundle, and then repairs the audit chain, the head and
+// the chain hashes. It signs the result with signer, or keeps the old signature if signer is nil.
 func forge(t *testing.T, bundle []byte, signer BundleSigner, change func(p bundlePart) []bundlePart) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -205,7 +204,7 @@ func forge(t *testing.T, bundle []byte, signer BundleSigner, change func(p bundl
 // keep changes nothing.
 func keep(p bundlePart) []bundlePart { return []bundlePart{p} }
 
-// changeCommands returns a change of the commands in the audit log.
+// changeCommands returns a change for forge that calls change on every command in the audit log.
 func changeCommands(t *testing.T, change func(c Command)) func(bundlePart) []bundlePart {
 	return func(p bundlePart) []bundlePart {
 		if p.kind != bundleAudit {
@@ -215,7 +214,7 @@ func changeCommands(t *testing.T, change func(c Command)) func(bundlePart) []bun
 	}
 }
 
-// changeEntry changes an audit entry and what it holds.
+// changeEntry decodes an audit record and its log entry, calls change, and encodes them again.
 func changeEntry(t *testing.T, p bundlePart, change func(e *AuditEntry, entry *Entry)) []bundlePart {
 	t.Helper()
 	e, err := decodeAuditEntry(p.body)
@@ -234,7 +233,7 @@ func changeEntry(t *testing.T, p bundlePart, change func(e *AuditEntry, entry *E
 	return keep(p)
 }
 
-// lastClaimTo returns a change that makes the last claim one of commit.
+// lastClaimTo returns a change that replaces the commit and digest of the last claim.
 func lastClaimTo(t *testing.T, commit signing.Hash, digest [32]byte) func(bundlePart) []bundlePart {
 	return changeCommands(t, func(c Command) {
 		if a, ok := c.(*AdvanceRevision); ok && a.Claim.Number == 2 {
@@ -243,19 +242,18 @@ func lastClaimTo(t *testing.T, commit signing.Hash, digest [32]byte) func(bundle
 	})
 }
 
-// forgery is a change of a bundle that is chained and hashed right again.
+// forgery is a test case for a bundle that was modified with forge.
 type forgery struct {
 	name   string
 	signer BundleSigner // nil keeps the signature
 	change func(bundlePart) []bundlePart
 	entry  uint64
-	want   string // in the error; "": it verifies
+	want   string // substring of the error; "" if the bundle must verify
 }
 
 func TestForgedBundles(t *testing.T) {
 	r := newSignedRig(t)
-	// Commits and their objects are stored, as a git host could bring them; they
-	// are never claimed.
+	// These commits are stored, as if they came from the git host, but never claimed.
 	unsigned := r.history.commit(r.at.Commit, fleet(t, "evil:1"), "no signature", nil)
 	stranger := r.history.commit(r.at.Commit, fleet(t, "evil:2"), "by mallory", testKey("mallory"))
 	r.must(&PutObjects{Objects: r.history.taken()})
@@ -281,7 +279,7 @@ func TestForgedBundles(t *testing.T) {
 	}
 }
 
-// without returns a change that leaves the nth record of a kind out.
+// without returns a change that omits the nth record of a kind.
 func without(kind bundleKind, n int) func(bundlePart) []bundlePart {
 	return func(p bundlePart) []bundlePart {
 		if p.kind == kind {
@@ -293,7 +291,7 @@ func without(kind bundleKind, n int) func(bundlePart) []bundlePart {
 	}
 }
 
-// withoutAll returns a change that leaves all records of a kind out.
+// withoutAll returns a change that omits all records of a kind.
 func withoutAll(kind bundleKind) func(bundlePart) []bundlePart {
 	return func(p bundlePart) []bundlePart {
 		if p.kind == kind {
@@ -303,7 +301,7 @@ func withoutAll(kind bundleKind) func(bundlePart) []bundlePart {
 	}
 }
 
-// forgedForms are bundles that are put together wrong.
+// forgedForms returns forgeries with missing, duplicate or unknown records.
 func forgedForms() []forgery {
 	return []forgery{
 		{"no signature", nil, withoutAll(bundleSignature), 0, "ends before its signatures"},
@@ -324,9 +322,8 @@ func forgedForms() []forgery {
 	}
 }
 
-// forgedEntries are bundles with another history: by somebody who kept the
-// signature, by another cluster's node, by a node that never joined, and by a
-// member that signs what it likes.
+// forgedEntries returns forgeries with a modified history. They keep the old signature, or are
+// signed by another cluster's node, a node that never joined, or a dishonest member.
 func forgedEntries(t *testing.T, r *signedRig) []forgery {
 	other := newAuthority(t, "other").node(t, "node-1")
 	outcome := func(p bundlePart) []bundlePart {
@@ -383,11 +380,11 @@ func forgedEntries(t *testing.T, r *signedRig) []forgery {
 	}
 }
 
-// forgedClaims are bundles whose claims a member changed and signed.
+// forgedClaims returns forgeries in which a member modified the claims and signed the result.
 func forgedClaims(t *testing.T, r *signedRig, unsigned, stranger signing.Hash) []forgery {
 	last, _ := r.state.Read().LastClaim()
 	first, _ := r.state.Read().Claim(1)
-	at := last.Index // the number of its audit entry: one an index
+	at := last.Index // in this rig, audit entry numbers equal raft indexes
 	return []forgery{
 		{"a claim of an unsigned commit", r.signer, lastClaimTo(t, unsigned, last.Digest), at, "unsigned"},
 		{"a claim of a stranger's commit", r.signer, lastClaimTo(t, stranger, last.Digest), at, "unknown-signer"},

@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// request draws from few, so that some are repeated.
+// request draws from a small set of ids, so that some requests repeat.
 func (c commands) request() RequestID {
 	return RequestID{byte(rapid.IntRange(0, 20).Draw(c.t, "request"))}
 }
@@ -15,7 +15,7 @@ func (c commands) certificateKey() string {
 	return rapid.SampledFrom([]string{"a", "a/b", "a/b/c", "a/bc", "d/e", "d", "", "../d"}).Draw(c.t, "certificate key")
 }
 
-// fences names locks as they are, and sometimes as they were.
+// fences draws some of the node's locks, occasionally with a stale token.
 func (c commands) fences(s *Snapshot, node string) []CertificateFence {
 	var out []CertificateFence
 	for _, l := range s.CertificateLocks() {
@@ -57,8 +57,9 @@ func (c commands) lock(s *Snapshot) Command {
 	return l
 }
 
-// checkCertificates: the sums are right, a lock changes hands only from one who
-// may lose it, tokens grow, and who is no member holds none.
+// checkCertificates checks the invariants of the certificate storage: the totals match the values,
+// only members hold locks, tokens increase, and a lock changes hands only if it was released or is
+// no longer Held.
 func checkCertificates(rt *rapid.T, before, after *Snapshot) {
 	var sums certificateTotals
 	for _, v := range after.Certificates("") {

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// requestNumber is a request of its own for each number.
+// requestNumber returns a distinct RequestID for each number.
 func requestNumber(n int) RequestID { return RequestID{15: 1, 0: byte(n), 1: byte(n >> 8)} }
 
-// certificateRig numbers requests by itself.
+// certificateRig is a rig that generates request ids.
 type certificateRig struct {
 	*rig
 	requests int
@@ -95,8 +95,8 @@ func TestCertificateValues(t *testing.T) {
 	}
 }
 
-// TestCertificateRequestIsAppliedOnce: asked for again, also after another has
-// written, what was done is not done again.
+// TestCertificateRequestIsAppliedOnce checks that a retried request is not applied again, even
+// after another node has written the same key.
 func TestCertificateRequestIsAppliedOnce(t *testing.T) {
 	r := newCertificateRig(t)
 	first := &WriteCertificates{Node: "node-1", Request: requestNumber(9000), Put: []CertificateValue{testValue("k", "first")}}
@@ -107,12 +107,12 @@ func TestCertificateRequestIsAppliedOnce(t *testing.T) {
 	if result := r.must(first); result.Changed || r.content("k") != "second" {
 		t.Errorf("changed %t, the value is %q", result.Changed, r.content("k"))
 	}
-	// The same number of another node is another request.
+	// The same id from another node is a different request.
 	r.must(&WriteCertificates{Node: "node-2", Request: first.Request, Put: first.Put})
 	if r.content("k") != "first" {
 		t.Errorf("the value is %q", r.content("k"))
 	}
-	// A refused one was not done.
+	// A refused request is not remembered, so its retry is applied.
 	refused := &WriteCertificates{
 		Node: "node-1", Request: requestNumber(9001), Fences: []CertificateFence{{Lock: "l", Token: r.index + 2}}, Put: []CertificateValue{testValue("k", "third")},
 	}
@@ -125,7 +125,7 @@ func TestCertificateRequestIsAppliedOnce(t *testing.T) {
 	if result := r.must(refused); !result.Changed || r.content("k") != "third" {
 		t.Errorf("changed %t, the value is %q", result.Changed, r.content("k"))
 	}
-	// So many are remembered, and of them the oldest is forgotten.
+	// After keptRequests more requests, the oldest id is forgotten.
 	for range keptRequests {
 		r.must(&WriteCertificates{Node: "node-1", Request: r.request(), Delete: []string{"other"}})
 	}
@@ -180,8 +180,8 @@ func TestCertificateLocks(t *testing.T) {
 	}
 }
 
-// TestCertificateLockNeedsNoHurry: what no other wants is its holder's after the
-// lease too, and a renewal counts from its own time.
+// TestCertificateLockNeedsNoHurry checks that an expired lock stays with its holder while no other
+// caller acquires it, and that a renewed lease counts from the time of the renewal.
 func TestCertificateLockNeedsNoHurry(t *testing.T) {
 	r := newCertificateRig(t)
 	mine, err := r.acquire("node-1", "s1", "l")
@@ -196,7 +196,7 @@ func TestCertificateLockNeedsNoHurry(t *testing.T) {
 	if _, err := r.acquire("node-2", "s2", "l"); !errors.Is(err, ErrConflict) {
 		t.Errorf("a lock that was renewed: %v", err)
 	}
-	// Another process of the same node waits as everybody does.
+	// Another session on the same node must wait like any other caller.
 	if _, err := r.acquire("node-1", "s3", "l"); !errors.Is(err, ErrConflict) {
 		t.Errorf("another session of the node: %v", err)
 	}
@@ -306,8 +306,9 @@ func TestCertificateStorageIsBounded(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreSealedAnew: only what is as it was when it was opened, and
-// nothing but for whom it is changes. A node that comes anew is off all of them.
+// TestCertificatesAreSealedAnew checks that Reseal succeeds only if the value is unchanged, and
+// changes only its recipients and ciphertext. It also checks that a replaced node loses its locks
+// and is removed from the recipients.
 func TestCertificatesAreSealedAnew(t *testing.T) {
 	r := newCertificateRig(t)
 	if err := r.store("node-1", "k", "for two"); err != nil {
@@ -351,8 +352,8 @@ func TestCertificatesAreSealedAnew(t *testing.T) {
 	}
 }
 
-// TestCertificatesSurviveASnapshot: values, locks and what was done; and nothing
-// of the content is in the audit log.
+// TestCertificatesSurviveASnapshot checks that a snapshot preserves values, locks and request ids,
+// and that the audit log does not contain the values.
 func TestCertificatesSurviveASnapshot(t *testing.T) {
 	r := newCertificateRig(t)
 	const content = "sealed content that must not be kept twice"

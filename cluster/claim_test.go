@@ -7,8 +7,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestDate: a claim is dated no earlier than what nodes may have accepted of a leader whose
-// clock was ahead by less than the tolerance, and follows no wilder clock.
+// TestDate checks that a claim is dated no earlier than a previous claim that is ahead by at most
+// ClockTolerance, that claims further ahead are ignored, and that a plan is dated after all
+// entries.
 func TestDate(t *testing.T) {
 	r := initialized(t)
 	now := r.now

@@ -17,7 +17,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// allCommands returns one of each command.
+// allCommands returns a zero value of each command type.
 func allCommands() []Command {
 	return []Command{
 		&InitCluster{}, &UpdateNode{}, &PutObjects{}, &AdvanceRevision{}, &RecordRefusal{},
@@ -30,15 +30,15 @@ func allCommands() []Command {
 
 func TestAllCommandsIsComplete(t *testing.T) {
 	kinds := (&jacov1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("command").Fields().Len()
-	if got := len(allCommands()) + 2; got != kinds { // those of digests are never in the log
+	if got := len(allCommands()) + 2; got != kinds { // the two digest forms appear only in the audit log
 		t.Errorf("allCommands has %d kinds, the log format %d", got, kinds)
 	}
 }
 
-// addresses compares addresses and prefixes as what they are.
+// addresses is a cmp option that compares netip values with ==.
 var addresses = cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{})
 
-// filler sets every field that it reaches to a value of its own.
+// filler recursively sets every field to a non-zero value, distinct where the type allows.
 type filler struct {
 	t    *testing.T
 	next int
@@ -84,8 +84,8 @@ func (f *filler) fill(v reflect.Value) {
 	case reflect.Int, reflect.Int64:
 		v.SetInt(int64(f.next))
 	case reflect.Uint8:
-		v.SetUint(uint64(1 + f.next%4)) // also an object's type
-	case reflect.Uint32: // a format of the log
+		v.SetUint(uint64(1 + f.next%4)) // must also be a valid object type
+	case reflect.Uint32: // must be a valid log format
 		v.SetUint(uint64(1 + f.next%int(FormatNewest)))
 	case reflect.Uint64, reflect.Uint16:
 		v.SetUint(uint64(f.next))
@@ -139,7 +139,7 @@ func TestZeroFieldsSurviveTheLog(t *testing.T) {
 	}
 }
 
-// wire marshals a message; the result is what a peer might send.
+// wire marshals a message directly, bypassing the checks of Encode.
 func wire(t *testing.T, m proto.Message) []byte {
 	t.Helper()
 	data, err := proto.Marshal(m)
@@ -239,8 +239,8 @@ func TestEncodeMakesTextValid(t *testing.T) {
 	}
 }
 
-// FuzzDecode feeds hostile bytes to the decoder and to a state: neither may
-// panic, and what decodes must survive encoding.
+// FuzzDecode passes arbitrary bytes to Decode and Apply. Neither may panic, and every decoded entry
+// must survive a round trip.
 func FuzzDecode(f *testing.F) {
 	for _, c := range allCommands() {
 		empty, err := Encode(Entry{Command: c})

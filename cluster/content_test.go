@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// content is a fleet whose units are taken from one commit.
+// content describes a fleet repository: its files, and the revision of each unit.
 type content struct {
 	files map[string]string
 	units map[string]signing.Hash
@@ -32,7 +32,7 @@ func (c content) clone() content {
 	return content{files: maps.Clone(c.files), units: maps.Clone(c.units)}
 }
 
-// contentSource gives the objects of a history by their ids.
+// contentSource is an in-memory signing.Source.
 type contentSource map[signing.Hash]signing.Object
 
 // Object implements signing.Source.
@@ -44,9 +44,9 @@ func (s contentSource) Object(id signing.Hash) (signing.Object, error) {
 	return o, nil
 }
 
-// position makes the content's objects and the position that pins them. The
-// commit holds the trust files alone: what is in the units comes from their
-// trees, and must not be covered by the commit's id only.
+// position creates the content's git objects and a position that pins them. The commit contains
+// only the trust files, so that the digest can cover the units only through their own trees, and
+// not through the commit id.
 func (c content) position(t *testing.T) (contentSource, signing.Position) {
 	t.Helper()
 	h := newHistory(t)
@@ -150,7 +150,7 @@ func TestContentDigestCoversEverything(t *testing.T) {
 	}
 }
 
-// TestContentDigestCoversModes gives a file another mode, and nothing else.
+// TestContentDigestCoversModes checks that changing only a file's mode changes the digest.
 func TestContentDigestCoversModes(t *testing.T) {
 	blob := func(mode string) [32]byte {
 		h := newHistory(t)
@@ -172,8 +172,8 @@ func TestContentDigestCoversModes(t *testing.T) {
 	}
 }
 
-// TestContentDigestIsInjective draws pairs of contents: equal digests mean
-// equal contents.
+// TestContentDigestIsInjective checks on random pairs that digests are equal exactly if the
+// contents are.
 func TestContentDigestIsInjective(t *testing.T) {
 	draw := func(rt *rapid.T, label string) content {
 		c := content{files: map[string]string{"trust.yaml": "t"}, units: map[string]signing.Hash{}}
@@ -213,7 +213,7 @@ func TestContentDigestBounds(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*content)
-		want   string // of the error; "" for none
+		want   string // substring of the error; "" for no error
 	}{
 		{"as deep as may be", func(c *content) { c.files[deep(maxContentDepth-1)] = "" }, ""},
 		{"as many files as may be", many(MaxContentFiles - other), ""},
@@ -237,8 +237,8 @@ func TestContentDigestBounds(t *testing.T) {
 	}
 }
 
-// TestContentDigestOfTooMuch tells two folders apart that are too large, and one from
-// none; and a submodule, of which there is no object.
+// TestContentDigestOfTooMuch checks that the digest distinguishes content that it does not read:
+// oversized folders and submodules.
 func TestContentDigestOfTooMuch(t *testing.T) {
 	large := func(first string) content {
 		c := plainContent()
@@ -265,7 +265,7 @@ func TestContentDigestOfTooMuch(t *testing.T) {
 	}
 }
 
-// TestContentDigestMissingEvidence takes away each object in turn.
+// TestContentDigestMissingEvidence removes each object in turn and expects signing.ErrNotFound.
 func TestContentDigestMissingEvidence(t *testing.T) {
 	source, p := plainContent().position(t)
 	for id, object := range maps.Clone(source) {

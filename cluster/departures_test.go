@@ -7,14 +7,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestDepartures: what a removed node runs moves first, and it does not take as long as it
-// likes.
+// TestDepartures checks that a removed node stays until its replicas have moved, but no longer than
+// MoveTime.
 func TestDepartures(t *testing.T) {
 	removed := &View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}}}
 	for _, test := range []struct {
 		name   string
 		state  NodeState
-		phase  Phase // of its only replica
+		phase  Phase // phase of the node's only replica
 		waited time.Duration
 		want   bool
 	}{
@@ -45,7 +45,8 @@ func TestDepartures(t *testing.T) {
 	}
 }
 
-// TestDeparturesAreTakenBack: a node that is removed a second time has all of its time again.
+// TestDeparturesAreTakenBack checks that MoveTime starts again if a removal is reverted and then
+// repeated.
 func TestDeparturesAreTakenBack(t *testing.T) {
 	r := initialized(t)
 	r.must(&ApplyPlan{Create: []Replica{testReplica(1, 1)}})

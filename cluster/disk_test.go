@@ -11,8 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestCheckBoltWhileProcessesStart opens a store again and again beside processes that are
-// started: a lock that one of them still held would be waited for in no time at all.
+// TestCheckBoltWhileProcessesStart repeatedly opens a store while child processes are being
+// started. If a child inherited the file lock, the next open would wait for it, which would advance
+// the test's fake clock.
 func TestCheckBoltWhileProcessesStart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "objects.db")
 	ctx, stop := context.WithCancel(t.Context())

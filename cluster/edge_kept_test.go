@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// printEdge is what an edge knows of networks and names, one thing a line.
+// printEdge formats an EdgeState with one line per network and service.
 func printEdge(e *EdgeState) string {
 	var lines []string
 	for _, n := range e.Networks {
@@ -36,8 +36,8 @@ func printEdge(e *EdgeState) string {
 	return strings.Join(lines, "\n")
 }
 
-// keptRig is a node that runs two services of a deployment, with the view that it
-// has of it and what its edge was told.
+// keptRig returns a rig in which node-1 runs two services of a deployment, together with that
+// node's view and EdgeState.
 func keptRig(t *testing.T) (r *rig, v *View, told EdgeState) {
 	t.Helper()
 	r = edgeRig(t)
@@ -62,9 +62,9 @@ const (
 	keptWeb   = "web.shop on front[www], dns []: 1 on node-1 at front=10.32.0.66, ready true"
 )
 
-// TestRetiredNetworksStay: what a deployment had stays connected, isolated and
-// known by name until its containers have ended and the state gives its slices
-// back, whatever jacod was restarted meanwhile.
+// TestRetiredNetworksStay checks that the networks and services of a removed deployment stay in the
+// EdgeState until the containers have exited and the slices are released, even across restarts of
+// jacod.
 func TestRetiredNetworksStay(t *testing.T) {
 	r, v, told := keptRig(t)
 	all := keptFront + keptBack + keptDB + "\n" + keptWeb
@@ -74,7 +74,7 @@ func TestRetiredNetworksStay(t *testing.T) {
 	gone := &View{Claim: 2, Deployments: map[string]*Accepted{}}
 	build := func(view *View) {
 		t.Helper()
-		// A jacod that is started anew has it from its edge, by JSON.
+		// A restarted jacod receives the previous state from its edge as a JSON Summary.
 		data, err := json.Marshal(told.Summary())
 		if err != nil {
 			t.Fatal(err)
@@ -126,8 +126,8 @@ func TestRetiredNetworksStay(t *testing.T) {
 	want("until it is accepted again", keptBack+"db.shop on jaco_shop_back[store], dns [192.0.2.53]: ")
 }
 
-// TestRenamedNetworkStays: a network that two later revisions do not have any
-// more, on which a replica still runs.
+// TestRenamedNetworkStays checks that a network is kept while a replica runs on it, even if neither
+// the current nor the previous revision declares it.
 func TestRenamedNetworkStays(t *testing.T) {
 	r, v, told := keptRig(t)
 	shop := declares("shop", []desired.Network{{Name: "front", Engine: "front"}, {Name: "new"}}, attached("db", "new"), attached("web", "front:www"))
@@ -143,7 +143,8 @@ func TestRenamedNetworkStays(t *testing.T) {
 	}
 }
 
-// TestRetiredServiceKeepsItsName: on a network that others of its deployment have.
+// TestRetiredServiceKeepsItsName checks that a removed service stays resolvable on a network that
+// its deployment still declares.
 func TestRetiredServiceKeepsItsName(t *testing.T) {
 	r, v, told := keptRig(t)
 	shop := declares("shop", v.Deployments["shop"].Desired.Networks, attached("web", "back", "front"))
@@ -155,8 +156,8 @@ func TestRetiredServiceKeepsItsName(t *testing.T) {
 	}
 }
 
-// TestNothingIsKeptOfOthers: what was told says nothing of what the node did not
-// have itself, and what the view says comes first.
+// TestNothingIsKeptOfOthers checks that nothing is kept from a previous EdgeState of another
+// cluster or node, or for other slices, and that the view takes precedence over kept data.
 func TestNothingIsKeptOfOthers(t *testing.T) {
 	r, v, told := keptRig(t)
 	gone := &View{Claim: 2, Deployments: map[string]*Accepted{}}
@@ -193,8 +194,8 @@ func TestNothingIsKeptOfOthers(t *testing.T) {
 	}
 }
 
-// TestPublished: published ports are open where one of a service's networks leads outside,
-// the node's own ones among them.
+// TestPublished checks that a service with ports is Published if any of its networks is not
+// internal. External networks on the host count too.
 func TestPublished(t *testing.T) {
 	r := edgeRig(t)
 	networks := []desired.Network{{Name: "back", Internal: true}, {Name: "front", Engine: "front"}, {Name: "lan", Engine: "lan", External: true}}
@@ -218,8 +219,8 @@ func TestPublished(t *testing.T) {
 	}
 }
 
-// TestHostGateway: a service reaches its node where its file has a name for that and root
-// allows it.
+// TestHostGateway checks that HostGateway is set only if the service has a host-gateway entry in
+// extra_hosts and the trust policy allows it.
 func TestHostGateway(t *testing.T) {
 	r := edgeRig(t)
 	for name, c := range map[string]struct {

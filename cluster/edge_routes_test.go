@@ -10,7 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// routeTo is a route of shop; a number as key is a port.
+// routeTo returns a route of the deployment shop. With an empty domain, the route listens on port
+// 5432.
 func routeTo(domain, path, service string, port uint16) desired.Route {
 	r := desired.Route{Domain: domain, Path: path, Service: service, Port: port, File: "deployments/shop/jaco.yaml", Line: 3}
 	if domain == "" {
@@ -21,9 +22,8 @@ func routeTo(domain, path, service string, port uint16) desired.Route {
 	return r
 }
 
-// routesView is edgeView with routes: to a service of the accepted revision, to one
-// whose replicas are partly of the revision before, which has another port, and to
-// one that the node has no slice of.
+// routesView returns edgeView with routes. They include a route whose port differs in the previous
+// revision, and a route to a service on a network that node-3 has no slice of.
 func routesView() *View {
 	v := edgeView()
 	shop := v.Deployments["shop"]
@@ -38,7 +38,8 @@ func routesView() *View {
 	return v
 }
 
-// oldSpec moves a replica's spec to one that the accepted revision has not.
+// oldSpec creates a replica with a spec that the accepted revision does not have, and returns its
+// id.
 func oldSpec(t *testing.T, r *rig, service string, slot int, node string, report ReplicaReport) string {
 	t.Helper()
 	id := ReplicaID("0123456789abcdef", "shop", service, slot, 9)
@@ -76,7 +77,7 @@ func TestBuildEdgeRoutes(t *testing.T) {
 	r.must(&UpdateNode{Node: suspect})
 
 	v := routesView()
-	got, ok := BuildEdge(r.state.Read(), v, "node-3", nil, nil) // it has no slice of back
+	got, ok := BuildEdge(r.state.Read(), v, "node-3", nil, nil) // node-3 has no slice of the network back
 	if !ok {
 		t.Fatal("nothing can be told")
 	}
@@ -87,7 +88,7 @@ func TestBuildEdgeRoutes(t *testing.T) {
 	}
 	golden(t, "status-routes.json", BuildStatus(StatusInput{Snapshot: r.state.Read(), View: v}).Routes)
 
-	// What the node says of its own replicas counts at once.
+	// The overlay takes effect immediately, but only for the node's own replicas.
 	now, _ := BuildEdge(r.state.Read(), v, "node-1", []ReplicaReport{{ID: said, Phase: Healthy}}, nil)
 	if db := now.Routes[2]; db.Route.Service != "db" || len(db.Backends) != 2 || !db.Backends[1].Ready {
 		t.Errorf("with what the node says: %+v", db)
@@ -98,8 +99,8 @@ func TestBuildEdgeRoutes(t *testing.T) {
 	}
 }
 
-// TestIngressNodes: only ingress nodes know routes, all know which ones those are,
-// and without any route there are none.
+// TestIngressNodes checks that only ingress nodes receive routes, that every node knows the ingress
+// nodes, and that there are no ingress nodes without routes.
 func TestIngressNodes(t *testing.T) {
 	r := edgeRig(t)
 	yes, no := true, false
@@ -140,8 +141,8 @@ func TestIngressNodes(t *testing.T) {
 	}
 }
 
-// manyRoutes is a state with one service of two replicas for each of many
-// deployments, and 100 routes to each.
+// manyRoutes returns a state and view with the given number of deployments. Each has one service
+// with two replicas and 100 routes.
 func manyRoutes(t testing.TB, deployments int) (*rig, *View) {
 	t.Helper()
 	r := newRig(t)
@@ -180,8 +181,8 @@ func manyRoutes(t testing.TB, deployments int) (*rig, *View) {
 	return r, v
 }
 
-// BenchmarkBuildEdgeRoutes is what a change of one replica costs jacod with 10,000
-// routes, and its way to the edge.
+// BenchmarkBuildEdgeRoutes measures the cost of one replica change with 10,000 routes: building,
+// comparing, encoding and decoding the EdgeState.
 func BenchmarkBuildEdgeRoutes(b *testing.B) {
 	r, v := manyRoutes(b, 100)
 	snapshot := r.state.Read()

@@ -15,7 +15,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// attached is a service on networks; "net:alias,alias" names aliases.
+// attached returns a service that is attached to the networks. A network may be written as
+// "net:alias,alias".
 func attached(name string, networks ...string) desired.Service {
 	s := desired.Service{Name: name, Mode: desired.Replicated, Replicas: 1, SpecHash: "spec-" + name}
 	for _, text := range networks {
@@ -33,8 +34,9 @@ func declares(name string, networks []desired.Network, services ...desired.Servi
 	return &Accepted{Name: name, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: name, Services: services, Networks: networks}}
 }
 
-// edgeView is the view of the tests: shop, whose earlier revision had one more
-// service and network, blog, which uses shop's front, and a network of the host.
+// edgeView returns a view with these deployments: shop, whose previous revision had an additional
+// service and network; blog, which uses shop's network front and a network on the host; and broken,
+// which has no compiled revision.
 func edgeView() *View {
 	front := desired.Network{Name: "front", Engine: "front", Labels: map[string]string{"tier": "1"}}
 	back := desired.Network{Name: "back", Internal: true}
@@ -52,7 +54,8 @@ func edgeView() *View {
 	}}
 }
 
-// edgeRig is a state with three nodes and slices of shop's networks.
+// edgeRig returns a rig with four nodes. The first three have a block and slices of shop's
+// networks.
 func edgeRig(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t)
@@ -87,7 +90,7 @@ func edgeRig(t *testing.T) *rig {
 	return r
 }
 
-// running makes a replica that its node reports on; change may be nil.
+// running creates a replica, applies the report for it, and returns its id.
 func running(t *testing.T, r *rig, deployment, service string, slot int, node string, report ReplicaReport) string {
 	t.Helper()
 	id := ReplicaID("0123456789abcdef", deployment, service, slot, 1)
@@ -116,7 +119,7 @@ func TestBuildEdge(t *testing.T) {
 	stopped := running(t, r, "shop", "api", 1, "node-2",
 		ReplicaReport{Phase: Running, NoHealthcheck: true, Addresses: "front=10.32.16.19 jaco_shop_back=10.32.16.34"})
 	r.must(&ApplyPlan{Stop: []string{stopped}})
-	// An address of another network, and one that is nobody's.
+	// Both addresses are invalid: one is in another network's slice, and the other in no slice.
 	running(t, r, "shop", "api", 2, "node-2",
 		ReplicaReport{Phase: Running, NoHealthcheck: true, Addresses: "front=10.32.16.35 jaco_shop_back=192.0.2.1"})
 	running(t, r, "shop", "db", 1, "node-2", ReplicaReport{Phase: Healthy, Addresses: "jaco_shop_back=10.32.16.36"})
@@ -140,8 +143,7 @@ func TestBuildEdge(t *testing.T) {
 	other, _ := BuildEdge(r.state.Read(), edgeView(), "node-3", nil, nil)
 	golden(t, "edge-node-3.json", other)
 
-	// What the node says of its own replicas counts before the log has it; what it
-	// says of another's does not.
+	// The overlay applies to the node's own replicas, and is ignored for replicas on other nodes.
 	foreign := ReplicaID("0123456789abcdef", "shop", "web", 2, 1)
 	overlay := []ReplicaReport{
 		{ID: cron, Phase: Stopped},
@@ -153,12 +155,12 @@ func TestBuildEdge(t *testing.T) {
 	golden(t, "edge-overlay.json", onlyServices(said, "web", "cron"))
 }
 
-// onlyServices is what an edge knows of some services.
+// onlyServices returns the services in e that have the given names.
 func onlyServices(e EdgeState, names ...string) []EdgeService {
 	return slices.DeleteFunc(e.Services, func(s EdgeService) bool { return !slices.Contains(names, s.Name) })
 }
 
-// golden compares JSON with a file of testdata.
+// golden compares v, encoded as JSON, with a file in testdata.
 func golden(t *testing.T, name string, v any) {
 	t.Helper()
 	got, err := json.MarshalIndent(v, "", "  ")
@@ -181,8 +183,8 @@ func golden(t *testing.T, name string, v any) {
 	}
 }
 
-// TestBuildEdgeCannotTell: a node that does not know what it accepted keeps the
-// networks that it has.
+// TestBuildEdgeCannotTell checks when BuildEdge returns false. A node that does not know its
+// accepted revisions must keep its existing networks.
 func TestBuildEdgeCannotTell(t *testing.T) {
 	empty, r := newRig(t), edgeRig(t)
 	fresh := &View{Deployments: map[string]*Accepted{}}
@@ -209,8 +211,8 @@ func TestBuildEdgeCannotTell(t *testing.T) {
 	}
 }
 
-// TestServingOnNodes: whether a replica is asked hangs on whether its node
-// answers, and only one that is Down is told to be so.
+// TestServingOnNodes checks that an endpoint is ready only while its node is Ready or NotReady, and
+// that EdgeNode.Down is set only for a Down node.
 func TestServingOnNodes(t *testing.T) {
 	for state, want := range map[NodeState]bool{NodeReady: true, NodeNotReady: true, NodeSuspect: false, NodeDown: false} {
 		r := edgeRig(t)
@@ -230,8 +232,8 @@ func TestServingOnNodes(t *testing.T) {
 	}
 }
 
-// TestSharedNetworks: what cluster.yaml declares belongs to no deployment, and is the mesh's for
-// all that name it as an external one.
+// TestSharedNetworks checks that a network declared in cluster.yaml belongs to no deployment, and
+// is a mesh network for every deployment that declares it as external.
 func TestSharedNetworks(t *testing.T) {
 	v := edgeView()
 	blog := v.Deployments["blog"].Desired

@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// trackerRig is a tracker with an edge that does what it is told, unless it lags.
+// trackerRig is an EdgeTracker with a simulated edge, which applies each configuration immediately
+// unless lag is set.
 type trackerRig struct {
 	t       *testing.T
 	tracker *EdgeTracker
@@ -26,14 +27,14 @@ func newTrackerRig(t *testing.T) *trackerRig {
 	return r
 }
 
-// say changes what the edge says, and has it said.
+// say modifies the edge's report and passes it to the tracker.
 func (r *trackerRig) say(change func(*EdgeReport)) (news bool) {
 	change(&r.report)
 	said := r.report
 	return r.tracker.Hear(&said, r.now)
 }
 
-// change changes the state as an entry of the log does.
+// change modifies the state at the next raft index and offers it to the tracker.
 func (r *trackerRig) change(change func(*EdgeState)) (held bool) {
 	r.state.Index++
 	r.state.Networks = slices.Clone(r.state.Networks)
@@ -48,7 +49,7 @@ func (r *trackerRig) offer() (held bool) {
 	return held
 }
 
-// follow has the edge do what it is told.
+// follow simulates the edge applying the wanted configuration.
 func (r *trackerRig) follow() {
 	told := r.tracker.Wanted()
 	if told == nil || r.lag || r.tracker.Report() == nil {
@@ -64,7 +65,7 @@ func (r *trackerRig) follow() {
 	})
 }
 
-// network gives a network these slices.
+// network replaces the slices of a network.
 func (r *trackerRig) network(name string, prefixes ...string) {
 	r.change(func(e *EdgeState) {
 		n := EdgeNetwork{Name: name}
@@ -75,7 +76,7 @@ func (r *trackerRig) network(name string, prefixes ...string) {
 	})
 }
 
-// want compares what is open, or why nothing is.
+// want checks the result of Open: the open slices, or the reason why a network is not ready.
 func (r *trackerRig) want(want string, networks ...string) {
 	r.t.Helper()
 	open, got := r.tracker.Open(r.state.Index, networks)
@@ -93,7 +94,7 @@ func (r *trackerRig) want(want string, networks ...string) {
 	}
 }
 
-// TestOpen walks through everything that opens and closes a network.
+// TestOpen covers every condition under which a network is or is not ready.
 func TestOpen(t *testing.T) {
 	r := newTrackerRig(t)
 	r.want("the edge was not asked yet", "back")
@@ -129,8 +130,8 @@ func TestOpen(t *testing.T) {
 	r.want("the edge does not answer", "back")
 }
 
-// TestOpenFollowsTheState: what the edge made ready for an earlier state does not let a
-// container of the present one in.
+// TestOpenFollowsTheState checks that a report for an earlier configuration does not make a changed
+// network ready.
 func TestOpenFollowsTheState(t *testing.T) {
 	r := newTrackerRig(t)
 	r.say(func(*EdgeReport) {})
@@ -143,24 +144,24 @@ func TestOpenFollowsTheState(t *testing.T) {
 	r.lag = true
 	r.network("back", "10.64.0.48/28")
 	r.want("the edge does not follow the newest change of its networks yet", "back")
-	r.say(func(e *EdgeReport) { e.Applied = r.state.Index }) // and has the old prefix still
+	r.say(func(e *EdgeReport) { e.Applied = r.state.Index }) // but it still reports the old prefix
 	r.want("network back has the addresses 10.64.0.16/28, and the cluster gives it 10.64.0.48/28", "back")
 	r.lag = false
 	r.follow()
 	r.want("back 10.64.0.48/28", "back")
 
 	r.lag = true
-	r.change(func(e *EdgeState) { e.Networks[0].Internal = true }) // the rules must be those
+	r.change(func(e *EdgeState) { e.Networks[0].Internal = true }) // needs new firewall rules
 	r.want("the edge does not follow the newest change of its networks yet", "back")
 	r.lag = false
 	r.follow()
 	r.lag = true
-	r.change(func(e *EdgeState) { e.Services = []EdgeService{{Name: "api"}} }) // closes nothing
+	r.change(func(e *EdgeState) { e.Services = []EdgeService{{Name: "api"}} }) // does not affect readiness
 	r.want("back 10.64.0.48/28", "back")
 }
 
-// TestOlderStateIsHeld: the edge is not taken back to what was before, unless the log
-// itself was.
+// TestOlderStateIsHeld checks that the edge is not sent a state older than its configuration,
+// unless the log was restored or belongs to another cluster.
 func TestOlderStateIsHeld(t *testing.T) {
 	begin := func(t *testing.T, kept *EdgeState) *trackerRig {
 		r := newTrackerRig(t)
@@ -204,8 +205,8 @@ func TestOlderStateIsHeld(t *testing.T) {
 	}
 }
 
-// TestTroubleCountsOnceItLasts: an edge that restarts makes no node NotReady, one that
-// stays away does; its firewall is shown as it is in any case.
+// TestTroubleCountsOnceItLasts checks that Problem ignores an edge restart but reports an outage of
+// at least EdgeGrace. Mesh reports the firewall's status without delay.
 func TestTroubleCountsOnceItLasts(t *testing.T) {
 	r := newTrackerRig(t)
 	wantProblem := func(after time.Duration, want string) {
@@ -229,12 +230,12 @@ func TestTroubleCountsOnceItLasts(t *testing.T) {
 	if firewall := r.tracker.Mesh().Firewall; firewall.Ready || firewall.Reason != "busy" {
 		t.Errorf("the firewall is shown as %+v", firewall)
 	}
-	r.say(func(e *EdgeReport) { e.Firewall.Reason = "still busy" }) // which is no other trouble
+	r.say(func(e *EdgeReport) { e.Firewall.Reason = "still busy" }) // a new reason does not restart the grace period
 	wantProblem(time.Second, "the firewall is not ready: still busy")
 }
 
-// TestNamesFollow: a state that has nothing new for the edge is followed by one that does
-// what it was told last, and never by one that hangs.
+// TestNamesFollow checks that the traffic index advances for states that leave the configuration
+// unchanged, but not past a change that the edge has not applied.
 func TestNamesFollow(t *testing.T) {
 	r := newTrackerRig(t)
 	r.say(func(*EdgeReport) {})
@@ -256,7 +257,8 @@ func TestNamesFollow(t *testing.T) {
 	wantIndex(4)
 }
 
-// TestSettles: the leader is told at once what it may wait for.
+// TestSettles checks which traffic changes trigger an immediate heartbeat, because the leader may
+// be waiting for them.
 func TestSettles(t *testing.T) {
 	for _, test := range []struct {
 		name        string
@@ -277,8 +279,8 @@ func TestSettles(t *testing.T) {
 	}
 }
 
-// TestUnsaid: the log says of the node what its edge does, and once nothing is left of what
-// was lost, that too.
+// TestUnsaid checks that a ReportMesh is returned when the edge's settings differ from the stored
+// record, or the containers of lost replicas are gone.
 func TestUnsaid(t *testing.T) {
 	report := &EdgeReport{PublicKey: []byte(strings.Repeat("k", 32)), Port: 51820, MeshBeat: MeshBeat{Mode: "kernel"}}
 	place := MeshNode{Port: 51820, Mode: "kernel"}
@@ -316,8 +318,8 @@ func TestUnsaid(t *testing.T) {
 	}
 }
 
-// TestRecordedEvents: those of an edge that was replaced meanwhile are not taken for those
-// of the present one.
+// TestRecordedEvents checks that event numbers from a replaced edge process are not attributed to
+// the current process.
 func TestRecordedEvents(t *testing.T) {
 	r := newTrackerRig(t)
 	r.say(func(e *EdgeReport) { e.Events = []EdgeEvent{{Number: 1}, {Number: 2}} })

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// TestEdgeWire: what is decoded is what was encoded, and what did not change is not
-// written again.
+// TestEdgeWire checks that states survive a round trip, and that unchanged routes are not sent
+// again.
 func TestEdgeWire(t *testing.T) {
 	r, v := manyRoutes(t, 3)
 	build := func() *EdgeState {
@@ -77,7 +77,7 @@ func TestEdgeWire(t *testing.T) {
 	pass("all are back", build(), 100_000)
 }
 
-// TestEdgeWirePlain: a state without routes is written as it is.
+// TestEdgeWirePlain checks that a state without routes is encoded as plain EdgeState JSON.
 func TestEdgeWirePlain(t *testing.T) {
 	e, ok := BuildEdge(edgeRig(t).state.Read(), edgeView(), "node-1", nil, nil)
 	if !ok {

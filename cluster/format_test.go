@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestPermits: what some member may not be able to read does not reach the log.
+// TestPermits checks that a command is not permitted until its log format is in force.
 func TestPermits(t *testing.T) {
 	r := initialized(t)
 	report := &ReportVolumes{Node: "node-1"}
@@ -29,7 +29,8 @@ func TestPermits(t *testing.T) {
 	}
 }
 
-// TestFormatOnTheWay finds a format in what is about to be stored.
+// TestFormatOnTheWay checks that RaisesFormat and SnapshotFormat read the format from encoded
+// entries and snapshots.
 func TestFormatOnTheWay(t *testing.T) {
 	r := initialized(t)
 	for want, c := range map[uint32]Command{0: &ReportVolumes{Node: "node-1"}, FormatNewest: &SetFormat{Format: FormatNewest}} {
@@ -48,7 +49,7 @@ func TestFormatOnTheWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		known := false
-		for n := 0; !known; n++ { // however the bytes come
+		for n := 0; !known; n++ { // try every prefix length
 			var got uint32
 			if got, known = SnapshotFormat(saved.Bytes()[:n]); known && got != want {
 				t.Errorf("after %d bytes a snapshot is of format %d, want %d", n, got, want)
@@ -60,7 +61,8 @@ func TestFormatOnTheWay(t *testing.T) {
 	}
 }
 
-// TestStatusFormat: who keeps new features off is named, with the version to install.
+// TestStatusFormat checks that status names the nodes that delay a new log format, and the version
+// to install on them.
 func TestStatusFormat(t *testing.T) {
 	r := initialized(t)
 	leader := &LeaderStatus{

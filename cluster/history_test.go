@@ -22,13 +22,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// testKey derives a key from a name, so that equal tests make equal bytes.
+// testKey derives a key from a name, so that tests are deterministic.
 func testKey(name string) ed25519.PrivateKey {
 	seed := sha256.Sum256([]byte(name))
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// history makes signed commits in memory.
+// history creates git objects and signed commits in memory.
 type history struct {
 	t       testing.TB
 	objects []StoredObject
@@ -46,14 +46,14 @@ func (h *history) add(kind signing.ObjectType, data []byte) signing.Hash {
 	return o.ID
 }
 
-// taken returns the objects made since it was called last.
+// taken returns the objects created since the last call.
 func (h *history) taken() []StoredObject {
 	out := h.objects
 	h.objects = nil
 	return out
 }
 
-// tree makes the tree of files, by path.
+// tree creates a git tree from a map of paths to contents.
 func (h *history) tree(files map[string]string) signing.Hash {
 	here, below := make(map[string]string), make(map[string]map[string]string)
 	for path, content := range files {
@@ -67,7 +67,7 @@ func (h *history) tree(files map[string]string) signing.Hash {
 		}
 		below[name][rest] = content
 	}
-	entries := make(map[string]string) // by the name that git sorts by
+	entries := make(map[string]string) // keyed by the name that git uses for sorting
 	for name, content := range here {
 		id := h.add(signing.BlobObject, []byte(content))
 		entries[name] = "100644 " + name + "\x00" + string(id[:])
@@ -83,8 +83,7 @@ func (h *history) tree(files map[string]string) signing.Hash {
 	return h.add(signing.TreeObject, []byte(data.String()))
 }
 
-// commit makes a commit; key nil leaves it unsigned, a zero parent makes it the
-// first.
+// commit creates a commit. It is unsigned if key is nil, and a root commit if parent is zero.
 func (h *history) commit(parent signing.Hash, files map[string]string, message string, key ed25519.PrivateKey) signing.Hash {
 	h.t.Helper()
 	head := fmt.Sprintf("tree %s\n", h.tree(files))
@@ -112,7 +111,7 @@ func (h *history) commit(parent signing.Hash, files map[string]string, message s
 	return h.add(signing.CommitObject, []byte(head+armor+body))
 }
 
-// sshLine is the public key of a name, as trust.yaml holds it.
+// sshLine returns the public key for a name, in the format of trust.yaml.
 func sshLine(name string) (string, error) {
 	key, err := ssh.NewPublicKey(testKey(name).Public())
 	if err != nil {
@@ -121,7 +120,7 @@ func sshLine(name string) (string, error) {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))), nil
 }
 
-// trustFile is a policy whose only signer is alice.
+// trustFile returns a trust policy whose only signer is alice.
 func trustFile(t testing.TB) string {
 	t.Helper()
 	line, err := sshLine("alice")
@@ -164,7 +163,7 @@ func newAuthority(t testing.TB, name string) *authority {
 	return a
 }
 
-// issue signs a certificate; the authority's own when it has none yet.
+// issue signs a certificate. It is self-signed if the CA has no certificate yet.
 func (a *authority) issue(t testing.TB, template *x509.Certificate, public any) (*x509.Certificate, []byte) {
 	t.Helper()
 	parent := a.cert
@@ -182,7 +181,7 @@ func (a *authority) issue(t testing.TB, template *x509.Certificate, public any) 
 	return cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// nodeSigner signs as a node does.
+// nodeSigner is a BundleSigner with a node's key and certificate.
 type nodeSigner struct {
 	key  ed25519.PrivateKey
 	cert *x509.Certificate
@@ -206,7 +205,7 @@ func (s *nodeSigner) Sign(digest [32]byte) (signature, certPEM []byte, err error
 	return ed25519.Sign(s.key, append([]byte(nodeSignaturePrefix), digest[:]...)), s.pem, nil
 }
 
-// signedRig is a cluster whose claims hold: an anchor and two commits by
+// signedRig is a cluster with valid claims. It starts with an anchor and two commits signed by
 // alice.
 type signedRig struct {
 	*rig
@@ -243,7 +242,7 @@ func (r *signedRig) push(image string) {
 	r.claim(tip)
 }
 
-// claim claims a tip as a leader does that judged it now.
+// claim verifies a tip at the current time and claims it, as a leader would.
 func (r *signedRig) claim(tip signing.Hash) {
 	r.t.Helper()
 	verdict, err := signing.Verify(r.objects, r.at, tip, signing.Options{Now: r.now.Add(time.Second)})

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// identitySigner signs bundles by a node's identity, as jacod does.
+// identitySigner signs bundles with a node's identity, as jacod does.
 type identitySigner struct{ *identity.Identity }
 
 // Sign implements cluster.BundleSigner.
@@ -19,8 +19,8 @@ func (s identitySigner) Sign(digest [32]byte) (signature, certPEM []byte, err er
 	return s.Identity.Sign(digest[:])
 }
 
-// TestBundleSignedByAnIdentity holds together what cluster verifies and what
-// cluster/identity signs.
+// TestBundleSignedByAnIdentity checks that VerifyBundle accepts the signatures of package
+// cluster/identity.
 func TestBundleSignedByAnIdentity(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	authority, err := identity.NewAuthority("0123456789abcdef", now, rand.Reader)

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestJobFormat keeps what an older member cannot read out of the log, and keeps what is written.
+// TestJobFormat checks that the job fields are refused before FormatJobs, and stored from then on.
 func TestJobFormat(t *testing.T) {
 	r := newRig(t)
 	r.must(testInit())

@@ -15,8 +15,8 @@ func sealedAs(name string) SealedItem {
 	return SealedItem{Name: name, Recipients: []string{"node-1"}, Ciphertext: []byte(name)}
 }
 
-// TestCARotationOrder applies every step of a rotation at every point, and accepts only the step
-// that is due.
+// TestCARotationOrder tries every step of a rotation at every point, and checks that only the step
+// that is due changes the state.
 func TestCARotationOrder(t *testing.T) {
 	next := CA{Generation: 2, Certificate: []byte("certificate"), Endorsement: []byte("endorsement")}
 	report := func(stage KeyStage) *ReportKeys {

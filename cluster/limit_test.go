@@ -31,7 +31,7 @@ func TestLimitOf(t *testing.T) {
 		"none":          {limited(0, nil), Limit{Slot: 2}},
 		"two at a time": {limited(3, func(s *desired.Service) { s.Update.Parallelism = 2 }), Limit{Replicas: 5, Slot: 2}},
 		"all at once":   {limited(3, func(s *desired.Service) { s.Update.Parallelism = 0 }), Limit{Replicas: 6, Slot: 2}},
-		// A slot has one replacement, however many may be replaced at a time.
+		// A slot has at most one replacement, whatever the parallelism.
 		"more at a time than there are": {limited(3, func(s *desired.Service) { s.Update.Parallelism = 9 }), Limit{Replicas: 6, Slot: 2}},
 		"some may fail":                 {limited(3, func(s *desired.Service) { s.Update.MaxFailureRatio = 0.1 }), Limit{Replicas: 4, Slot: 2}},
 		"failures are ignored":          {limited(3, func(s *desired.Service) { s.Update.FailureAction = desired.Continue }), Limit{Replicas: 4, Slot: 2}},
@@ -52,8 +52,8 @@ func TestLimitOf(t *testing.T) {
 	}
 }
 
-// crowd makes replicas from words "id.slot@node", each an entry later than the
-// one before; "!" marks one that is told to stop, "+" one that has ended.
+// crowd creates replicas from words of the form "id.slot@node", with increasing CreateIndex. The
+// suffix "!" sets Stop, and "+" makes the replica final.
 func crowd(words string) []Replica {
 	var out []Replica
 	for i, word := range strings.Fields(words) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestLivenessClock: a clock that is off is named once, the node stays usable,
-// and what its clock does by the second writes nothing.
+// TestLivenessClock checks that a clock offset is reported once, that the node stays usable, and
+// that small drifts cause no updates.
 func TestLivenessClock(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4")
 	s.clock["n2"], s.clock["n3"] = 4900*time.Millisecond, time.Hour
@@ -14,7 +14,7 @@ func TestLivenessClock(t *testing.T) {
 	s.want(`
 		3.2s n3 Ready: its clock is 1h0m0s ahead of the other nodes': see that it is synchronised
 		3.2s clock-off node n3: its clock is 1h0m0s ahead of the other nodes': see that it is synchronised`)
-	for range 30 { // it drifts by 3 s
+	for range 30 { // the clock drifts by 3s in total
 		s.clock["n3"] += tick
 		s.run(time.Second)
 	}
@@ -26,18 +26,18 @@ func TestLivenessClock(t *testing.T) {
 		40.2s n3 NotReady: the engine does not answer; its clock is 1h0m0s ahead of the other nodes': see that it is synchronised
 		43.2s n3 NotReady: the engine does not answer; its clock is 9s behind the other nodes': see that it is synchronised`)
 	s.says("n3", func(hb *Heartbeat) { hb.Ready = true })
-	s.clock["n3"] = -4900 * time.Millisecond // what was named stays so
+	s.clock["n3"] = -4900 * time.Millisecond // just below the limit: an existing warning stays
 	s.run(5 * time.Second)
 	s.want(`45.2s n3 Ready: its clock is 9s behind the other nodes': see that it is synchronised`)
 	s.clock["n3"] = -3900 * time.Millisecond
 	s.run(5 * time.Second)
 	s.want(`53.2s n3 Ready:`)
-	s.clock["n3"] = -4900 * time.Millisecond // what was not named stays so too
+	s.clock["n3"] = -4900 * time.Millisecond // just below the limit: no new warning
 	s.run(5 * time.Second)
 	s.want("")
 	s.clock["n3"] = -time.Minute
 	s.run(2 * time.Second)
-	s.clock["n3"] = 0 // a moment is no difference
+	s.clock["n3"] = 0 // a brief offset is ignored
 	s.run(5 * time.Second)
 	s.want("")
 	s.clock["n3"] = -time.Minute
@@ -47,8 +47,8 @@ func TestLivenessClock(t *testing.T) {
 		1m10.2s clock-off node n3: its clock is 1m0s behind the other nodes': see that it is synchronised`)
 }
 
-// TestLivenessClockOfTheLeader: where most clocks agree, the leader's own may be
-// the one that is off.
+// TestLivenessClockOfTheLeader checks that the leader itself gets the warning if most other clocks
+// agree with each other.
 func TestLivenessClockOfTheLeader(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.clock["n2"], s.clock["n3"] = time.Hour, time.Hour+time.Second
@@ -56,10 +56,10 @@ func TestLivenessClockOfTheLeader(t *testing.T) {
 	s.want(`
 		4s n1 Ready: its clock is 1h0m0s behind the other nodes': see that it is synchronised
 		4s clock-off node n1: its clock is 1h0m0s behind the other nodes': see that it is synchronised`)
-	s.term() // the text is taken over, and the event not repeated
+	s.term() // the new term keeps the warning and does not repeat the event
 	s.run(10 * time.Second)
 	s.want("")
-	s.clock["n2"], s.clock["n3"] = 0, 0 // it is set; the others are heard one after the other
+	s.clock["n2"], s.clock["n3"] = 0, 0 // the leader's clock is corrected; the offsets change one heartbeat at a time
 	s.run(10 * time.Second)
 	s.want("23.1s n1 Ready:")
 

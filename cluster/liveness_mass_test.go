@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestLivenessMassLoss: when many go at once nothing is to be moved, from the
-// first one on, although they go down one after the other.
+// TestLivenessMassLoss checks that when many nodes fail together, rescheduling pauses as soon as
+// the first of them becomes Down.
 func TestLivenessMassLoss(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5")
 	s.run(time.Second)
@@ -21,21 +21,22 @@ func TestLivenessMassLoss(t *testing.T) {
 		6.3s n4 Down: does not answer since 2026-03-01T12:00:00Z, nor to node n3
 		6.3s mass-loss nodes n2, n4, of 5, went down at once: their replicas stay where they are until 2026-03-01T12:01:06Z
 		1m6.3s the pause is over`)
-	s.stop("n3") // long after the others: a loss of its own
+	s.stop("n3") // long after the others, so not part of the mass loss
 	s.run(20 * time.Second)
 	s.want(`
 		1m13.2s n3 Suspect: no heartbeat since 2026-03-01T12:01:10Z
 		1m16.2s n3 Down: does not answer since 2026-03-01T12:01:10Z, nor to node n5`)
 }
 
-// TestLivenessMassLossOfMachines: when the first of those that lost their power is given up,
-// the last one, heard almost a heartbeat later, is in doubt already.
+// TestLivenessMassLossOfMachines covers a power failure, where the shorter Gone timeout applies.
+// When the first node becomes Down, the other must already be in doubt, although its last heartbeat
+// was almost a second later.
 func TestLivenessMassLossOfMachines(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5")
 	s.unanswered = func(node string) bool { return s.silent[node] }
 	s.opinions = func(p Probe) (bool, bool) { return !s.silent[p.Node], !s.silent[p.By] }
 	s.run(1200 * time.Millisecond)
-	s.stop("n2", "n4") // last heard at 1.1 s and at 0.3 s
+	s.stop("n2", "n4") // last heartbeats at 1.1s and 0.3s
 	s.run(5 * time.Second)
 	s.want(`
 		3.3s n4 Suspect: no heartbeat since 2026-03-01T12:00:00Z
@@ -47,8 +48,9 @@ func TestLivenessMassLossOfMachines(t *testing.T) {
 		4.6s mass-loss nodes n2, n4, of 5, went down at once: their replicas stay where they are until 2026-03-01T12:01:04Z`)
 }
 
-// TestLivenessMassLossAvoided: who was only silent for a moment does not hold
-// back the others, and neither does a node that another one reaches.
+// TestLivenessMassLossAvoided checks that a node does not count toward a mass loss if it returns
+// before it becomes Down, or if another node reaches it. If it returns only after that, the pause
+// continues.
 func TestLivenessMassLossAvoided(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5")
 	s.run(time.Second)
@@ -70,7 +72,7 @@ func TestLivenessMassLossAvoided(t *testing.T) {
 	s.run(time.Second)
 	s.stop("n2", "n4")
 	s.run(5200 * time.Millisecond)
-	s.start("n4") // heard at 6.3 s
+	s.start("n4") // next heartbeat at 6.3s
 	s.run(10 * time.Second)
 	s.want(`
 		3.1s n2 Suspect: no heartbeat since 2026-03-01T12:00:00Z
@@ -91,8 +93,8 @@ func TestLivenessMassLossAvoided(t *testing.T) {
 		6.1s n2 Down: does not answer since 2026-03-01T12:00:00Z, nor to node n3`)
 }
 
-// TestLivenessMassLossBounds: a third is not more than a third, and one is not
-// two.
+// TestLivenessMassLossBounds checks that exactly a third of the nodes is not a mass loss, but one
+// more node within MassPause is.
 func TestLivenessMassLossBounds(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5", "n6")
 	s.run(time.Second)
@@ -111,22 +113,22 @@ func TestLivenessMassLossBounds(t *testing.T) {
 		26.4s pause until 1m26.4s
 		26.4s n5 Down: does not answer since 2026-03-01T12:00:20Z, nor to node n3
 		26.4s mass-loss nodes n2, n4, n5, of 6, went down at once: their replicas stay where they are until 2026-03-01T12:01:26Z`)
-	s.start("n2", "n4", "n5") // all are back: there is nothing to hold
+	s.start("n2", "n4", "n5") // all nodes are back, so the pause ends
 	s.run(5 * time.Second)
 	s.want(`
 		31.1s n2 Ready:
 		31.3s n4 Ready:
 		31.4s the pause is over
 		31.4s n5 Ready:`)
-	s.stop("n3") // and what follows is a loss of its own
+	s.stop("n3") // the next failure is not part of the mass loss
 	s.run(10 * time.Second)
 	s.want(`
 		38.2s n3 Suspect: no heartbeat since 2026-03-01T12:00:35Z
 		41.2s n3 Down: does not answer since 2026-03-01T12:00:35Z, nor to node n2`)
 }
 
-// TestLivenessMassLossSurvivesTheLeader: a new leader goes by what is recorded,
-// and says nothing twice.
+// TestLivenessMassLossSurvivesTheLeader checks that a new leader derives the pause from the stored
+// records, and does not repeat the event.
 func TestLivenessMassLossSurvivesTheLeader(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5")
 	s.run(time.Second)
@@ -139,7 +141,7 @@ func TestLivenessMassLossSurvivesTheLeader(t *testing.T) {
 		11s pause until 1m6.3s
 		1m6.3s the pause is over`)
 
-	for _, name := range []string{"n2", "n4"} { // a leader whose clock is an hour ahead wrote this
+	for _, name := range []string{"n2", "n4"} { // as written by a leader whose clock is an hour ahead
 		n := s.members[name]
 		n.Since = s.now.Add(time.Hour)
 		s.members[name] = n

@@ -10,23 +10,23 @@ import (
 	"pgregory.net/rapid"
 )
 
-// liveModel knows only what the rules need: who was heard when, who said what
-// of whom, and what is recorded.
+// liveModel is a minimal model for checking Liveness. It tracks heartbeats, probe results and the
+// stored member records.
 type liveModel struct {
 	rt       *rapid.T
 	config   LivenessConfig
 	one      *Liveness
-	two      *Liveness // is told the same, and sees the members in another order
+	two      *Liveness // gets the same input, but with the members in reverse order
 	now      time.Time
 	names    []string
 	members  map[string]Node
 	index    uint64
-	heard    map[string]time.Time // since when its silence counts
-	beats    map[string]Heartbeat // the last of each
-	asked    map[string]bool      // a second node was asked since
-	said     map[string]opinion   // the last opinion that somebody asked for
-	gone     map[string]time.Time // when the leader last found nothing at its address
-	admitted map[string]time.Time // and not heard since
+	heard    map[string]time.Time // start of each node's silence
+	beats    map[string]Heartbeat // each node's last heartbeat
+	asked    map[string]bool      // a probe was requested since that heartbeat
+	said     map[string]opinion   // the last requested probe result
+	gone     map[string]time.Time // time of the last Unanswered call that counts
+	admitted map[string]time.Time // join time of nodes that have sent no heartbeat yet
 	assessed bool
 }
 
@@ -142,7 +142,7 @@ func (m *liveModel) assess() {
 		}
 		m.asked[p.Node] = true
 	}
-	// Nothing was heard in between: the same is said again, but for what comes once.
+	// Without new input, Assess must repeat the updates, but not the events and probes.
 	again, _ := m.one.Assess(m.now, m.list(false)), m.two.Assess(m.now, m.list(true))
 	if diff := cmp.Diff(a.Updates, again.Updates); diff != "" || len(again.Events) != 0 || len(again.Probes) != 0 {
 		m.rt.Fatalf("asked again it says %+v:\n%s", again, diff)
@@ -164,7 +164,7 @@ func (m *liveModel) assess() {
 	}
 }
 
-// judge holds one update against the rules.
+// judge checks that the model allows an update.
 func (m *liveModel) judge(n Node) {
 	old, silence := m.members[n.Name], m.now.Sub(m.heard[n.Name])
 	if old == n || old.ModifyIndex != n.ModifyIndex || old.CertificateKey != n.CertificateKey {
@@ -214,7 +214,8 @@ func (m *liveModel) anotherLives(node string) bool {
 	return false
 }
 
-// checkPause: a pause ends, and there is none when nobody is Down.
+// checkPause checks that a pause ends within MassPause, and that at least one node is Down during
+// it.
 func (m *liveModel) checkPause(a Assessment) {
 	if a.MassLossUntil.IsZero() {
 		return
@@ -237,8 +238,8 @@ func (m *liveModel) checkPause(a Assessment) {
 	}
 }
 
-// TestLivenessProperty plays random heartbeats, opinions, silences and members
-// and holds every update against the rules.
+// TestLivenessProperty generates random heartbeats, probe results, delays and membership changes,
+// and checks every update against liveModel.
 func TestLivenessProperty(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := newLiveModel(rt)
@@ -264,7 +265,7 @@ func TestLivenessProperty(t *testing.T) {
 					key++
 					m.admit(name, NodeNotReady, key)
 				}
-				m.assess() // the member table's change wakes the leader's loop
+				m.assess() // a membership change wakes the leader's loop
 			}
 			if rapid.IntRange(0, 1).Draw(rt, "assess") == 1 {
 				m.assess()

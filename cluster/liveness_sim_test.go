@@ -13,8 +13,8 @@ import (
 // tick is the step of the simulated time.
 const tick = 100 * time.Millisecond
 
-// liveSim is a leader n1 that listens to a cluster: it writes what it decides
-// into the member table and keeps a transcript of it.
+// liveSim simulates the liveness loop of the leader n1. It applies the updates to its member table
+// and records a transcript.
 type liveSim struct {
 	t        *testing.T
 	config   LivenessConfig
@@ -22,17 +22,17 @@ type liveSim struct {
 	now      time.Time
 	members  map[string]Node
 	index    uint64
-	silent   map[string]bool // whose heartbeats do not arrive
+	silent   map[string]bool // nodes whose heartbeats do not arrive
 	beats    map[string]Heartbeat
 	clock    map[string]time.Duration // how far a node's clock is ahead
 	opinions func(p Probe) (answers, given bool)
-	// unanswered says whether the leader finds nothing at a node's address.
+	// unanswered reports whether the leader's connections to a node get no response at all.
 	unanswered func(node string) bool
 	pending    []probeAnswer
 	next       time.Time
 	pause      time.Time
-	frozen     bool // the leader does not run
-	refuse     bool // the log takes no update
+	frozen     bool // the leader process is paused
+	refuse     bool // updates are not applied
 	lines      []string
 }
 
@@ -71,7 +71,7 @@ func (s *liveSim) term() {
 	s.assess()
 }
 
-// put writes a record as the state does.
+// put stores a node record and sets its indexes and Since, as Apply does.
 func (s *liveSim) put(n Node) {
 	old, known := s.members[n.Name]
 	s.index++
@@ -86,13 +86,14 @@ func (s *liveSim) put(n Node) {
 
 func (s *liveSim) list() []Node {
 	var list []Node
-	for _, n := range s.members { // in no order: the tracker must not care
+	for _, n := range s.members { // random order, which must not affect the result
 		list = append(list, n)
 	}
 	return list
 }
 
-// run lets time pass: every node beats once a second, each at its own moment.
+// run advances the simulated time. Every node sends one heartbeat per second, each at a different
+// offset.
 func (s *liveSim) run(d time.Duration) {
 	s.t.Helper()
 	names := make([]string, 0, len(s.beats))
@@ -170,8 +171,8 @@ func (s *liveSim) say(format string, args ...any) {
 	s.lines = append(s.lines, strings.TrimSpace(fmt.Sprintf("%s ", s.now.Sub(start))+fmt.Sprintf(format, args...)))
 }
 
-// want compares what was said since the last time; lines of questions are left
-// out unless the wanted text has some.
+// want checks the transcript since the last call. Probe lines are ignored unless the expected text
+// contains "ask ".
 func (s *liveSim) want(text string) {
 	s.t.Helper()
 	var want []string

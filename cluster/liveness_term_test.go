@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestLivenessNewTerm: nobody is suspected before it had time to be heard, and
-// what an earlier leader wrote stays until it is known better.
+// TestLivenessNewTerm checks that a new leader suspects no node before it has had time to send a
+// heartbeat, and keeps the earlier leader's records until it has new information.
 func TestLivenessNewTerm(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5", "n6", "n7")
 	for node, state := range map[string]Node{
@@ -34,7 +34,8 @@ func TestLivenessNewTerm(t *testing.T) {
 		1m0.2s mass-loss nodes n3, n5, n7, of 7, went down at once: their replicas stay where they are until 2026-03-01T12:02:00Z`)
 }
 
-// TestLivenessLeaderSlept: a silence that the leader did not listen to is none.
+// TestLivenessLeaderSlept checks that time during which the leader was paused does not count as
+// silence.
 func TestLivenessLeaderSlept(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.run(time.Second)
@@ -50,13 +51,13 @@ func TestLivenessLeaderSlept(t *testing.T) {
 	s.run(30 * time.Second)
 	s.frozen = false
 	s.run(20 * time.Second)
-	s.want("") // and does not bring back the dead
+	s.want("") // a pause does not revive a Down node
 
 	s = newLiveSim(t, "n1", "n2", "n3")
 	s.run(time.Second)
 	s.stop("n3")
 	s.run(1500 * time.Millisecond)
-	s.frozen = true // for a moment, which is no sleep
+	s.frozen = true // too short to count as a pause
 	s.run(2 * time.Second)
 	s.frozen = false
 	s.run(5 * time.Second)
@@ -65,8 +66,8 @@ func TestLivenessLeaderSlept(t *testing.T) {
 		6.2s n3 Down: does not answer since 2026-03-01T12:00:00Z, nor to node n2`)
 }
 
-// TestLivenessFirstAssessment: silence counts from the begin of the term,
-// whenever its loop comes to look at the members.
+// TestLivenessFirstAssessment checks that silence counts from the start of the term, not from the
+// first call to Assess.
 func TestLivenessFirstAssessment(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	tracker, err := NewLiveness(s.config, s.now)
@@ -80,8 +81,8 @@ func TestLivenessFirstAssessment(t *testing.T) {
 	s.want("3s n2 Suspect: no heartbeat since 2026-03-01T12:00:00Z")
 }
 
-// TestLivenessInTime: it asks to be called at each limit, also where nothing
-// else happens then.
+// TestLivenessInTime checks that NextAt is set to each timeout, even if no message arrives at that
+// time.
 func TestLivenessInTime(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.config.Down = 6500 * time.Millisecond
@@ -97,8 +98,8 @@ func TestLivenessInTime(t *testing.T) {
 	}
 }
 
-// TestLivenessLeaderItself: the leader goes by its own heartbeats, and is never
-// suspected for the lack of them.
+// TestLivenessLeaderItself checks that the leader's record follows its own heartbeats, and that it
+// is never suspected if they stop.
 func TestLivenessLeaderItself(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	n := s.members["n1"]
@@ -114,8 +115,8 @@ func TestLivenessLeaderItself(t *testing.T) {
 	s.want("31s n1 Ready:")
 }
 
-// TestLivenessJoins: a node that has just joined has a minute to be heard; so
-// has another machine that takes the name of one that is down.
+// TestLivenessJoins checks that a new node has a minute to send its first heartbeat. So does a
+// machine that replaces a Down node of the same name.
 func TestLivenessJoins(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	s.run(time.Second)
@@ -135,7 +136,7 @@ func TestLivenessJoins(t *testing.T) {
 	s.start("n3")
 	s.run(time.Second)
 	s.stop("n3")
-	delete(s.members, "n2") // a removed node is not asked, and is nobody's concern
+	delete(s.members, "n2") // a removed node is neither asked to probe nor tracked
 	s.run(12 * time.Second)
 	s.want(`
 		1m21.2s n3 Ready:

@@ -19,20 +19,21 @@ func (s *liveSim) start(nodes ...string) {
 	}
 }
 
-// says changes what a node's heartbeats say.
+// says modifies the content of a node's future heartbeats.
 func (s *liveSim) says(node string, change func(*Heartbeat)) {
 	hb := s.beats[node]
 	change(&hb)
 	s.beats[node] = hb
 }
 
-// TestLivenessConfirmed: a second node is asked about a silent one after 2.5 s; it is
-// suspected after 3 s, and Down after 6 when the second cannot reach it either. What is written then stays.
+// TestLivenessConfirmed checks the normal timeline for a silent node: it is probed after 2.5s,
+// Suspect after 3s, and Down after 6s if the probe fails. Its record then stays unchanged until it
+// returns.
 func TestLivenessConfirmed(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.run(10 * time.Second)
 	s.want("")
-	s.stop("n3") // last heard at 9.2 s
+	s.stop("n3") // last heartbeat at 9.2s
 	s.run(100 * time.Second)
 	s.want(`
 		11.7s ask n2 about n3
@@ -46,13 +47,13 @@ func TestLivenessConfirmed(t *testing.T) {
 	s.want("1m50.2s n3 Ready:")
 }
 
-// TestLivenessGone: where nothing of the machine answers the leader, and a second node does
-// not reach it either, it is Down after 3.5 s. One of the two alone changes nothing.
+// TestLivenessGone checks that a node is Down after 3.5s if the leader's connections are unanswered
+// and the probe fails too. Either condition alone is not enough.
 func TestLivenessGone(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.unanswered = func(node string) bool { return node == "n3" }
 	s.run(time.Second)
-	s.stop("n3") // last heard at 0.2 s
+	s.stop("n3") // last heartbeat at 0.2s
 	s.run(10 * time.Second)
 	s.want(`
 		3.2s n3 Suspect: no heartbeat since 2026-03-01T12:00:00Z
@@ -67,7 +68,7 @@ func TestLivenessGone(t *testing.T) {
 		14.2s n3 Suspect: node n2 reaches it, the leader does not: look at the network between the two`)
 	s.start("n3")
 	s.run(time.Second)
-	s.unanswered = func(string) bool { return false } // its machine runs: what was found before is void
+	s.unanswered = func(string) bool { return false } // the machine responds now, and the earlier result must not count
 	s.stop("n3")
 	s.opinions = func(Probe) (bool, bool) { return false, true }
 	s.run(10 * time.Second)
@@ -77,8 +78,8 @@ func TestLivenessGone(t *testing.T) {
 		28.2s n3 Down: does not answer since 2026-03-01T12:00:22Z, nor to node n2`)
 }
 
-// TestLivenessReachedByAnother: what cuts the leader off from a node is no
-// reason to give it up, and is written once.
+// TestLivenessReachedByAnother checks that a node that only the leader cannot reach stays Suspect,
+// and that this is recorded only once.
 func TestLivenessReachedByAnother(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4")
 	s.run(time.Second)
@@ -89,7 +90,7 @@ func TestLivenessReachedByAnother(t *testing.T) {
 		3.2s n3 Suspect: node n2 reaches it, the leader does not: look at the network between the two`)
 	s.start("n3")
 	s.run(time.Second)
-	s.stop("n3") // again: what n2 said was about the time before
+	s.stop("n3") // a new silence, for which n2's earlier answer must not count
 	s.opinions = func(Probe) (bool, bool) { return true, false }
 	s.run(3 * time.Second)
 	s.opinions = func(Probe) (bool, bool) { return true, true }
@@ -98,7 +99,7 @@ func TestLivenessReachedByAnother(t *testing.T) {
 		1m1.2s n3 Ready:
 		1m4.2s n3 Suspect: no heartbeat since 2026-03-01T12:01:01Z
 		1m5.9s n3 Suspect: node n4 reaches it, the leader does not: look at the network between the two`)
-	s.stop("n2") // n4 is asked as before, and reaches it no more
+	s.stop("n2") // n4 is still the prober, and now cannot reach n3
 	s.opinions = func(p Probe) (bool, bool) { return false, p.By == "n4" }
 	s.run(10 * time.Second)
 	s.want(`
@@ -110,7 +111,8 @@ func TestLivenessReachedByAnother(t *testing.T) {
 		1m18.1s mass-loss nodes n2, n3, of 4, went down at once: their replicas stay where they are until 2026-03-01T12:02:18Z`)
 }
 
-// TestLivenessApart: who is out of the leader's reach alone is named after 15 s, until it is heard.
+// TestLivenessApart checks that Apart returns a node that only the leader cannot reach, from 15s of
+// silence until its next heartbeat.
 func TestLivenessApart(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4", "n5")
 	s.run(time.Second)
@@ -125,21 +127,21 @@ func TestLivenessApart(t *testing.T) {
 	s.run(14 * time.Second)
 	want("", "")
 	s.run(2 * time.Second)
-	want("n4", "n2") // nobody reaches n3
+	want("n4", "n2") // no node reaches n3
 	s.start("n3", "n4", "n5")
 	s.run(time.Second)
 	want("", "")
 	s.says("n3", func(hb *Heartbeat) { hb.Stopping = true })
 	s.run(time.Second)
 	s.stop("n3")
-	for range 70 { // it may be silent for 60 s, and is asked about then
+	for range 70 { // n3 may be silent for 60s, and is probed only after that
 		s.run(time.Second)
 		want("", "")
 	}
 }
 
-// TestLivenessAlone: without a second node to ask, the leader waits longer and
-// then decides alone.
+// TestLivenessAlone checks that without a second node to ask, the leader marks a node Down after
+// the longer Alone timeout.
 func TestLivenessAlone(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	s.run(2 * time.Second)
@@ -150,15 +152,15 @@ func TestLivenessAlone(t *testing.T) {
 		11.1s n2 Down: does not answer since 2026-03-01T12:00:01Z; no second node is left to ask`)
 }
 
-// TestLivenessLastOpinion: that the last node to be asked reached it holds for
-// as long as an opinion does, also when that node has gone too.
+// TestLivenessLastOpinion checks that a successful probe counts until it expires, even if the
+// probing node has failed too.
 func TestLivenessLastOpinion(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.run(time.Second)
 	s.stop("n3")
 	s.opinions = func(Probe) (bool, bool) { return true, true }
 	s.run(20 * time.Second)
-	s.stop("n2") // last heard at 20.1 s, last asked at 21.7 s
+	s.stop("n2") // last heartbeat at 20.1s, last asked at 21.7s
 	s.run(5 * time.Second)
 	s.want(`
 		3.2s n3 Suspect: node n2 reaches it, the leader does not: look at the network between the two
@@ -167,8 +169,8 @@ func TestLivenessLastOpinion(t *testing.T) {
 		24.9s n3 Down: does not answer since 2026-03-01T12:00:00Z; no second node is left to ask`)
 }
 
-// TestLivenessNobodyAnswers: as long as there are nodes to ask, each is asked in
-// turn, and without an opinion nothing is given up.
+// TestLivenessNobodyAnswers checks that live nodes are asked to probe in turn, and that no node
+// becomes Down until a probe result arrives.
 func TestLivenessNobodyAnswers(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4")
 	s.run(time.Second)
@@ -189,17 +191,17 @@ func TestLivenessNobodyAnswers(t *testing.T) {
 		20s n4 Down: does not answer since 2026-03-01T12:00:00Z, nor to node n3`)
 }
 
-// TestLivenessUnasked: an opinion counts only about a node that is silent now,
-// from another one, and not for long.
+// TestLivenessUnasked checks that a probe result counts only if it was requested, comes from a
+// third node, and is recent.
 func TestLivenessUnasked(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.run(time.Second)
-	s.tracker.Confirm("n3", "n2", false, s.now) // nobody asked
+	s.tracker.Confirm("n3", "n2", false, s.now) // not requested
 	s.tracker.Confirm("n9", "n2", false, s.now)
 	s.opinions = func(Probe) (bool, bool) { return false, false }
 	s.stop("n3")
 	s.run(2200 * time.Millisecond)
-	s.tracker.Confirm("n3", "n2", false, s.now) // is 3 s old when it could count
+	s.tracker.Confirm("n3", "n2", false, s.now) // will have expired when the Down timeout is reached
 	s.run(800 * time.Millisecond)
 	s.tracker.Confirm("n3", "n3", false, s.now)
 	s.tracker.Confirm("n3", "n1", false, s.now)
@@ -209,10 +211,10 @@ func TestLivenessUnasked(t *testing.T) {
 
 	s.start("n3")
 	s.run(2 * time.Second)
-	s.stop("n3") // at 15 s, last heard at 14.2 s
+	s.stop("n3") // at 15s; last heartbeat at 14.2s
 	s.want("13.2s n3 Ready:")
 	s.run(2 * time.Second)
-	s.tracker.Confirm("n3", "n2", false, s.now) // asked for before it was heard again
+	s.tracker.Confirm("n3", "n2", false, s.now) // too old to count when the Down timeout is reached
 	s.run(8 * time.Second)
 	s.want("17.2s n3 Suspect: no heartbeat since 2026-03-01T12:00:14Z")
 	s.tracker.Confirm("n3", "n2", true, s.now)
@@ -220,7 +222,8 @@ func TestLivenessUnasked(t *testing.T) {
 	s.want("25.1s n3 Suspect: node n2 reaches it, the leader does not: look at the network between the two")
 }
 
-// TestLivenessPlannedStop: an announced stop moves nothing for a minute.
+// TestLivenessPlannedStop checks that a node that announced its shutdown is not suspected for a
+// minute.
 func TestLivenessPlannedStop(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	s.run(time.Second)
@@ -240,7 +243,7 @@ func TestLivenessPlannedStop(t *testing.T) {
 
 	s.says("n3", func(hb *Heartbeat) { hb.Stopping = true })
 	s.run(time.Second)
-	s.stop("n3") // and does not come back
+	s.stop("n3") // this time it does not come back
 	s.run(80 * time.Second)
 	s.want(`
 		44.2s n3 NotReady: jacod is stopping
@@ -248,7 +251,8 @@ func TestLivenessPlannedStop(t *testing.T) {
 		1m44.4s n3 Down: does not answer since 2026-03-01T12:00:44Z, nor to node n2`)
 }
 
-// TestLivenessStoppingGivesNoOpinion: whom it asks will not be there for long.
+// TestLivenessStoppingGivesNoOpinion checks that a node that is shutting down is not asked to
+// probe.
 func TestLivenessStoppingGivesNoOpinion(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3", "n4")
 	s.run(time.Second)
@@ -262,8 +266,8 @@ func TestLivenessStoppingGivesNoOpinion(t *testing.T) {
 		3.7s ask n4 about n3`)
 }
 
-// TestLivenessHeardBeforeKnown: a heartbeat that is faster than the record of
-// its node counts.
+// TestLivenessHeardBeforeKnown checks that a heartbeat counts even if it arrives before the node's
+// record exists.
 func TestLivenessHeardBeforeKnown(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	s.run(time.Second)
@@ -279,8 +283,8 @@ func TestLivenessHeardBeforeKnown(t *testing.T) {
 		7s n3 Down: does not answer since 2026-03-01T12:00:01Z, nor to node n2`)
 }
 
-// TestLivenessSaid: a record says what the last heartbeat says, and changes with
-// nothing else.
+// TestLivenessSaid checks which heartbeat fields update the node's record, and that the other
+// fields cause no update.
 func TestLivenessSaid(t *testing.T) {
 	record := testNode("n2")
 	record.CertificateKey, record.CPU, record.Memory, record.ModifyIndex = [32]byte{2}, 4, 5, 9
@@ -315,7 +319,7 @@ func TestLivenessSaid(t *testing.T) {
 	}
 }
 
-// TestLivenessRefusedUpdate: what the log did not take comes again.
+// TestLivenessRefusedUpdate checks that Assess repeats an update that was not applied.
 func TestLivenessRefusedUpdate(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2")
 	s.run(time.Second)
@@ -358,7 +362,7 @@ func TestLivenessSoft(t *testing.T) {
 		t.Errorf("an age of %s", got)
 	}
 	delete(s.members, "n2")
-	s.run(time.Second - tick) // until its next heartbeat
+	s.run(time.Second - tick) // stop just before its next heartbeat
 	if got := s.tracker.Soft(s.now); len(got) != 1 {
 		t.Errorf("of a removed node it knows %+v", got)
 	}
@@ -394,8 +398,8 @@ func TestLivenessConfig(t *testing.T) {
 	}
 }
 
-// TestLivenessRefuses: what the leader accepted and a node refuses cannot run
-// there; what both refuse, or the node has not judged yet, changes nothing.
+// TestLivenessRefuses checks that a node becomes NotReady if it refuses a claim that the leader
+// accepted. It stays Ready if both refuse the claim, or if it has not verified the claim yet.
 func TestLivenessRefuses(t *testing.T) {
 	s := newLiveSim(t, "n1", "n2", "n3")
 	judged := func(node string, claim uint64, refusal string) {
@@ -407,7 +411,7 @@ func TestLivenessRefuses(t *testing.T) {
 	judged("n2", 3, "")
 	judged("n3", 3, "wrong-time: back-dated")
 	s.run(2 * time.Second)
-	judged("n1", 4, "") // n3 has yet to judge that one
+	judged("n1", 4, "") // n3 has not verified claim 4 yet
 	s.run(2 * time.Second)
 	judged("n1", 5, "unsigned")
 	judged("n3", 5, "unsigned")

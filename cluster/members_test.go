@@ -10,17 +10,17 @@ func joinToken(id string, expires time.Time) Token {
 	return Token{ID: id, Kind: TokenJoin, Hash: [32]byte{1}, ExpiresAt: expires, Checkpoint: []byte("checkpoint")}
 }
 
-// memberCase is a command in a cluster of node-1 and node-2 with one join token
-// and one replica on each node, and what it is refused with.
+// memberCase is a command and its expected error. It runs in a cluster of node-1 and node-2, with
+// one join token and one replica on node-1.
 type memberCase struct {
 	name    string
 	command Command
-	want    error // nil: it is applied
+	want    error // nil if the command must be applied
 }
 
 const goodToken = "00000000000000aa"
 
-// newcomer is what a good admission brings; change spoils it.
+// newcomer returns a valid AdmitNode, modified by change if that is not nil.
 func newcomer(change func(*AdmitNode)) *AdmitNode {
 	c := &AdmitNode{Token: goodToken, Node: testNode("node-3")}
 	c.Node.CertificateKey, c.Node.SealKey, c.Node.State = [32]byte{3}, "age1three", NodeNotReady
@@ -76,9 +76,8 @@ func memberCases() []memberCase {
 	}
 }
 
-// TestMemberCommands holds each refusal that the comments of the commands
-// promise, and that a command which was applied changes nothing when it is
-// applied again.
+// TestMemberCommands checks the documented errors of the membership and token commands, and that
+// repeating a command changes nothing.
 func TestMemberCommands(t *testing.T) {
 	for _, test := range memberCases() {
 		t.Run(test.name, func(t *testing.T) {
@@ -107,8 +106,8 @@ func TestRemoveTheLastNode(t *testing.T) {
 	}
 }
 
-// TestAReplacedNodeLeavesNothing: what ran on the machine before is Lost, and
-// what was sealed to its key is not taken for sealed to the new one's.
+// TestAReplacedNodeLeavesNothing checks that when a new machine replaces a node, the old node's
+// replicas become Lost, and the name is removed from the recipients of sealed items.
 func TestAReplacedNodeLeavesNothing(t *testing.T) {
 	r := initialized(t)
 	lost, other := testReplica(1, 1), testReplica(2, 2)
