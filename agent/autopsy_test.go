@@ -16,7 +16,7 @@ func TestAutopsy(t *testing.T) {
 		want  string
 		drift bool
 		taken bool
-		code  int // 0: not looked at
+		code  int // 0 means not checked
 	}{
 		{name: "a crash", c: Container{ExitCode: 3}, seen: sightings{died: noon}, want: "exited with code 3"},
 		{name: "done by itself", c: Container{}, seen: sightings{died: noon}, want: "exited with code 0"},

@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// fakeCluster is a node's part of the cluster's state: a directory of the archive.
+// fakeCluster implements ClusterState with a directory of the fake archive.
 type fakeCluster struct {
 	archive *fakeArchive
 	votes   bool
@@ -37,8 +37,8 @@ func (c *fakeCluster) Prove(_ context.Context, restore func(string) error) error
 	return nil
 }
 
-// TestStateBackups has a voter back the cluster's own state up at once and then by its schedule,
-// also while a large volume is on its way to the same target.
+// TestStateBackups checks that only a voter backs up the cluster's state, first immediately and
+// then on schedule, and that verification detects damage.
 func TestStateBackups(t *testing.T) {
 	view := backedUp(nil)
 	view.Cluster.Backup.Cluster = &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "*/30 * * * *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 2}, Every: 1}
@@ -67,7 +67,7 @@ func TestStateBackups(t *testing.T) {
 			t.Fatalf("the first one: %+v", first)
 		}
 		w.pass(2 * time.Hour)
-		if b := own(); len(b.Kept) != 3 || !b.Kept[2].Equal(first.Saved) || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) { // two, and the verified one
+		if b := own(); len(b.Kept) != 3 || !b.Kept[2].Equal(first.Saved) || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) { // the last two, plus the verified backup
 			t.Errorf("after two hours: %+v", b)
 		}
 		w.archive.mu.Lock()

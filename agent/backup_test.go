@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// backedUp is the shop with a volume that has backups every hour.
+// backedUp returns a view of shop with an hourly backup of its volume.
 func backedUp(change func(*desired.VolumeBackup)) *cluster.View {
 	d := shop("1", 1)
 	d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
@@ -24,7 +24,7 @@ func backedUp(change func(*desired.VolumeBackup)) *cluster.View {
 	return v
 }
 
-// withBackups is the world with a shop that runs on a volume with something in it.
+// withBackups runs a scenario in which shop is running and its volume contains data.
 func withBackups(t *testing.T, view *cluster.View, scenario func(*world)) {
 	t.Helper()
 	inWorld(t, "", func(w *world) {
@@ -63,7 +63,7 @@ func commands(b *desired.VolumeBackup) {
 	b.Service, b.Dump, b.Restore, b.Check = "web", []string{"dump"}, []string{"load"}, []string{"count"}
 }
 
-// TestBackups makes backups when they are due, proves each, and keeps as many as it should.
+// TestBackups checks that backups are made on schedule, verified, and pruned by retention.
 func TestBackups(t *testing.T) {
 	for name, change := range map[string]func(*desired.VolumeBackup){
 		"files": nil, "files that are checked": func(b *desired.VolumeBackup) { b.Service, b.Check = "web", []string{"count"} }, "a dump": commands,
@@ -96,7 +96,8 @@ func TestBackups(t *testing.T) {
 	}
 }
 
-// TestProofIsApart restores without any way to the outside, and into nothing that is in use.
+// TestProofIsApart checks that a verification container has no network and cannot write to live
+// data.
 func TestProofIsApart(t *testing.T) {
 	view := backedUp(commands)
 	d := view.Deployments["shop"].Desired
@@ -126,7 +127,8 @@ func TestProofIsApart(t *testing.T) {
 	})
 }
 
-// TestBackupTrouble says what is wrong, tries again, and touches nothing else.
+// TestBackupTrouble checks that failed backups and verifications are reported, and that a failed
+// backup is retried.
 func TestBackupTrouble(t *testing.T) {
 	withBackups(t, backedUp(commands), func(w *world) {
 		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetAway))
@@ -154,7 +156,8 @@ func TestBackupTrouble(t *testing.T) {
 	})
 }
 
-// TestBackupPauses freezes who writes for the end alone, which is not taken for somebody's hand.
+// TestBackupPauses checks that writers are paused only for the final read, and that the pause does
+// not count as drift.
 func TestBackupPauses(t *testing.T) {
 	withBackups(t, backedUp(func(b *desired.VolumeBackup) { b.Pause = true }), func(w *world) {
 		w.pass(61 * time.Minute)
@@ -169,7 +172,8 @@ func TestBackupPauses(t *testing.T) {
 	})
 }
 
-// TestRestore begins with a backup, once.
+// TestRestore checks that a volume is restored exactly once, even if the agent crashes during the
+// restore.
 func TestRestore(t *testing.T) {
 	for name, change := range map[string]func(*desired.VolumeBackup){"files": nil, "a dump": commands} {
 		t.Run(name, func(t *testing.T) {
@@ -198,7 +202,7 @@ func TestRestore(t *testing.T) {
 				if mark := w.mark("jaco_shop_data.latest"); !mark.Partial || !mark.Restoring {
 					t.Errorf("while it is restored it is marked as %+v", mark)
 				}
-				w.kill() // in the midst of it
+				w.kill() // during the restore
 				w.start()
 				w.pass(5 * time.Minute)
 				w.expect("a=Stopped b=Running")
@@ -227,8 +231,8 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// TestRestoreIsNotDisturbed has a service of another deployment, which uses the same volume, start while
-// a backup is on its way into it.
+// TestRestoreIsNotDisturbed starts another deployment's replica on a volume while that volume is
+// being restored.
 func TestRestoreIsNotDisturbed(t *testing.T) {
 	const latest = "jaco_shop_data.latest"
 	withBackups(t, backedUp(nil), func(w *world) {
@@ -274,8 +278,8 @@ func (w *world) mark(volume string) CopyMark {
 	return w.engine.volumes[volume].Mark
 }
 
-// TestPartOfRestore has a cluster that was formed anew find a volume which the one before did not
-// restore to its end. It is no data: its service begins on an empty one, and the state never hears of it.
+// TestPartOfRestore checks that a new cluster discards an unfinished restore of an earlier cluster.
+// The volume is never reported, and its service starts on an empty volume.
 func TestPartOfRestore(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
@@ -299,7 +303,8 @@ func TestPartOfRestore(t *testing.T) {
 	})
 }
 
-// TestRestoreWithoutBackup fails the replica, and says what to do.
+// TestRestoreWithoutBackup checks that a replica waits for an unreachable target, but fails if the
+// target has no backup.
 func TestRestoreWithoutBackup(t *testing.T) {
 	view := backedUp(nil)
 	d := view.Deployments["shop"].Desired
@@ -325,7 +330,7 @@ func TestRestoreWithoutBackup(t *testing.T) {
 	})
 }
 
-// TestDueBackups finds who makes a backup, and when.
+// TestDueBackups checks which node makes a backup, and when.
 func TestDueBackups(t *testing.T) {
 	at := func(clock string) time.Time {
 		v, err := time.Parse("15:04:05", clock)
@@ -376,7 +381,8 @@ func TestDueBackups(t *testing.T) {
 	}
 }
 
-// TestSaysNo: a query that finds nothing ends well all the same.
+// TestSaysNo checks that a false query result is detected, although database clients exit with
+// status 0.
 func TestSaysNo(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"": false, "f": true, "t\n": false, " ?column? \n----------\n f\n(1 row)\n\n": true, " count \n-------\n     0\n(1 row)\n": true, " count \n-------\n    10\n(1 row)\n": false,

@@ -7,8 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestClean: what is left of replicas that are over, and how, says whether their
-// addresses may be given to others.
+// TestClean checks which remains of ended replicas prevent the reuse of their addresses.
 func TestClean(t *testing.T) {
 	lost, unknown := replica("a", cluster.Lost), replica("b", cluster.Running)
 	with := func(status Status, r cluster.Replica) map[string]Container {
@@ -40,8 +39,8 @@ func TestClean(t *testing.T) {
 	}
 }
 
-// TestLoopClean: a node that comes back is clean once the containers of what it
-// lost are gone, and not before.
+// TestLoopClean checks that a returning node is clean only after the containers of its lost
+// replicas are gone.
 func TestLoopClean(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a", "b")...)

@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestComingImages: what follows the replicas of a node is fetched while they run, and the
-// leader hears what is missing and why; what was fetched is not fetched again.
+// TestComingImages checks that the next image is prefetched while the old replica runs, that
+// failures are reported to the leader, and that the new replica does not pull again.
 func TestComingImages(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
@@ -50,8 +50,8 @@ func TestComingImages(t *testing.T) {
 	})
 }
 
-// TestArrivingImages: what moves here from another node is fetched before, and the leader hears
-// when it is there.
+// TestArrivingImages checks that the image of an incoming replica is prefetched, and then reported
+// as present.
 func TestArrivingImages(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
@@ -82,9 +82,8 @@ func TestArrivingImages(t *testing.T) {
 	})
 }
 
-// TestUnknownImage: what a registry does not have is asked for a few times. Then the leader
-// hears that of what is coming, and a replica that waits for it has failed. A registry that does
-// not answer is asked for ever.
+// TestUnknownImage checks that after a few "not found" responses, an image is reported as unknown
+// and its replica fails. An unreachable registry is retried forever.
 func TestUnknownImage(t *testing.T) {
 	for name, test := range map[string]struct {
 		answer  error

@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// fakeCopies copies nothing, in some time.
+// fakeCopies simulates copy passes, which take time but transfer nothing.
 type fakeCopies struct {
 	mu     sync.Mutex // guards the fields below
 	fault  error
@@ -45,7 +45,7 @@ func (f *fakeCopies) set(takes time.Duration, fault error) {
 	f.takes, f.fault = takes, fault
 }
 
-// Copy does what the log does with the word of a node on a copy.
+// Copy applies a copy report as the real state machine does.
 func (s *fakeState) Copy(_ context.Context, r *cluster.ReportCopy) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +66,7 @@ func (s *fakeState) Copy(_ context.Context, r *cluster.ReportCopy) error {
 	return nil
 }
 
-// shopOn is a shop whose data is to be on a node.
+// shopOn returns a view of shop that places its volume on node.
 func shopOn(node string) *cluster.View {
 	d := onData("web")
 	d.Volumes = []desired.Volume{{Name: "data", Node: node}}
@@ -79,7 +79,7 @@ func (w *world) record(v cluster.Volume) {
 	v.Engine, v.Deployment, v.Name, v.Service, v.Slot = movedVolume, "shop", "data", "web", 1
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
-	w.state.volumes[strings.TrimSuffix(movedVolume+"@"+v.Node, "@node-1")] = v // one of another node beside its own
+	w.state.volumes[strings.TrimSuffix(movedVolume+"@"+v.Node, "@node-1")] = v // another node's record gets its own key
 	w.state.changedLocked()
 }
 
@@ -105,7 +105,7 @@ func copying(step cluster.CopyStep, generation uint64) cluster.Volume {
 	return cluster.Volume{Node: "node-1", State: cluster.VolumeCopying, VolumeCopy: cluster.VolumeCopy{Generation: generation, Source: "node-2", Step: step, SteppedAt: time.Now()}}
 }
 
-// TestVolumeComesHere copies a volume until it is whole, and starts nothing on it before.
+// TestVolumeComesHere checks that no replica starts on a volume until its copy is complete.
 func TestVolumeComesHere(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.copies.set(20*time.Second, nil)
@@ -137,10 +137,11 @@ func TestVolumeComesHere(t *testing.T) {
 	})
 }
 
-// TestCopyIsNotMissed: a copy may be the data before the engine is asked again what it has.
+// TestCopyIsNotMissed checks that a copy that completes before the next volume listing is not
+// reported as missing.
 func TestCopyIsNotMissed(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
-		w.pass(time.Second) // it has listed its volumes
+		w.pass(time.Second) // the first listing is done
 		w.record(copying(cluster.CopyLast, 7))
 		w.pass(2 * time.Second)
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
@@ -151,8 +152,8 @@ func TestCopyIsNotMissed(t *testing.T) {
 	})
 }
 
-// TestNewCopyIsNoData: the volume of a copy may be made when nobody wants the copy any more, and
-// before it is marked.
+// TestNewCopyIsNoData cancels a move after its volume was created but before it was marked. The
+// volume must be reported as a partial copy.
 func TestNewCopyIsNoData(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.pass(time.Second)
@@ -170,7 +171,8 @@ func TestNewCopyIsNoData(t *testing.T) {
 	})
 }
 
-// TestCopyIsNotBelieved starts nothing on a copy that this node knows is not whole, whatever a leader says.
+// TestCopyIsNotBelieved checks that no replica starts on an incomplete copy, even if the leader
+// records it as complete.
 func TestCopyIsNotBelieved(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.record(copying(cluster.CopyRuns, 7))
@@ -184,7 +186,7 @@ func TestCopyIsNotBelieved(t *testing.T) {
 	})
 }
 
-// TestCopyGoesOn says why a copy does not get on, and tries again.
+// TestCopyGoesOn checks that a failed pass is reported and retried.
 func TestCopyGoesOn(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.copies.set(time.Second, errors.New("the disk has no room for the copy"))
@@ -201,7 +203,8 @@ func TestCopyGoesOn(t *testing.T) {
 	})
 }
 
-// TestVolumeIsGiven gives a volume to the node that a file names, once nobody can write to it.
+// TestVolumeIsGiven checks that a volume is served only to the node that an accepted revision
+// names, and that the final pass waits for writers to end.
 func TestVolumeIsGiven(t *testing.T) {
 	withCopies(t, "node-2", func(w *world) {
 		give := func(node string, generation uint64, last bool) (given bool, err error) {
@@ -240,7 +243,7 @@ func TestVolumeIsGiven(t *testing.T) {
 		stopped := time.AfterFunc(10*time.Second, func() { w.state.stop("a") })
 		defer stopped.Stop()
 		began := time.Now()
-		w.state.assign(of("web", "b", 1)) // no honest leader does that now
+		w.state.assign(of("web", "b", 1)) // an honest leader would not assign this now
 		if given, err := give("node-2", 7, true); err != nil || !given || time.Since(began) < 30*time.Second {
 			t.Errorf("given %t after %s: %v", given, time.Since(began), err)
 		}

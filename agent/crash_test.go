@@ -10,10 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestKilledAnywhere kills the agent at random moments while replicas come, go,
-// crash and the engine goes away, and checks after each quiet spell that every
-// assignment has exactly what it should have: none doubled, lost or started
-// twice (the fake engine itself notes two running containers of one replica).
+// TestKilledAnywhere kills the agent at random moments, while replicas start and stop and the
+// engine goes down. After each quiet period, no replica may be duplicated, lost or started twice.
+// The fake engine itself detects two running containers of one replica.
 func TestKilledAnywhere(t *testing.T) {
 	seeds := uint64(60)
 	if testing.Short() {
@@ -32,13 +31,13 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 }
 
-// storm is one random history.
+// storm generates one random sequence of disturbances.
 type storm struct {
 	*world
 	rnd    *rand.Rand
 	serial int
-	live   []string // replicas that are to run
-	ended  []string // replicas that were told to stop or died
+	live   []string // replicas that should be running
+	ended  []string // replicas that were asked to stop
 }
 
 func (s *storm) round() {
@@ -54,7 +53,7 @@ func (s *storm) round() {
 	s.check()
 }
 
-// disturb does one thing to the world.
+// disturb applies one random change.
 func (s *storm) disturb() {
 	switch s.rnd.IntN(7) {
 	case 0, 1:
@@ -88,7 +87,7 @@ func (s *storm) disturb() {
 	synctest.Wait()
 }
 
-// check compares what is recorded with what is there.
+// check compares the replica records with the engine's containers.
 func (s *storm) check() {
 	s.t.Helper()
 	running := map[string]int{}

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestRunsNobodyAskedFor holds G1 for runs on demand: whatever a leader assigns, a job without a
-// schedule runs for a tag alone that this node takes itself.
+// TestRunsNobodyAskedFor checks guarantee G1 for job runs. Whatever the leader assigns, a job
+// without a schedule runs only for a tag that this node has verified.
 func TestRunsNobodyAskedFor(t *testing.T) {
 	good, bad, other, early := cluster.RunID{1}, cluster.RunID{2}, cluster.RunID{3}, cluster.RunID{4}
 	snapshot := fakeSnapshot{requests: map[cluster.RunID]cluster.RunRequest{
@@ -32,7 +32,7 @@ func TestRunsNobodyAskedFor(t *testing.T) {
 		what      string
 		request   cluster.RunID
 		scheduled bool
-		want      string // how its outcome begins; "": it starts
+		want      string // the outcome's prefix, or "" if the run starts
 	}{
 		{"asked for", good, false, ""},
 		{"by its schedule", cluster.RunID{}, true, ""},

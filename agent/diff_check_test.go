@@ -9,12 +9,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestStartsComeBeforeChecks: a check waits for the start of another container, a second at
-// most, and never for a pull.
+// TestStartsComeBeforeChecks checks that an early healthcheck yields to another container's start
+// for at most a second, and never to a pull.
 func TestStartsComeBeforeChecks(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		age     time.Duration // of the container that is to be checked
+		age     time.Duration // of the container to check
 		other   memory
 		checked bool
 	}{
@@ -47,8 +47,8 @@ func TestStartsComeBeforeChecks(t *testing.T) {
 	}
 }
 
-// TestFirstCheckComesBeforeReport: that a new container runs is said with the result of its first
-// check, unless that takes long, or something hangs on knowing that it has begun.
+// TestFirstCheckComesBeforeReport checks that the Running report waits for the first healthcheck,
+// unless the check is slow or the scheduler must know that the replica has started.
 func TestFirstCheckComesBeforeReport(t *testing.T) {
 	const young = 10 * time.Millisecond
 	for _, c := range []struct {
@@ -57,7 +57,7 @@ func TestFirstCheckComesBeforeReport(t *testing.T) {
 		restart desired.RestartCondition
 		mounts  []Mount
 		memory  memory
-		want    cluster.Phase // "": no report
+		want    cluster.Phase // "" means no report
 	}{
 		{name: "not checked yet", age: young, restart: desired.RestartAny},
 		{name: "it only reads", age: young, restart: desired.RestartAny, mounts: []Mount{{Volume: "data"}}},
@@ -93,8 +93,8 @@ func TestFirstCheckComesBeforeReport(t *testing.T) {
 	}
 }
 
-// TestTroubleOutlastsRetry: a start that is tried again at once goes on saying why the last one
-// failed, also before the state has that.
+// TestTroubleOutlastsRetry checks that a retried start keeps reporting the last failure, even if
+// the state does not have it yet.
 func TestTroubleOutlastsRetry(t *testing.T) {
 	s := newScene()
 	s.view = accepted(rev1, shop("1", 1), nil)

@@ -13,11 +13,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// scene is the input of one case, which starts as: shop/web at one replica is
-// accepted, nothing is assigned, nothing runs.
+// scene is the input of one diff test. Initially shop/web is accepted with one replica, and there
+// are no assignments or containers.
 type scene struct {
 	input
-	others []cluster.Replica // on other nodes
+	others []cluster.Replica // assignments on other nodes
 }
 
 func newScene() *scene {
@@ -35,7 +35,7 @@ func (s *scene) runs(c Container)                { s.containers[c.ID] = c }
 func (s *scene) remember(key string, m memory)   { s.memory[key] = m }
 func (s *scene) stop(id string, p cluster.Phase) { r := replica(id, p); r.Stop = true; s.assign(r) }
 
-// diffCase is one input of the diff and the plan that it must give.
+// diffCase is an input of diff with its expected plan.
 type diffCase struct {
 	name  string
 	setup func(*scene)
@@ -53,8 +53,7 @@ func checkPlans(t *testing.T, tests []diffCase) {
 	}
 }
 
-// recorded is a running replica as the state has it, and altered its container
-// with a change.
+// recorded returns the record of a running replica.
 func recorded() cluster.Replica {
 	r := replica("a", cluster.Running)
 	r.ContainerID, r.ImageDigest, r.Address, r.Addresses = "c-a", "sha256:image", "10.0.0.2", "jaco_shop_default=10.0.0.2"
@@ -271,8 +270,8 @@ func TestDiffDrift(t *testing.T) {
 	})
 }
 
-// TestRecordsAreSortedOnce has all starts of a pass look into the same records: there may be
-// thousands of both.
+// TestRecordsAreSortedOnce checks that all starts of a pass share one map of volume records,
+// because there may be thousands of both.
 func TestRecordsAreSortedOnce(t *testing.T) {
 	s := newScene()
 	s.view = accepted(rev1, shop("1", 2), nil)
@@ -287,7 +286,7 @@ func TestRecordsAreSortedOnce(t *testing.T) {
 	}
 }
 
-// checkPlan compares a plan with lines that are indented for reading.
+// checkPlan compares the plan for s with want, ignoring indentation.
 func checkPlan(t *testing.T, s *scene, want string) {
 	t.Helper()
 	var lines []string
@@ -339,7 +338,7 @@ func TestDiffStrays(t *testing.T) {
 	})
 }
 
-// TestDiffVolumes: a volume goes when a signed commit gave it up, and only then.
+// TestDiffVolumes checks that a volume is removed only if a signed commit gave it up.
 func TestDiffVolumes(t *testing.T) {
 	given := func(s *scene, deployment, volume string) {
 		s.view.Prune = append(s.view.Prune, cluster.PrunedVolume{Deployment: deployment, Volume: volume, Engine: "jaco_" + deployment + "_" + volume, Revision: rev2})

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// TestUnnamedOfSeveral goes on with the volume of the container that runs, then of the newest,
-// where a slot has two of them: builds before gave each its own.
+// TestUnnamedOfSeveral gives a slot two containers with their own anonymous volumes, as earlier
+// releases did. The running container's volume is preferred, then the newest.
 func TestUnnamedOfSeveral(t *testing.T) {
 	volumes := map[string]string{"old": strings.Repeat("a", 64), "new": strings.Repeat("b", 64)}
 	for name, tt := range map[string]struct {
 		old, young Status
-		removed    string // after that
+		removed    string // the container to remove after the listing
 		want       string
 	}{
 		"both run":              {StatusRunning, StatusRunning, "", "new"},
@@ -22,7 +22,7 @@ func TestUnnamedOfSeveral(t *testing.T) {
 		"the old one is gone":   {StatusRunning, StatusRunning, "old", "new"},
 		"and the new one ended": {StatusExited, StatusExited, "new", "new"},
 	} {
-		for range 8 { // maps have no order
+		for range 8 { // map iteration order is random
 			l := idleLoop(t)
 			container := func(id string, status Status, started time.Time) Container {
 				return Container{ID: id, Status: status, StartedAt: started, Labels: labelsOf(testCluster, "web", id),

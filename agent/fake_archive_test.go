@@ -16,18 +16,17 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// fakeArchive keeps backups in memory. The path of a volume is its name, and what is in it is a
-// text.
+// fakeArchive stores backups in memory. A volume's path is its name, and its content is a string.
 type fakeArchive struct {
 	mu       sync.Mutex // guards the fields below
 	data     map[string]string
 	saved    map[string][]fakeBackup // by target
-	faults   map[string]error        // by target, until it is taken away
-	takes    time.Duration           // that Save and Restore take
-	frozen   []string                // names of containers, as they were while a volume was read
-	paused   map[string]bool         // by name
+	faults   map[string]error        // persistent errors, by target
+	takes    time.Duration           // the duration of each operation
+	frozen   []string                // the replicas that were paused while a volume was read
+	paused   map[string]bool         // by replica ID
 	serial   int
-	spoilt   bool   // what is restored is not what was saved
+	spoilt   bool   // restores return corrupt data
 	restore  int    // calls of Restore
 	repairs  int    // calls of Save with Repair
 	freezes  int    // calls of Pause
@@ -50,7 +49,7 @@ func newFakeArchive() *fakeArchive {
 	return &fakeArchive{data: map[string]string{}, saved: map[string][]fakeBackup{}, faults: map[string]error{}, paused: map[string]bool{}, takes: time.Second}
 }
 
-// do waits as long as work takes, and answers for a target.
+// do simulates the duration of an operation, and returns the target's injected error.
 func (a *fakeArchive) do(ctx context.Context, target string) error {
 	if !pause(ctx, a.takes) {
 		return ctx.Err()
@@ -176,7 +175,7 @@ func (a *fakeArchive) Remove(ctx context.Context, at *desired.BackupTarget, _ Da
 	return nil
 }
 
-// fakeData is what backups see of the fake engine.
+// fakeData implements DataEngine on top of the fake engine.
 type fakeData struct {
 	*fakeHandle
 	archive *fakeArchive
@@ -233,8 +232,8 @@ func (d fakeData) freeze(id string, on bool) error {
 	return nil
 }
 
-// Pipe knows the commands dump, print, load, count and fail. They are about the volume "data" of the
-// container.
+// Pipe implements the commands dump, print, load and count, on the container's last mounted volume.
+// Any other command fails.
 func (d fakeData) Pipe(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) (int, string, error) {
 	c, err := d.Inspect(ctx, id)
 	if err != nil || c.Status != StatusRunning {

@@ -15,40 +15,38 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// fakeEngine is an engine in memory that prints what it is asked to do. Each
-// operation takes its time and goes on when the caller has gone, as a real
-// engine's does. The exported-looking verbs at the end are what people do by
-// hand.
+// fakeEngine is an in-memory engine that logs every request. As in a real engine, each operation
+// takes time and completes even if the caller has gone.
 type fakeEngine struct {
 	log *journal
 
 	mu          sync.Mutex // guards the fields below
 	containers  map[string]*fakeContainer
-	names       map[string]string // taken names: container id
-	networks    map[string]bool   // that somebody has made
+	names       map[string]string // container IDs by name
+	networks    map[string]bool   // the networks that exist
 	volumes     map[string]Volume
 	images      map[string]Image
-	imageLabels map[string]string    // of every image
+	imageLabels map[string]string    // the labels of every image
 	logs        map[string][]LogLine // by replica label
-	logPace     time.Duration        // between two lines
-	logsCut     bool                 // a log ends when its container is removed
+	logPace     time.Duration        // the delay between two log lines
+	logsCut     bool                 // a log stream ends when its container is removed
 	serial      int
 	address     int
 	down        bool
 	streams     map[*fakeStream]bool
-	faults      map[string][]error       // by operation: errors of the next calls
-	stuck       map[string]bool          // calls that hang for ever
-	lag         map[string]time.Duration // by operation: how long its answer is under way
-	grace       time.Duration            // that containers take to end when they are stopped
-	starting    map[string]string        // by image: what its containers do at once ("exit 1")
-	failing     map[string]int           // checks by the agent that will fail, by replica; none: all
-	hooks       []string                 // that were run, with what their container did
+	faults      map[string][]error       // errors for the next calls, by operation
+	stuck       map[string]bool          // calls that hang forever
+	lag         map[string]time.Duration // response delays, by operation
+	grace       time.Duration            // how long containers take to stop
+	starting    map[string]string        // by image: what its containers do on start, such as "exit 1"
+	failing     map[string]int           // by replica: how many Check calls fail first; all fail if there is no entry
+	hooks       []string                 // the hooks that ran, with their container's status
 	unchecked   bool                     // containers have no healthcheck
-	pulledBy    *Account                 // the last one
-	created     map[string]ContainerSpec // by name: what was asked for last
-	doubled     []string                 // replicas that had two running containers at a time
-	writers     []string                 // containers that began to write beside another one
-	began       map[string]int           // by replica: how often its process began
+	pulledBy    *Account                 // the credentials of the last pull
+	created     map[string]ContainerSpec // the last spec, by container name
+	doubled     []string                 // replicas that had two running containers at once
+	writers     []string                 // containers that started alongside another writer
+	began       map[string]int           // number of starts, by replica
 }
 
 type fakeContainer struct {
@@ -63,7 +61,7 @@ type fakeStream struct {
 	wake   chan struct{}
 }
 
-// What operations take, in virtual time.
+// The durations of operations, in virtual time.
 const (
 	fakeCreate = 20 * time.Millisecond
 	fakeStart  = 200 * time.Millisecond
@@ -93,17 +91,17 @@ func newFakeEngine(log *journal) *fakeEngine {
 	}
 }
 
-// fakeHandle is one process's connection to the engine. A process that is
-// killed gets no more answers; what it had asked for still happens.
+// fakeHandle is one process's connection to the engine. A killed process gets no more responses,
+// but its pending requests still take effect.
 type fakeHandle struct {
 	*fakeEngine
-	dead chan struct{} // closed by kill -9
+	dead chan struct{} // closed when the process is killed
 }
 
 var _ Engine = (*fakeHandle)(nil)
 
-// serve runs one operation in the engine: it takes its time, then fails as
-// told or takes effect.
+// serve runs one engine operation. After a delay, the operation either returns an injected error or
+// takes effect.
 func serve[T any](ctx context.Context, h *fakeHandle, op, args string, takes time.Duration, effect func() (T, error)) (T, error) {
 	type answer struct {
 		value T
@@ -120,14 +118,14 @@ func serve[T any](ctx context.Context, h *fakeHandle, op, args string, takes tim
 	}
 	reply := make(chan answer, 1)
 	go func() {
-		<-time.After(takes + spread(args)) // virtual: the engine at work
+		<-time.After(takes + spread(args)) // virtual time
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		var a answer
 		lag := h.lag[op]
 		switch {
 		case h.stuck[op+" "+args]:
-			return // no answer, ever
+			return // never respond
 		case h.down:
 			a.err = fmt.Errorf("connect: %w", ErrUnavailable)
 		case len(h.faults[op]) > 0 && h.faults[op][0] != nil:
@@ -144,8 +142,8 @@ func serve[T any](ctx context.Context, h *fakeHandle, op, args string, takes tim
 			text += ": " + a.err.Error()
 		}
 		if op != "inspect" || !errors.Is(a.err, ErrNotFound) {
-			// Whether a container that disappears is looked at once more before
-			// that is known has no order.
+			// Do not log this. Whether a removed container is inspected before its destroy event
+			// arrives is nondeterministic.
 			h.log.print("engine", text)
 		}
 		go func() {
@@ -163,8 +161,8 @@ func serve[T any](ctx context.Context, h *fakeHandle, op, args string, takes tim
 	}
 }
 
-// spread makes what is asked of different containers at once end at different
-// times, so that a scenario has one order.
+// spread returns a small delay that depends on the container, so that concurrent operations finish
+// in a deterministic order.
 func spread(args string) time.Duration {
 	args = strings.TrimRight(strings.TrimSuffix(args, "-c"), "+")
 	if args == "" {
@@ -224,7 +222,7 @@ func (h *fakeHandle) Events(ctx context.Context) (<-chan Event, <-chan error) {
 	return s.events, s.failed
 }
 
-// cutStreamsLocked ends every event stream after what is queued.
+// cutStreamsLocked ends every event stream after its queued events.
 func (f *fakeEngine) cutStreamsLocked() {
 	for s := range f.streams {
 		delete(f.streams, s)
@@ -471,7 +469,7 @@ func (h *fakeHandle) Logs(ctx context.Context, idOrName string, o LogOptions, li
 	return err
 }
 
-// by runs something that a person does by hand, on the container of a replica.
+// by simulates a manual action on a replica's container.
 func (f *fakeEngine) by(what, replica string, f2 func(c *fakeContainer)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,13 +8,12 @@ import (
 	"sync"
 )
 
-// fakeGate is a mesh that has made every network, but those that it is told to
-// hold closed.
+// fakeGate is a mesh in which every network is ready, except those in closed.
 type fakeGate struct {
 	log *journal
 
 	mu      sync.Mutex        // guards the fields below
-	closed  map[string]string // why, by network
+	closed  map[string]string // the reason, by network
 	bridges map[string][]Bridge
 	changed chan struct{}
 	asked   int

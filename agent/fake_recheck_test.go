@@ -27,8 +27,8 @@ func (h *fakeHandle) Recheck(ctx context.Context, id string) error {
 	})
 }
 
-// afterthought is what Docker does when it hears of a pause after it is over:
-// it believes in it until it hears of its end.
+// afterthought simulates Docker processing a pause notification late. It reports the container as
+// paused again until it processes the unpause.
 func (f *fakeEngine) afterthought(c *fakeContainer) {
 	for _, step := range []struct {
 		status Status
@@ -42,8 +42,8 @@ func (f *fakeEngine) afterthought(c *fakeContainer) {
 	}
 }
 
-// Check fails unless it is told to pass, as the check of a program that does
-// not answer yet.
+// Check fails by default, like the healthcheck of a program that is still starting. See
+// fakeEngine.failing.
 func (h *fakeHandle) Check(ctx context.Context, id string) (bool, error) {
 	passed := false
 	err := serveErr(ctx, h, "check", id, fakeQuick, func() error {

@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// journal collects lines with the time since it was made. Lines of one instant
-// are sorted: what happens at once has no order.
+// journal collects lines with timestamps relative to its creation. Lines with the same timestamp
+// are sorted, because their order is nondeterministic.
 type journal struct {
 	began time.Time
 
@@ -45,7 +45,7 @@ func (j *journal) count(part string) int {
 	return n
 }
 
-// fakeState is the cluster: it takes reports as the real one does.
+// fakeState simulates the cluster. It applies reports as the real state machine does.
 type fakeState struct {
 	log *journal
 
@@ -58,12 +58,12 @@ type fakeState struct {
 	format   uint32
 	volumes  map[string]cluster.Volume // by the engine's name
 	told     bool
-	faults   []error       // of the next calls of the reporter
+	faults   []error       // errors for the next Reporter calls
 	unknown  bool          // the node is not in the member table
-	lag      time.Duration // between a commit and its arrival in this node's state
+	lag      time.Duration // the delay between a commit and its arrival in this node's state
 	events   []cluster.Event
-	blamed   []cluster.Event // that Misbehaviour was told of
-	// forgotten are the commits that a restored state does not know.
+	blamed   []cluster.Event // the events passed to Misbehaviour
+	// forgotten holds the commits that a restored state lacks.
 	forgotten map[signing.Hash]bool
 	elsewhere string // see fakeSnapshot
 	backups   map[DataName]cluster.Backup
@@ -81,7 +81,7 @@ var (
 	_ Snapshot = fakeSnapshot{}
 )
 
-// fakeSnapshot is one moment of it.
+// fakeSnapshot is a snapshot of fakeState.
 type fakeSnapshot struct {
 	index    uint64
 	replicas []cluster.Replica
@@ -89,13 +89,13 @@ type fakeSnapshot struct {
 	format   uint32
 	volumes  []cluster.Volume
 	told     bool
-	// forgotten are commits that the state does not know.
+	// forgotten holds the commits that the state lacks.
 	forgotten map[signing.Hash]bool
-	// elsewhere is why no volume may begin empty here that no file names.
+	// elsewhere is the result of UnnamedElsewhere.
 	elsewhere string
 	requests  map[cluster.RunID]cluster.RunRequest
 	backups   map[DataName]cluster.Backup
-	arriving  []cluster.Service // on their way here
+	arriving  []cluster.Service // the result of MovesTo
 	statuses  []cluster.DeploymentStatus
 	fakeDemands
 }
@@ -236,7 +236,7 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 	s.changedLocked()
 }
 
-// Volumes does what the state machine does with a report.
+// Volumes applies a volume report as the real state machine does.
 func (s *fakeState) Volumes(_ context.Context, r *cluster.ReportVolumes) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -327,7 +327,7 @@ func (s *fakeState) stop(ids ...string) {
 	}
 }
 
-// next is the index of the next change.
+// next returns the index of the next change.
 func (s *fakeState) next() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -349,7 +349,7 @@ func (s *fakeState) accept(v *cluster.View) {
 	s.changedLocked()
 }
 
-// converge is a leader's word that a revision of shop runs whole.
+// converge records a revision of shop as converged, as the leader would.
 func (s *fakeState) converge(revision signing.Hash) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -357,7 +357,7 @@ func (s *fakeState) converge(revision signing.Hash) {
 	s.changedLocked()
 }
 
-// claim is a leader's word that the repository moved on.
+// claim appends a claim, as the leader does for a new commit.
 func (s *fakeState) claim(c cluster.Claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -379,7 +379,7 @@ func (s *fakeState) get(id string) cluster.Replica {
 	return s.replicas[id]
 }
 
-// setElsewhere says why an unnamed volume may not be made; "" when it may.
+// setElsewhere sets the result of UnnamedElsewhere.
 func (s *fakeState) setElsewhere(why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,12 +8,12 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// fakeTraffic is the rest of the cluster, which may send to a replica still.
+// fakeTraffic simulates the other nodes, which may still send requests to a replica.
 type fakeTraffic struct {
 	log *journal
 
 	mu      sync.Mutex                                  // guards the fields below
-	holds   func(request cluster.ReleaseRequest) string // who still sends; nil: nobody
+	holds   func(request cluster.ReleaseRequest) string // returns a node that is still sending, or ""; may be nil
 	changed chan struct{}
 }
 
@@ -48,7 +48,7 @@ func (f *fakeTraffic) Release(ctx context.Context, q cluster.ReleaseRequest) err
 	}
 }
 
-// set says who sends what from now on.
+// set replaces holds and wakes all waiters.
 func (f *fakeTraffic) set(what string, holds func(cluster.ReleaseRequest) string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -42,7 +42,7 @@ func (h *fakeHandle) EnsureVolume(ctx context.Context, v Volume) error {
 	})
 }
 
-// ListVolumes is silent: how often volumes are listed is nobody's concern.
+// ListVolumes does not write to the journal, because tests do not depend on how often it is called.
 func (h *fakeHandle) ListVolumes(ctx context.Context) ([]Volume, error) {
 	h.mu.Lock()
 	volumes, lag := slices.Collect(maps.Values(h.volumes)), h.lag["list-volumes"]
@@ -53,7 +53,7 @@ func (h *fakeHandle) ListVolumes(ctx context.Context) ([]Volume, error) {
 	return volumes, nil
 }
 
-// volume has somebody make or remove a volume.
+// volume simulates the manual creation, change or removal of a volume.
 func (f *fakeEngine) volume(action EventAction, v Volume) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +74,7 @@ func (h *fakeHandle) RemoveVolume(ctx context.Context, name string) error {
 	})
 }
 
-// noteWritersLocked notes whom c begins to write beside.
+// noteWritersLocked records the running containers that write to the same volumes as c.
 func (f *fakeEngine) noteWritersLocked(c *fakeContainer) {
 	for _, id := range slices.Sorted(maps.Keys(f.containers)) {
 		for _, m := range f.containers[id].Mounts {

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Fencing notes what the node promises, as the log does.
+// Fencing applies a fencing report as the real state machine does.
 func (s *fakeState) Fencing(_ context.Context, r *cluster.ReportFencing) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,12 +26,13 @@ func (s *fakeState) Fencing(_ context.Context, r *cluster.ReportFencing) error {
 	return nil
 }
 
-// fakeContact is how the cluster hears a node. It outlasts the agent, as what it stands for does.
+// fakeContact implements Contact. Like the real implementation, it keeps its state across agent
+// restarts.
 type fakeContact struct {
 	mu      sync.Mutex // guards the fields below
 	heard   time.Time
 	cut     bool
-	behind  bool // the state is not what the cluster has decided
+	behind  bool // the local state has not caught up
 	watched []string
 	changed chan struct{}
 }
@@ -74,7 +75,7 @@ func (c *fakeContact) Changed() <-chan struct{} {
 	return c.changed
 }
 
-// set cuts the node off, or has it heard again by a leader that knows more or not.
+// set cuts or restores contact. behind makes the local state out of date.
 func (c *fakeContact) set(cut, behind bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -83,7 +84,7 @@ func (c *fakeContact) set(cut, behind bool) {
 	c.changed = make(chan struct{})
 }
 
-// withFailover is the world with a shop whose volume may begin on another node.
+// withFailover runs a scenario in which shop is running on a volume with failover.
 func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 	t.Helper()
 	view := backedUp(nil)
@@ -102,7 +103,7 @@ func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 	})
 }
 
-// writers counts the containers that run and can write to the volume.
+// writers counts the running containers that can write to the volume.
 func (w *world) writers() (n int) {
 	all, err := w.agent.Engine.Mounted(w.t.Context())
 	if err != nil {
@@ -122,8 +123,8 @@ func (w *world) fencedVolume() bool {
 	return w.state.volumes["jaco_shop_data"].Fenced
 }
 
-// TestFence: a node that has lost the cluster stops who writes to what may begin elsewhere, in time,
-// and starts it again only once it knows what was decided without it.
+// TestFence checks that a node without contact stops the writers of failover volumes in time, and
+// starts none until it has caught up with the cluster.
 func TestFence(t *testing.T) {
 	withFailover(t, func(w *world, c *fakeContact) {
 		if !w.fencedVolume() {
@@ -155,7 +156,8 @@ func TestFence(t *testing.T) {
 	})
 }
 
-// TestFenceOutlastsTheProcess: one that is new, and finds no leader, knows what to stop.
+// TestFenceOutlastsTheProcess checks that a restarted agent fences even if it never reaches a
+// leader.
 func TestFenceOutlastsTheProcess(t *testing.T) {
 	withFailover(t, func(w *world, c *fakeContact) {
 		c.set(true, false)
@@ -175,7 +177,7 @@ func TestFenceOutlastsTheProcess(t *testing.T) {
 	})
 }
 
-// TestFenceEnds: a file that does not say so any more takes the promise back first.
+// TestFenceEnds checks that removing x-jaco-failover ends the fencing of a volume.
 func TestFenceEnds(t *testing.T) {
 	withFailover(t, func(w *world, c *fakeContact) {
 		w.state.accept(backedUp(nil))

@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestFilesReachTheContainer: a replica has files of its own from before its start until its
-// container is gone.
+// TestFilesReachTheContainer checks that each replica has its own copy of mounted files, from
+// before its start until its container is removed.
 func TestFilesReachTheContainer(t *testing.T) {
 	d := shop("1", 2)
 	d.Services[0].Container.Mounts = []desired.Mount{

@@ -25,8 +25,7 @@ var (
 	rev2 = signing.Hash{2}
 )
 
-// shop is a deployment with one service of the given number of replicas, whose
-// image has the given tag.
+// shop returns a deployment with one service, web, that has the given image tag and replica count.
 func shop(tag string, replicas int) *desired.Deployment {
 	return &desired.Deployment{
 		Name:     "shop",
@@ -45,14 +44,14 @@ func shop(tag string, replicas int) *desired.Deployment {
 	}
 }
 
-// accepted is a view of one deployment at a revision, with the one before.
+// accepted returns a view with one deployment at the given revision.
 func accepted(rev signing.Hash, d *desired.Deployment, previous *cluster.Accepted) *cluster.View {
 	return &cluster.View{Deployments: map[string]*cluster.Accepted{
 		d.Name: {Name: d.Name, Revision: rev, Desired: d, Previous: previous},
 	}}
 }
 
-// replica is an assignment of shop/web.
+// replica returns an assignment of shop/web.
 func replica(id string, phase cluster.Phase) cluster.Replica {
 	return cluster.Replica{
 		ID: id, Deployment: "shop", Service: "web", Slot: 1, Node: "node-1",
@@ -60,7 +59,7 @@ func replica(id string, phase cluster.Phase) cluster.Replica {
 	}
 }
 
-// containerOf is the running container of an assignment.
+// containerOf returns the running container of an assignment.
 func containerOf(r cluster.Replica) Container {
 	return Container{
 		ID: "c-" + r.ID, Name: ContainerName(r), Status: StatusRunning,

@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestHooks runs post_start and pre_stop, and ends a container whose post_start fails.
+// TestHooks checks that post_start and pre_stop run, and that a failed post_start fails the
+// replica.
 func TestHooks(t *testing.T) {
 	hooked := func(start string) *desired.Deployment {
 		d := shop("1", 2)

@@ -17,10 +17,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// fakeImages are the images of a fakeEngine, and a disk.
+// fakeImages implements Images for a fakeEngine.
 type fakeImages struct {
 	engine *fakeEngine
-	disk   float64 // how full it is; guarded by engine.mu
+	disk   float64 // the used fraction; guarded by engine.mu
 }
 
 func (f *fakeImages) Images(context.Context) ([]StoredImage, error) {
@@ -60,7 +60,7 @@ func (f *fakeImages) Disk(context.Context) (Disk, error) {
 	return Disk{Path: "/var/lib/docker", Used: f.disk}, nil
 }
 
-// fakePulled is a file that outlives agents.
+// fakePulled implements PulledImages in memory, across agent restarts.
 type fakePulled struct {
 	mu   sync.Mutex // guards the field below
 	list []PulledImage
@@ -79,7 +79,7 @@ func (f *fakePulled) Save(list []PulledImage) error {
 	return nil
 }
 
-// keepsImages has the agents of a world remove images from now on.
+// keepsImages restarts the agent with image garbage collection enabled.
 func (w *world) keepsImages() *fakeImages {
 	images := &fakeImages{engine: w.engine}
 	w.images, w.pulled = images, &fakePulled{}
@@ -88,8 +88,7 @@ func (w *world) keepsImages() *fakeImages {
 	return images
 }
 
-// deploy has a replica run version n, with the one before as the previous revision, and
-// ends the last.
+// deploy rolls out version n of shop, and removes the replica of version n-1.
 func (w *world) deploy(n int) {
 	id := func(n int) string { return fmt.Sprint("r", n) }
 	var before *cluster.Accepted
@@ -115,8 +114,9 @@ func (w *world) tags() string {
 	return strings.Join(slices.Sorted(maps.Keys(w.engine.images)), " ")
 }
 
-// TestImagesGo: of many revisions the images of the last two stay, and whatever jacod did
-// not pull, or somebody else uses. A restart forgets none of that.
+// TestImagesGo checks that garbage collection keeps the images of the last two revisions, images
+// that the agent did not pull, and images that are used or tagged elsewhere. It also restarts the
+// agent in between.
 func TestImagesGo(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.keepsImages()
@@ -149,8 +149,8 @@ func TestImagesGo(t *testing.T) {
 	})
 }
 
-// TestDiskFull: a full disk is told once, with what to do, and takes what nothing needs at
-// once.
+// TestDiskFull checks that a full disk is reported once, with a remedy, and that unneeded images
+// are then removed immediately.
 func TestDiskFull(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		images := w.keepsImages()
@@ -181,8 +181,8 @@ func TestDiskFull(t *testing.T) {
 	})
 }
 
-// TestImageThatWasThere: jacod pulls an image that somebody has already, as `pull_policy:
-// always` asks it to, and never removes that.
+// TestImageThatWasThere checks that an image that already existed is never removed, even after
+// pull_policy: always pulled it again.
 func TestImageThatWasThere(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.keepsImages()

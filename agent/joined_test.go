@@ -7,7 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestDiffJoined starts a container for the one whose network it has, and ends it with that.
+// TestDiffJoined checks that a replica with network_mode: service starts after the container whose
+// network it shares, and ends with it.
 func TestDiffJoined(t *testing.T) {
 	beside := func(s *scene) {
 		d := shop("1", 1)

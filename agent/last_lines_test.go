@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// lines are what an agent says that a replica wrote.
+// lines returns the result of Agent.Logs for a replica, joined with "|".
 func (w *world) lines(id string, o LogOptions) string {
 	w.t.Helper()
 	var texts []string
@@ -22,8 +22,8 @@ func (w *world) lines(id string, o LogOptions) string {
 	return strings.Join(texts, "|")
 }
 
-// TestLastLines: what containers wrote stays on the node, for as long as the record of
-// their replica, and nothing of it is told to the cluster.
+// TestLastLines checks that container output stays on the node until the replica's record is
+// deleted, and is never sent to the cluster.
 func TestLastLines(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("all write", func() {
@@ -78,8 +78,8 @@ func TestLastLines(t *testing.T) {
 	})
 }
 
-// TestLastLinesBound: a container that writes much does not fill the node's memory, and
-// one whose lines cannot be kept ends all the same.
+// TestLastLinesBound checks that the saved lines are limited in size, and that a replica still ends
+// if they cannot be saved.
 func TestLastLinesBound(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("a writes much", func() {

@@ -10,13 +10,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestDeparture is the table in docs/architecture.md, "Stopping".
+// TestDeparture checks the table under "Stopping" in docs/architecture.md.
 func TestDeparture(t *testing.T) {
 	full, requests := departure{named: true}, departure{}
 	second := time.Second
 	tests := []struct {
 		name string
-		// change changes a replica that is to stop while another one serves.
+		// change modifies the base case, in which a replica must stop while another is serving.
 		change func(s *scene, r *cluster.Replica, c *Container, web *desired.Service)
 		want   departure
 		leaves bool
@@ -71,7 +71,7 @@ func TestDeparture(t *testing.T) {
 	}
 }
 
-// TestCovered: what takes over must serve now.
+// TestCovered checks that only a currently serving replica can take over traffic.
 func TestCovered(t *testing.T) {
 	stopping := replica("a", cluster.Healthy)
 	stopping.Stop = true
@@ -97,7 +97,7 @@ func TestCovered(t *testing.T) {
 	}
 }
 
-// served are two replicas that have taken traffic.
+// served starts two replicas and marks them as having served traffic.
 func served(w *world) {
 	w.state.assign(assigned("a", "b")...)
 	w.pass(time.Second)
@@ -189,7 +189,7 @@ func TestLoopLeave(t *testing.T) {
 			})
 			w.pass(time.Second)
 			w.expect("a=Failed b=Running")
-			w.state.drop("a") // it is replaced
+			w.state.drop("a") // it was replaced
 			w.pass(time.Second)
 			w.traffic.set("it ends", nil)
 			w.pass(2 * time.Second)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestLoopRecheck restarts an engine that forgets its healthchecks.
+// TestLoopRecheck simulates an engine that stops running healthchecks after a restart.
 func TestLoopRecheck(t *testing.T) {
 	play(t, []scenario{
 		{"engine-forgets-healthchecks", func(w *world) {
@@ -46,8 +46,8 @@ func TestLoopRecheck(t *testing.T) {
 	})
 }
 
-// TestLoopCheck: a replica is healthy when its own healthcheck passes, long
-// before the engine runs it for the first time.
+// TestLoopCheck checks that a replica becomes Healthy as soon as an early healthcheck passes,
+// before the engine's first check.
 func TestLoopCheck(t *testing.T) {
 	play(t, []scenario{
 		{"healthy-before-the-first-check", func(w *world) {

@@ -19,8 +19,8 @@ func assigned(ids ...string) (rs []cluster.Replica) {
 	return rs
 }
 
-// scenario is played in virtual time; its golden file is the whole conversation
-// between the agent, the engine and the cluster.
+// scenario is a test that runs in virtual time. Its golden file records all interactions between
+// the agent, the engine and the cluster.
 type scenario struct {
 	name string
 	play func(w *world)
@@ -33,7 +33,7 @@ func play(t *testing.T, scenarios []scenario) {
 	}
 }
 
-// TestLoopLife takes replicas through their lives.
+// TestLoopLife covers the lifecycle of replicas.
 func TestLoopLife(t *testing.T) {
 	play(t, []scenario{
 		{"start-and-stop", func(w *world) {
@@ -107,7 +107,7 @@ func TestLoopLife(t *testing.T) {
 	})
 }
 
-// TestLoopImages is about images.
+// TestLoopImages covers image pulls.
 func TestLoopImages(t *testing.T) {
 	play(t, []scenario{
 		{"pull", func(w *world) {
@@ -169,7 +169,7 @@ func TestLoopImages(t *testing.T) {
 	})
 }
 
-// TestLoopHands does what people do by hand.
+// TestLoopHands covers manual changes on the engine.
 func TestLoopHands(t *testing.T) {
 	play(t, []scenario{
 		{"by-hand", func(w *world) {
@@ -221,7 +221,7 @@ func TestLoopHands(t *testing.T) {
 	})
 }
 
-// TestLoopEngine lets the engine fail.
+// TestLoopEngine covers engine failures.
 func TestLoopEngine(t *testing.T) {
 	play(t, []scenario{
 		{"engine-lost-in-the-middle", func(w *world) {
@@ -294,8 +294,8 @@ func TestLoopEngine(t *testing.T) {
 	})
 }
 
-// TestOldAnswersLose: a listing or an inspection that was under way while
-// something newer became known changes nothing that was known later.
+// TestOldAnswersLose checks that a slow listing or inspection does not overwrite newer
+// observations.
 func TestOldAnswersLose(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("ends")...)
@@ -335,8 +335,7 @@ func TestOldAnswersLose(t *testing.T) {
 	})
 }
 
-// TestReportsOnce: what the cluster took is not reported again while this
-// node's own state has yet to learn of it.
+// TestReportsOnce checks that an accepted report is not sent again while the local state lags.
 func TestReportsOnce(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.mu.Lock()
@@ -355,8 +354,7 @@ func TestReportsOnce(t *testing.T) {
 	})
 }
 
-// TestIdle: with nothing to do the engine is not asked anything and the
-// cluster is not told anything (guarantee G8).
+// TestIdle checks that an idle agent makes no engine calls and sends no reports (guarantee G8).
 func TestIdle(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a", "b", "c")...)
@@ -370,15 +368,14 @@ func TestIdle(t *testing.T) {
 	})
 }
 
-// TestNotReady: before the state is current nothing is touched, whatever it
-// says.
+// TestNotReady checks that the agent changes nothing until the state is current.
 func TestNotReady(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)
 		w.pass(time.Second)
 		w.kill()
 		w.ready = make(chan struct{})
-		w.state.drop("a") // an old snapshot knew nothing of it
+		w.state.drop("a") // an old snapshot lacks the replica
 		w.start()
 		w.pass(time.Minute)
 		if n := len(w.engine.containers); n != 1 {
@@ -392,8 +389,8 @@ func TestNotReady(t *testing.T) {
 	})
 }
 
-// TestManyStartsAreBounded: not more containers are made and started at a time
-// than there are workers, and shared things are prepared once.
+// TestManyStartsAreBounded checks that concurrent starts are limited to Config.Workers, and that
+// their image is resolved only once.
 func TestManyStartsAreBounded(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, shop("1", 12), nil))
@@ -413,7 +410,7 @@ func TestManyStartsAreBounded(t *testing.T) {
 		w.pass(time.Second)
 		for what, want := range map[string]int{
 			"engine  image": 1, "engine  create": 12, "engine  inspect": 12,
-			// The third round waits long enough for that to be told.
+			// The third round waits long enough for its transient phases to be reported.
 			"Preparing": 8, "Starting": 4,
 		} {
 			if n := w.log.count(what); n > want {
@@ -423,8 +420,7 @@ func TestManyStartsAreBounded(t *testing.T) {
 	})
 }
 
-// TestLoopPrunesVolumes takes a volume from its first use to its end, which is
-// audited.
+// TestLoopPrunesVolumes follows a volume from its creation to its audited removal.
 func TestLoopPrunesVolumes(t *testing.T) {
 	play(t, []scenario{{"prune", func(w *world) {
 		w.state.mu.Lock()
@@ -447,8 +443,8 @@ func TestLoopPrunesVolumes(t *testing.T) {
 	}}})
 }
 
-// TestOneContainerOfAName: a start replaced a container, and nobody has heard yet that the
-// old one is gone.
+// TestOneContainerOfAName covers a start that replaced a container whose destroy event has not
+// arrived yet.
 func TestOneContainerOfAName(t *testing.T) {
 	old, next := containerOf(recorded()), containerOf(recorded())
 	old.Status, next.ID = StatusCreated, "c-next"

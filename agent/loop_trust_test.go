@@ -7,7 +7,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestLoopTrust assigns what was not accepted (guarantee G1).
+// TestLoopTrust assigns replicas that this node has not accepted (guarantee G1).
 func TestLoopTrust(t *testing.T) {
 	evil := func() cluster.Replica {
 		r := assigned("a")[0]
@@ -16,7 +16,7 @@ func TestLoopTrust(t *testing.T) {
 	}
 	play(t, []scenario{
 		{"not-accepted", func(w *world) {
-			w.pass(time.Second) // its node's state is reported
+			w.pass(time.Second) // let the node status be reported first
 			w.state.assign(evil())
 			w.pass(time.Second)
 			w.expect("a=Rejected")
@@ -27,7 +27,7 @@ func TestLoopTrust(t *testing.T) {
 			r := assigned("a")[0]
 			r.Revision, r.CreateIndex = rev2, 8
 			w.state.assign(r)
-			w.pass(time.Hour) // however long it takes to judge the claim
+			w.pass(time.Hour) // verification may take arbitrarily long
 			w.expect("a=Assigned")
 			v := accepted(rev2, shop("1", 1), nil)
 			v.Claim = 1
@@ -43,7 +43,7 @@ func TestLoopTrust(t *testing.T) {
 			w.pass(time.Minute)
 			w.expect("a=Assigned")
 			v := accepted(rev1, shop("1", 3), nil)
-			v.Claim = 1 // judged, and refused
+			v.Claim = 1 // the claim was verified and refused
 			w.state.accept(v)
 			w.pass(time.Second)
 			w.expect("a=Rejected")
@@ -60,8 +60,8 @@ func TestLoopTrust(t *testing.T) {
 	})
 }
 
-// TestBlamedOnce: a leader is blamed once for a replica and a reason, however
-// often it assigns it again.
+// TestBlamedOnce checks that misbehaviour is reported once per replica and reason, however often
+// the leader repeats the assignment.
 func TestBlamedOnce(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		for range 3 {
@@ -89,8 +89,8 @@ func TestBlamedOnce(t *testing.T) {
 	})
 }
 
-// TestLoopReturningNode: while a node was away, its replicas were given to
-// others. It stops what runs, and gives up what it was about to start.
+// TestLoopReturningNode checks that a node whose replicas were replaced during its absence stops
+// their containers and cancels their starts.
 func TestLoopReturningNode(t *testing.T) {
 	lose := func(w *world, ids ...string) {
 		for _, id := range ids {
@@ -106,7 +106,7 @@ func TestLoopReturningNode(t *testing.T) {
 			w.expect("a=Running b=Running c=Running")
 			w.kill()
 			lose(w, "a", "b")
-			w.state.drop("b") // the scheduler has forgotten this one already
+			w.state.drop("b") // the scheduler has already deleted this record
 			w.start()
 			w.pass(5 * time.Second)
 			w.expect("a=Lost c=Running")
@@ -129,7 +129,7 @@ func TestLoopReturningNode(t *testing.T) {
 		{"another-machine-of-that-name", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
 			w.pass(time.Second)
-			w.kill() // and its data directory is gone; the engine runs on
+			w.kill() // the data directory is lost, but the engine keeps running
 			lose(w, "a", "b")
 			w.state.drop("b")
 			w.start()

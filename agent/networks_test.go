@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// twoNetworks is a view of shop with a second service on a network of its own.
+// twoNetworks returns a view of shop with a second service on its own network.
 func twoNetworks() *cluster.View {
 	d := shop("1", 3)
 	d.Networks = append(d.Networks, desired.Network{Name: "back"})
@@ -31,9 +31,8 @@ func dbReplica(id string) cluster.Replica {
 	return r
 }
 
-// TestLoopGate: nothing is created while the mesh holds a network closed, the
-// reason is told, other networks are not held up, and what runs or ends neither
-// (guarantee G6).
+// TestLoopGate checks guarantee G6. While a network is not ready, its replicas create no containers
+// and report why. Other networks, running containers and stops are unaffected.
 func TestLoopGate(t *testing.T) {
 	shut := func(w *world, why string) {
 		w.gate.set("closed: "+why, func() { w.gate.closed["jaco_shop_default"] = why })
@@ -110,7 +109,7 @@ func TestLoopGate(t *testing.T) {
 	})
 }
 
-// TestGateUnasked: what has no network of the mesh does not ask it.
+// TestGateUnasked checks that a replica without a mesh network does not wait for the mesh.
 func TestGateUnasked(t *testing.T) {
 	for name, change := range map[string]func(*desired.Deployment){
 		"the node's network": func(d *desired.Deployment) {
@@ -146,7 +145,7 @@ func TestGateUnasked(t *testing.T) {
 	}
 }
 
-// TestExternalMissing: a network that nobody makes is waited for.
+// TestExternalMissing checks that a replica waits for a missing external network.
 func TestExternalMissing(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		d := shop("1", 1)
@@ -164,8 +163,8 @@ func TestExternalMissing(t *testing.T) {
 	})
 }
 
-// TestBridgesFill: a container goes to the first bridge with room, and waits when
-// there is none, until one ends.
+// TestBridgesFill checks that a container gets the first bridge with a free address, and waits if
+// all are full.
 func TestBridgesFill(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		second := cluster.SliceNetwork("jaco_shop_default", 2)
@@ -217,8 +216,8 @@ func TestBridgesFill(t *testing.T) {
 	})
 }
 
-// TestInternalPublishesNothing: the engine gets the ports of a container only where one of
-// its networks leads outside.
+// TestInternalPublishesNothing checks that ports are published only if the container has a network
+// that is not internal.
 func TestInternalPublishesNothing(t *testing.T) {
 	for name, c := range map[string]struct {
 		back bool // the second network is internal
@@ -247,7 +246,7 @@ func TestInternalPublishesNothing(t *testing.T) {
 	}
 }
 
-// TestAttachments: which networks are the mesh's.
+// TestAttachments checks which networks count as mesh networks.
 func TestAttachments(t *testing.T) {
 	owner := &desired.Deployment{Name: "owner", Networks: []desired.Network{{Name: "shared", Engine: "common"}, {Name: "lan", Engine: "lan", External: true}}}
 	d := &desired.Deployment{Name: "shop", Networks: []desired.Network{
@@ -278,8 +277,8 @@ func TestAttachments(t *testing.T) {
 	}
 }
 
-// TestDiffSlices: a container may be on any one bridge of a network, and on no
-// other.
+// TestDiffSlices checks that a container may use any single bridge of its network, and that any
+// other attachment is drift.
 func TestDiffSlices(t *testing.T) {
 	at := func(names ...string) func(*Container) {
 		return func(c *Container) {
@@ -322,8 +321,8 @@ func TestDiffSlices(t *testing.T) {
 	})
 }
 
-// TestWaitIsNoAttempt: a replica that waited for the mesh is not slower to try
-// again when something else fails.
+// TestWaitIsNoAttempt checks that waiting for the mesh does not increase the backoff of later
+// failures.
 func TestWaitIsNoAttempt(t *testing.T) {
 	l := idleLoop(t)
 	start := action{kind: actStart, key: "a"}
@@ -339,8 +338,8 @@ func TestWaitIsNoAttempt(t *testing.T) {
 	}
 }
 
-// TestRooms: what was chosen counts until its start is over, what was seen until
-// it ends, and a replica never counts against itself.
+// TestRooms checks that a reservation lasts until its start ends, that a container counts until it
+// exits, and that a replica never blocks itself.
 func TestRooms(t *testing.T) {
 	r := newRooms()
 	at := []attachment{{network: "n", managed: true}}

@@ -9,9 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestStateFromABackup: a node whose data directory was restored knows nothing of
-// what was deployed later. It leaves that alone, and starts nothing beside it, until
-// the state has caught up.
+// TestStateFromABackup restores a state that lacks the running revision. The agent must not stop or
+// start anything until the state has caught up.
 func TestStateFromABackup(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)

@@ -52,7 +52,7 @@ func TestReadPressure(t *testing.T) {
 	}
 }
 
-// TestPressureGauge: what was read counts for a few seconds, and no longer.
+// TestPressureGauge checks that a reading is cached for exactly pressureAge.
 func TestPressureGauge(t *testing.T) {
 	proc := fstest.MapFS{"pressure/cpu": {Data: []byte("some avg10=1\n")}, "pressure/memory": {Data: []byte("some avg10=2\n")}}
 	var gauge PressureGauge
@@ -70,8 +70,7 @@ func TestPressureGauge(t *testing.T) {
 	read(pressureAge, 50)
 }
 
-// TestPressureUnknown: a kernel that does not tell is no error; one that does
-// not let itself be read is.
+// TestPressureUnknown checks that a kernel without PSI is not an error, but an unreadable file is.
 func TestPressureUnknown(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -89,7 +88,7 @@ func TestPressureUnknown(t *testing.T) {
 	}
 }
 
-// failingFS opens nothing.
+// failingFS fails every Open with err.
 type failingFS struct{ err error }
 
 func (f failingFS) Open(name string) (fs.File, error) {

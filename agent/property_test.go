@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// drawInput draws what a node may face, lies of its leader included.
+// drawInput generates a random input for diff, including assignments from a dishonest leader.
 func drawInput(t *rapid.T) *input {
 	in := &input{
 		cluster: testCluster, now: noon, rejectAfter: 30 * time.Second,
@@ -63,8 +63,8 @@ func drawInput(t *rapid.T) *input {
 	return in
 }
 
-// drawVolumes puts volumes on the node, some of them given up. The deployment
-// shop declares one named data.
+// drawVolumes adds random volumes to the node, some of which were given up. The deployment shop
+// declares only "data".
 func drawVolumes(t *rapid.T, in *input) {
 	in.volumes = map[string]Volume{}
 	for _, name := range []string{"data", "old", "older"} {
@@ -86,10 +86,10 @@ func drawDeployment(t *rapid.T) *desired.Deployment {
 	return d
 }
 
-// TestDiffKeepsItsRules: whatever a leader assigns and whatever an engine
-// shows, nothing starts that this node did not accept, nothing is touched
-// without a view, one action a replica, no more new starts than may run, and
-// what runs as it was assigned is left alone.
+// TestDiffKeepsItsRules checks the invariants of diff on random inputs:
+//   - Only accepted specs start, within the replica limit.
+//   - There are no actions without a view, and at most one per replica.
+//   - The container of an active assignment is never removed.
 func TestDiffKeepsItsRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t)
@@ -144,7 +144,7 @@ func TestDiffKeepsItsRules(t *testing.T) {
 	})
 }
 
-// checkRemoval wants a reason for every removal.
+// checkRemoval fails if a removes the container of an active assignment.
 func checkRemoval(t *rapid.T, in *input, a action) {
 	for _, r := range in.assigned {
 		if r.ID != a.container.Labels[LabelReplica] || a.container.Labels[LabelSpec] != r.SpecHash {

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// idleLoop is a loop that nobody runs: tests give it messages.
+// idleLoop returns a loop that is not running, so that a test can pass it messages directly.
 func idleLoop(t *testing.T) *loop {
 	t.Helper()
 	a := &Agent{cfg: DefaultConfig("node-1", testCluster), Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
@@ -24,7 +24,7 @@ func idleLoop(t *testing.T) *loop {
 	return l
 }
 
-// known renders what the loop knows of containers.
+// known formats the loop's known containers.
 func (l *loop) known() string {
 	var out []string
 	for _, id := range sortedKeys(l.containers) {
@@ -33,8 +33,8 @@ func (l *loop) known() string {
 	return strings.Join(out, " ")
 }
 
-// TestReceiveOrder: whatever order answers and events arrive in, the newest
-// look wins, and what is gone stays gone.
+// TestReceiveOrder checks that the newest observation wins in any order of arrival, and that
+// removed containers do not reappear.
 func TestReceiveOrder(t *testing.T) {
 	at := func(s int) time.Time { return noon.Add(time.Duration(s) * time.Second) }
 	c := func(status Status) *Container {
@@ -82,8 +82,8 @@ func TestReceiveOrder(t *testing.T) {
 	}
 }
 
-// TestLateCreate: a container that an event names while its start gives up is
-// looked at when the start has ended.
+// TestLateCreate checks that a container created by a cancelled start is inspected once the start
+// has ended.
 func TestLateCreate(t *testing.T) {
 	l := idleLoop(t)
 	l.update("a", func(m *memory) { m.busy = actStart })
@@ -97,8 +97,8 @@ func TestLateCreate(t *testing.T) {
 	}
 }
 
-// TestEndDuringAction: a container that ends after an action looked at it, and before it says
-// so, is looked at again.
+// TestEndDuringAction checks that a container is inspected again if it exits between an action's
+// inspection and the action's result.
 func TestEndDuringAction(t *testing.T) {
 	for _, kind := range []actionKind{actStart, actCheck, actRecheck} {
 		l := idleLoop(t)
@@ -119,8 +119,8 @@ func TestEndDuringAction(t *testing.T) {
 	}
 }
 
-// TestCancelledByTheEngine has an action that nobody gave up wait before it is tried again,
-// whatever its error says.
+// TestCancelledByTheEngine checks that an action that the loop did not cancel gets a backoff, even
+// if its error is context.Canceled.
 func TestCancelledByTheEngine(t *testing.T) {
 	for _, givenUp := range []bool{false, true} {
 		l := idleLoop(t)
@@ -131,8 +131,8 @@ func TestCancelledByTheEngine(t *testing.T) {
 	}
 }
 
-// TestEngineBackRetriesAtOnce: what failed while the engine was away does not
-// sit out its back-off.
+// TestEngineBackRetriesAtOnce checks that backoffs are reset when the engine becomes reachable
+// again.
 func TestEngineBackRetriesAtOnce(t *testing.T) {
 	l := idleLoop(t)
 	l.update("a", func(m *memory) { m.failed, m.tries, m.retryAt = actStart, 9, noon.Add(time.Hour) })
@@ -215,8 +215,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestNodeStateHoldsUpNothing: a cluster that does not know this node yet still
-// hears of its replicas.
+// TestNodeStateHoldsUpNothing checks that replica reports are sent even while the cluster refuses
+// the node's status.
 func TestNodeStateHoldsUpNothing(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.mu.Lock()

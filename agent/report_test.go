@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// reportCounter takes every report, and writes none.
+// reportCounter accepts and counts reports without applying them.
 type reportCounter struct {
 	Reporter
 	taken atomic.Int64
@@ -23,9 +23,9 @@ func (c *reportCounter) Report(context.Context, *cluster.ReportReplicas) error {
 	return nil
 }
 
-// TestReportThatTheStateLacksIsSentAgain: a leader that lies can make a replica anew under its
-// old ID, and a node whose engine hangs does not see it gone in between. Its end would never be
-// told again, and its deployment never be whole (seed 2421 of the simulator).
+// TestReportThatTheStateLacksIsSentAgain covers a dishonest leader that recreates a replica with
+// its old ID while the node's engine hangs, so that the node misses the deletion. Without a resend,
+// the deployment would never converge (simulator seed 2421).
 func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 	for _, phase := range []cluster.Phase{cluster.Rejected, cluster.Healthy} {
 		t.Run(string(phase), func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 				}
 				taken := func(after time.Duration, n int64, when string) {
 					t.Helper()
-					<-time.After(after) // virtual
+					<-time.After(after) // virtual time
 					synctest.Wait()
 					if got := leader.taken.Load(); got != n {
 						t.Fatalf("%s: %d reports, want %d", when, got, n)

@@ -212,7 +212,8 @@ func TestRestoreRefusesDriverOptions(t *testing.T) {
 	})
 }
 
-// TestMoveKeepsLiveData has the leader record a move onto a volume that this node never handed on.
+// TestMoveKeepsLiveData records a move onto a volume whose data was never moved away from this
+// node.
 func TestMoveKeepsLiveData(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		refused := func(want string) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// fakeLogFiles keep logs in memory.
+// fakeLogFiles implements LogFiles in memory.
 type fakeLogFiles struct {
 	mu     sync.Mutex // guards the fields below
 	saved  map[string][]LogLine
@@ -72,14 +72,14 @@ func (f *fakeLogFiles) Prune() error {
 	return nil
 }
 
-// saveLogs has the agent go on with a place for logs.
+// saveLogs restarts the agent with log saving enabled.
 func (w *world) saveLogs() {
 	w.kill()
 	w.saved = newFakeLogFiles()
 	w.start()
 }
 
-// texts are the lines that were saved of a container.
+// texts returns a container's saved lines, joined with "|".
 func (f *fakeLogFiles) texts(container string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -90,8 +90,8 @@ func (f *fakeLogFiles) texts(container string) string {
 	return strings.Join(texts, "|")
 }
 
-// TestLogsAreSaved: whatever a container wrote until its end is kept when it is removed, whether
-// it was stopped or ended by itself, and is found by its replica.
+// TestLogsAreSaved checks that the logs of stopped and crashed containers are saved on removal, and
+// can be read by replica.
 func TestLogsAreSaved(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.saveLogs()
@@ -125,8 +125,7 @@ func TestLogsAreSaved(t *testing.T) {
 	})
 }
 
-// TestRemovalDoesNotWaitForLogs: a log that the engine cannot read, or never ends to read, is
-// lost, and the replica stops all the same.
+// TestRemovalDoesNotWaitForLogs checks that a replica stops even if reading its log fails or hangs.
 func TestRemovalDoesNotWaitForLogs(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.saveLogs()
@@ -147,7 +146,8 @@ func TestRemovalDoesNotWaitForLogs(t *testing.T) {
 	})
 }
 
-// longLog is how many lines writeLongLogs gives each. The engine hands them out in 5 s.
+// longLog is the number of lines that writeLongLogs gives each replica. The engine takes 5 s to
+// send them.
 const longLog = 20 * saveTail
 
 func (w *world) writeLongLogs(ids ...string) {
@@ -163,7 +163,7 @@ func (w *world) writeLongLogs(ids ...string) {
 	})
 }
 
-// expectSaved wants the last n lines of a long log.
+// expectSaved checks that exactly the last n lines of a long log were saved.
 func (w *world) expectSaved(id string, n int) {
 	w.t.Helper()
 	got := strings.Split(w.saved.texts(id+"-c"), "|")
@@ -181,8 +181,8 @@ func (w *world) expectNoContainers() {
 	}
 }
 
-// TestLongLogsHoldNobodyUp: the next container on a volume waits for the removal, after a stop as
-// after a crash. That waits neither for a long log nor for those of others.
+// TestLongLogsHoldNobodyUp checks that long logs do not delay the removal of any container, because
+// the next container on a volume waits for that removal.
 func TestLongLogsHoldNobodyUp(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.saveLogs()
@@ -208,8 +208,8 @@ func TestLongLogsHoldNobodyUp(t *testing.T) {
 	})
 }
 
-// TestEndOfLongLogStays: where the whole does not come, its beginning does not take the place of
-// its end.
+// TestEndOfLongLogStays checks that an interrupted read of a long log does not replace the saved
+// tail.
 func TestEndOfLongLogStays(t *testing.T) {
 	for name, interrupt := range map[string]func(*world){
 		"the engine ends it with the container": func(w *world) {

@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// fakeKeys has the key of the fixtures of package sops, unless err is set.
+// fakeKeys returns the same key for every unit, or err if it is set.
 type fakeKeys struct {
 	mu    sync.Mutex // guards the fields below
 	err   error
@@ -51,7 +51,7 @@ func (f *fakeKeys) set(key Key, err error) {
 	f.key, f.err = key, err
 }
 
-// fakeFiles is a tmpfs in memory.
+// fakeFiles implements SecretFiles and LineFiles with a map.
 type fakeFiles struct {
 	mu   sync.Mutex // guards the fields below
 	err  error
@@ -113,7 +113,7 @@ func (h *fakeHandle) Pull(ctx context.Context, reference string, account *Accoun
 
 const fixtures = "../desired/sops/testdata/"
 
-// fixtureKey opens the fixtures of package sops.
+// fixtureKey returns the key for the test fixtures of package sops.
 func fixtureKey(t *testing.T) *identity.UnitKey {
 	t.Helper()
 	text, err := os.ReadFile(fixtures + "identity.txt")
@@ -198,8 +198,8 @@ func TestSecretsReachTheContainer(t *testing.T) {
 	})
 }
 
-// TestSecretsOfOthers has a replica whose files are not for it, or not as they
-// were: it has failed, and says why.
+// TestSecretsOfOthers checks that a replica fails with a reason if its secret was modified or is
+// encrypted to another recipient.
 func TestSecretsOfOthers(t *testing.T) {
 	recipient := fixtureKey(t).Recipient()
 	altered := encrypted(t, "good/dotenv/db.sops.env")
@@ -241,8 +241,8 @@ func TestSecretsOfOthers(t *testing.T) {
 	}
 }
 
-// TestSecretsHaveToWait has nobody who gives the key, or no tmpfs: the replica
-// starts when there is, and what runs goes on.
+// TestSecretsHaveToWait checks that a replica waits while the key or the tmpfs is unavailable, and
+// that running replicas are unaffected.
 func TestSecretsHaveToWait(t *testing.T) {
 	for name, test := range map[string]struct {
 		fail, mend func(w *world, key Key)
@@ -277,7 +277,7 @@ func TestSecretsHaveToWait(t *testing.T) {
 	}
 }
 
-// TestSecretsAreSweptUp begins with what a killed process left.
+// TestSecretsAreSweptUp checks that secret files left by a killed process are removed.
 func TestSecretsAreSweptUp(t *testing.T) {
 	inSecretWorld(t, withFile(t, "good/dotenv/db.sops.env"), func(w *world) {
 		w.state.assign(assigned("a")...)
@@ -321,7 +321,7 @@ func TestPullAccount(t *testing.T) {
 	})
 }
 
-// armored is an age file as cluster.yaml has it.
+// armored encrypts text to an ASCII-armored age file, as used in cluster.yaml.
 func armored(t *testing.T, key *identity.UnitKey, text string) string {
 	t.Helper()
 	r, err := age.ParseX25519Recipient(key.Recipient())

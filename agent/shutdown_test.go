@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestStopAll turns a machine off and on: what ended with it did not end by itself, whatever
-// its exit status is.
+// TestStopAll simulates a reboot. Containers that the shutdown stopped must not count as
+// successful, even with exit code 0.
 func TestStopAll(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		for i, id := range []string{"a", "b", "c"} {

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// neighbours are 20 replicas of shop and one of blog.
+// neighbours accepts the deployments shop and blog, and assigns 20 replicas of shop.
 func (w *world) neighbours() {
 	blog := shop("1", 2)
 	blog.Name, blog.Networks, blog.Services[0].Container.Networks = "blog", nil, nil
@@ -28,8 +28,8 @@ func (w *world) blog(id string, slot int) {
 	w.state.assign(r)
 }
 
-// TestSlowStopsHoldUpNobody: while the containers of one deployment take their time to end,
-// those of another come and go.
+// TestSlowStopsHoldUpNobody checks that slow stops in one deployment do not delay another
+// deployment.
 func TestSlowStopsHoldUpNobody(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.neighbours()
@@ -61,7 +61,8 @@ func TestSlowStopsHoldUpNobody(t *testing.T) {
 	})
 }
 
-// TestHangingStartsHoldUpNobody: the same of containers that the engine hangs on.
+// TestHangingStartsHoldUpNobody checks that hanging starts in one deployment do not block another
+// deployment.
 func TestHangingStartsHoldUpNobody(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("starts of shop hang", func() {

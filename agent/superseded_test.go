@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// revisions is a view of shop with four of them. The n-th has the hash n, the spec hash-n, and
-// came with claim n at raft index 10 n.
+// revisions returns a view of shop with four revisions. Revision n has the hash n and the spec
+// hash-n, and came from claim n at raft index 10*n.
 func revisions(change func(n byte, a *cluster.Accepted)) *cluster.View {
 	var newest *cluster.Accepted
 	for n := byte(1); n <= 4; n++ {
@@ -39,7 +39,7 @@ func TestSuperseded(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		change    func(byte, *cluster.Accepted)
-		converged []byte // what the state says, one after the other
+		converged []byte // the successive converged revisions in the state
 		revision  byte
 		index     uint64
 		want      cluster.Phase
@@ -73,7 +73,8 @@ func TestSuperseded(t *testing.T) {
 	}
 }
 
-// TestSupersededRunsOn: what runs is not ended for its age (guarantee G5).
+// TestSupersededRunsOn checks that a running replica is not stopped because its revision is old
+// (guarantee G5).
 func TestSupersededRunsOn(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)

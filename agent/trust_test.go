@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// unknown is an assignment of a spec that no revision has, and rejected what
-// becomes of it.
+// unknown returns an assignment whose spec is in no revision. The constant rejected is its expected
+// plan.
 func unknown(phase cluster.Phase) cluster.Replica {
 	r := replica("a", phase)
 	r.Revision, r.SpecHash = rev2, "hash-evil"
@@ -22,8 +22,8 @@ const rejected = `
 	outcome a Rejected "this node accepted no such spec: hash-evil of shop/web at 020000000000" event=leader-misbehaviour
 	report a Rejected "this node accepted no such spec: hash-evil of shop/web at 020000000000"`
 
-// TestDiffStartsOnlyWhatIsAccepted holds G1 in the diff: no assignment, however
-// it is made, starts anything that the view does not hold.
+// TestDiffStartsOnlyWhatIsAccepted checks guarantee G1 in diff: no assignment can start a spec that
+// is not in the view.
 func TestDiffStartsOnlyWhatIsAccepted(t *testing.T) {
 	checkPlans(t, []diffCase{
 		{"no view: nothing is started", func(s *scene) {
@@ -96,8 +96,8 @@ func TestDiffStartsOnlyWhatIsAccepted(t *testing.T) {
 	})
 }
 
-// TestDiffBlamesForWhatIsWrong: what an honest leader may have assigned before
-// this node accepted more is refused in silence.
+// TestDiffBlamesForWhatIsWrong checks that a rejection counts as misbehaviour only if an honest
+// leader could not have made the assignment.
 func TestDiffBlamesForWhatIsWrong(t *testing.T) {
 	checkPlans(t, []diffCase{
 		{"the claim that may have brought it was refused for its time", func(s *scene) {
@@ -150,7 +150,7 @@ func TestDiffBlamesForWhatIsWrong(t *testing.T) {
 	})
 }
 
-// crowd assigns replicas of shop/web, one a slot.
+// crowd assigns n replicas of shop/web, one per slot.
 func crowd(s *scene, n int) {
 	for i := range n {
 		r := replica(string(rune('a'+i)), cluster.Assigned)
@@ -159,7 +159,7 @@ func crowd(s *scene, n int) {
 	}
 }
 
-// elsewhere is the n-th replica on another node, assigned at an index.
+// elsewhere adds a replica on another node, with the given slot and creation index.
 func elsewhere(s *scene, slot int, index uint64) {
 	r := replica("x"+string(rune('0'+slot)), cluster.Running)
 	r.Node, r.Slot, r.CreateIndex = "node-2", slot, index
@@ -332,8 +332,8 @@ func TestDiffBoundsSlotsAndModes(t *testing.T) {
 	})
 }
 
-// TestDiffReturningNode: a node that comes back stops what was given to others
-// meanwhile, and does not go on with what it was about to start.
+// TestDiffReturningNode checks that a returning node stops the replicas that were replaced in its
+// absence, and cancels their starts.
 func TestDiffReturningNode(t *testing.T) {
 	lost := func(id string) cluster.Replica {
 		r := recorded()
@@ -411,8 +411,8 @@ func TestDiffReturningNode(t *testing.T) {
 	})
 }
 
-// TestSpecOf: the label of a container names the accepted revision that the
-// assignment names, when that one has the spec, and a true one otherwise.
+// TestSpecOf checks that specOf returns the assignment's revision if that has the spec, and
+// otherwise the newest revision that has it.
 func TestSpecOf(t *testing.T) {
 	old := accepted(rev1, shop("1", 1), nil).Deployments["shop"]
 	v := accepted(rev2, shop("1", 3), old) // scaled: the same spec in both

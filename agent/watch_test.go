@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestRemovalFails replaces a replica whose container somebody removed, and the engine could
-// not: nothing but another look tells.
+// TestRemovalFails covers a manual removal that the engine fails to complete. There is no event for
+// that, so only a repeated inspection detects it.
 func TestRemovalFails(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		inWorld(t, "", func(w *world) {
@@ -36,8 +36,8 @@ func TestRemovalFails(t *testing.T) {
 	}
 }
 
-// TestStartIsLookedAfter ends a replica when it is told to, although nobody could look at
-// first what its start had left.
+// TestStartIsLookedAfter checks that a replica reaches the right phase even if the inspection after
+// its start fails or is slow.
 func TestStartIsLookedAfter(t *testing.T) {
 	broken := fmt.Errorf("EOF: %w", ErrUnavailable)
 	t.Run("connections break", func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestStartIsLookedAfter(t *testing.T) {
 			w.pass(10 * time.Millisecond)
 			w.gate.set("closes after all", func() { w.gate.closed["jaco_shop_default"] = "its firewall is being made" })
 			w.engine.set("answers travel slowly", func() { w.engine.lag["inspect"] = time.Second })
-			w.pass(time.Second) // made, but not started
+			w.pass(time.Second) // created, but not started
 			w.state.stop("a")
 			w.pass(100 * time.Millisecond)
 			w.engine.by("docker rm", "a", func(c *fakeContainer) { w.engine.removeLocked(c.ID) })
@@ -102,7 +102,7 @@ func TestStartIsLookedAfter(t *testing.T) {
 	})
 }
 
-// TestEngineHangs: a replica that ended while the engine did not answer is known for one soon after.
+// TestEngineHangs checks that an exit during an engine hang is detected soon after the hang ends.
 func TestEngineHangs(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)
@@ -116,8 +116,8 @@ func TestEngineHangs(t *testing.T) {
 	})
 }
 
-// TestSlowVolumes hears of containers while a listing of volumes takes its time, and believes
-// no listing that is older than what was heard.
+// TestSlowVolumes checks that a slow volume listing neither delays container events nor overwrites
+// newer volume events.
 func TestSlowVolumes(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		old := Volume{Name: "jaco_shop_old", Labels: map[string]string{LabelCluster: testCluster, LabelDeployment: "shop", LabelVolume: "old"}}
@@ -143,8 +143,8 @@ func TestSlowVolumes(t *testing.T) {
 	})
 }
 
-// TestEngineHangsOnce: what runs only once is not given up for an engine that does not answer for
-// a while, and is started once.
+// TestEngineHangsOnce checks that a replica that will not be restarted survives a temporary engine
+// hang, and starts exactly once.
 func TestEngineHangsOnce(t *testing.T) {
 	for _, op := range []string{"create", "start"} {
 		for condition, want := range map[desired.RestartCondition]string{desired.RestartAny: "a=Failed", desired.RestartNone: "a=Running"} {

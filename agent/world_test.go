@@ -16,7 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// world is a cluster of one node in virtual time.
+// world is a one-node test cluster in virtual time. Changes to its optional dependencies take
+// effect at the next start.
 type world struct {
 	t       *testing.T
 	log     *journal
@@ -26,28 +27,28 @@ type world struct {
 	state   *fakeState
 	keys    *fakeKeys
 	files   *fakeFiles
-	written *fakeFiles // the last ones of containers
+	written *fakeFiles // the last lines of containers
 	saved   *fakeLogFiles
 	mounted *checkout.Directory
 	ready   chan struct{}
-	images  Images              // with pulled, of the agents that are started from now on
-	pulled  PulledImages        // both nil: they remove none
-	archive *fakeArchive        // likewise; nil: there are no backups
-	copies  *fakeCopies         // likewise; nil: no volume comes here
-	whole   *fakeCluster        // likewise; nil: the node has no part of the cluster's state
-	contact *fakeContact        // likewise; nil: nobody knows of one
-	wrap    func(Engine) Engine // likewise; nil: the agent uses the fake engine directly
-	agent   *Agent              // that was started last
+	images  Images              // optional
+	pulled  PulledImages        // optional
+	archive *fakeArchive        // optional
+	copies  *fakeCopies         // optional
+	whole   *fakeCluster        // optional
+	contact *fakeContact        // optional
+	wrap    func(Engine) Engine // optional; wraps the fake engine
+	agent   *Agent              // the most recently started agent
 	coming  func(*cluster.ImageBeat)
-	// requested verifies tags for the agents that are started from now on; nil refuses all.
+	// requested verifies tags. If it is nil, all tags are refused.
 	requested func(*cluster.RunRequest) error
-	// turnedOff is what the next one is told of the machine's last end.
+	// turnedOff is passed to the next agent as Deps.TurnedOff.
 	turnedOff []string
-	kill      func() // the agent that runs, as kill -9 does; nil when none does
+	kill      func() // kills the running agent, like kill -9; nil if none is running
 }
 
-// inWorld runs a scenario with an agent that is up, and compares what was
-// printed with a golden file unless its name is empty.
+// inWorld runs a scenario with a running agent. Unless name is empty, it compares the journal with
+// the golden file of that name.
 func inWorld(t *testing.T, name string, scenario func(w *world)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
@@ -78,7 +79,7 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 	})
 }
 
-// start brings up a new process.
+// start starts a new agent, as a new process would.
 func (w *world) start() {
 	handle := &fakeHandle{fakeEngine: w.engine, dead: make(chan struct{})}
 	deps := Deps{Engine: handle, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic,
@@ -120,13 +121,13 @@ func (w *world) start() {
 	}
 }
 
-// pass lets virtual time go by.
+// pass advances virtual time.
 func (w *world) pass(d time.Duration) {
-	<-time.After(d) // virtual
+	<-time.After(d)
 	synctest.Wait()
 }
 
-// phases renders what the state records of all replicas.
+// phases formats the recorded phases of all replicas.
 func (w *world) phases() string {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()

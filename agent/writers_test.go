@@ -14,7 +14,7 @@ import (
 
 const engineNamed = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
-// onData is shop with services that each mount the volume data.
+// onData returns shop with the given services, which all mount the volume "data".
 func onData(services ...string) *desired.Deployment {
 	d := shop("1", 1)
 	web := d.Services[0]
@@ -28,14 +28,14 @@ func onData(services ...string) *desired.Deployment {
 	return d
 }
 
-// of is the assignment of a service's slot.
+// of returns an assignment for a service's slot.
 func of(service, id string, slot int) cluster.Replica {
 	r := replica(id, cluster.Assigned)
 	r.Service, r.Slot = service, slot
 	return r
 }
 
-// runs puts a container that runs on a volume into the engine.
+// runs adds a running container with the given mounts to the engine.
 func (f *fakeEngine) runs(name string, labels map[string]string, mounts ...Mount) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -54,7 +54,7 @@ func (f *fakeEngine) runs(name string, labels map[string]string, mounts ...Mount
 
 func (w *world) reason(id string) string { return w.state.get(id).Reason }
 
-// alone checks that no two containers wrote to a volume at a time.
+// alone checks that no volume ever had two writers at once.
 func (w *world) alone() {
 	w.t.Helper()
 	w.engine.mu.Lock()
@@ -68,15 +68,15 @@ func labelsOf(clusterID, service, id string) map[string]string {
 	return map[string]string{LabelCluster: clusterID, LabelDeployment: "shop", LabelService: service, LabelSlot: "1", LabelReplica: id, LabelSpec: "hash-1"}
 }
 
-// TestOneWriter starts nothing beside a container that may write to the same volume,
-// whoever made that one, and says what it waits for.
+// TestOneWriter checks that a replica waits, with a reason, while any other container can write to
+// its volume.
 func TestOneWriter(t *testing.T) {
 	data := Mount{Volume: "jaco_shop_data", Target: "/data", Writable: true}
 	tests := map[string]struct {
 		labels map[string]string
 		mount  Mount
-		want   string // the reason; "" when the replica starts beside it
-		ends   bool   // by itself
+		want   string // the reason, or "" if the replica starts without help
+		ends   bool   // the agent removes the other container
 	}{
 		"made by hand":       {nil, data, "volume jaco_shop_data is in use by container other, which JACO did not make: stop that (docker stop other)", false},
 		"an earlier cluster": {labelsOf("old", "db", "x"), data, "volume jaco_shop_data is in use by container other of another cluster, old: stop that (docker stop other)", false},
@@ -108,8 +108,8 @@ func TestOneWriter(t *testing.T) {
 	}
 }
 
-// TestSuccessorOnPath starts a replica beside the one whose place it takes, on the same path
-// of the node, where updates start first: the old one ends only once the new one serves.
+// TestSuccessorOnPath checks that a replica may share a host path with its predecessor in a
+// start-first update, where the predecessor stops only after the new replica is serving.
 func TestSuccessorOnPath(t *testing.T) {
 	for order, want := range map[desired.Order]string{desired.StartFirst: "a=Running b=Running", desired.StopFirst: "a=Stopping b=Preparing"} {
 		inWorld(t, "", func(w *world) {
@@ -123,7 +123,7 @@ func TestSuccessorOnPath(t *testing.T) {
 			w.state.assign(of("web", "a", 1))
 			w.pass(time.Second)
 			w.state.accept(accepted(rev2, d, accepted(rev1, old, nil).Deployments["shop"]))
-			if order == desired.StopFirst { // it has been told to, and takes its time
+			if order == desired.StopFirst { // the old replica is stopping slowly
 				w.engine.set("a hangs", func() { w.engine.stuck["stop a-c"] = true })
 				w.state.stop("a")
 			}
@@ -136,8 +136,8 @@ func TestSuccessorOnPath(t *testing.T) {
 	}
 }
 
-// TestRemainsAreNoWriter starts a replica although the engine cannot get rid of the one
-// before.
+// TestRemainsAreNoWriter checks that a replica starts even if the engine cannot finish removing its
+// predecessor.
 func TestRemainsAreNoWriter(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -155,9 +155,9 @@ func TestRemainsAreNoWriter(t *testing.T) {
 	})
 }
 
-// TestRestartUnderWay does not start beside a container that somebody restarts by hand: the
-// engine stops it, shows it as ended, and starts it again. Then it is stopped, not killed:
-// PostgreSQL refuses data on which it was killed while it wrote down its process.
+// TestRestartUnderWay checks that no replica starts during a manual docker restart of another
+// writer, which briefly shows as exited. That container must then be stopped and not killed,
+// because PostgreSQL cannot start on its data if it was killed while writing its PID file.
 func TestRestartUnderWay(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -180,8 +180,8 @@ func TestRestartUnderWay(t *testing.T) {
 	})
 }
 
-// TestWaitingCostsLittle leaves a container that JACO did not make on a volume: the
-// engine is asked now and then, and nothing is made.
+// TestWaitingCostsLittle checks that waiting for a foreign writer only polls the engine, and does
+// not keep creating containers or sending reports.
 func TestWaitingCostsLittle(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -197,7 +197,8 @@ func TestWaitingCostsLittle(t *testing.T) {
 	})
 }
 
-// TestHandover starts a replica as soon as the one before it has ended, however long that took.
+// TestHandover checks that a replica starts as soon as its predecessor has ended, however long that
+// took.
 func TestHandover(t *testing.T) {
 	for _, after := range []time.Duration{0, 800 * time.Millisecond, 17 * time.Second} {
 		inWorld(t, "", func(w *world) {
@@ -216,8 +217,8 @@ func TestHandover(t *testing.T) {
 	}
 }
 
-// TestOneOfTwoStarts has one of two replicas start that may not write to a volume together,
-// also when an agent that was killed has left containers of both.
+// TestOneOfTwoStarts checks that only one of two conflicting writers starts, even if a killed agent
+// left created containers for both.
 func TestOneOfTwoStarts(t *testing.T) {
 	for _, killed := range []time.Duration{0, 60 * time.Millisecond} {
 		inWorld(t, "", func(w *world) {
@@ -240,8 +241,8 @@ func TestOneOfTwoStarts(t *testing.T) {
 	}
 }
 
-// TestDeclaredTogether lets services write to a volume at the same time that one accepted
-// revision has do so.
+// TestDeclaredTogether checks that services may write to a volume concurrently if one accepted
+// revision declares that.
 func TestDeclaredTogether(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("backup", "db"), nil))
@@ -251,8 +252,8 @@ func TestDeclaredTogether(t *testing.T) {
 	})
 }
 
-// TestStartGivenUp stops a replica at any moment of its start, with its successor waiting:
-// what the engine was asked for may still happen, and is seen.
+// TestStartGivenUp stops a replica at every point of its start, and then assigns its successor. The
+// agent must notice requests that the engine completes after the cancellation.
 func TestStartGivenUp(t *testing.T) {
 	for at := time.Duration(0); at < 300*time.Millisecond; at += 7 * time.Millisecond {
 		inWorld(t, "", func(w *world) {
@@ -271,8 +272,8 @@ func TestStartGivenUp(t *testing.T) {
 	}
 }
 
-// TestUnheardStart tells of a replica that ran and was stopped while nobody led that it ran:
-// there may be something on its volume.
+// TestUnheardStart checks that the start time is reported for a replica that started and stopped
+// while there was no leader, because it may have written data.
 func TestUnheardStart(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -300,7 +301,8 @@ func TestUnheardStart(t *testing.T) {
 	})
 }
 
-// TestDataIsNotMadeAnew starts nothing on an empty volume where one with data was.
+// TestDataIsNotMadeAnew checks that a missing volume that held data is not replaced by an empty
+// volume.
 func TestDataIsNotMadeAnew(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -321,8 +323,8 @@ func TestDataIsNotMadeAnew(t *testing.T) {
 	})
 }
 
-// TestEmptyVolumeIsNoData tells nobody of what a start left that failed in an earlier cluster,
-// until somebody has put data there. Other empty volumes are told of.
+// TestEmptyVolumeIsNoData checks that an earlier cluster's empty volume is not reported until it
+// contains data. Other empty volumes are reported.
 func TestEmptyVolumeIsNoData(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		labels := func(cluster string) map[string]string {
@@ -352,8 +354,8 @@ func TestEmptyVolumeIsNoData(t *testing.T) {
 	})
 }
 
-// TestGivenUpIsMadeAnew begins with an empty volume where a signed commit gave up the one
-// that is gone.
+// TestGivenUpIsMadeAnew checks that a missing volume is recreated empty after a signed commit gave
+// it up.
 func TestGivenUpIsMadeAnew(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
@@ -371,7 +373,7 @@ func TestGivenUpIsMadeAnew(t *testing.T) {
 	})
 }
 
-// TestUnnamedVolumes gives the next container of a slot the volumes that no file names.
+// TestUnnamedVolumes checks that a slot's next container reuses the slot's unnamed volumes.
 func TestUnnamedVolumes(t *testing.T) {
 	volumesOfContainer := func(w *world, id string) []string {
 		var out []string
@@ -418,8 +420,8 @@ func TestUnnamedVolumes(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumeIsElsewhere begins with no empty volume while another node has, or may
-// have, what the slot kept.
+// TestUnnamedVolumeIsElsewhere checks that no empty unnamed volume is created while another node
+// may have the slot's data.
 func TestUnnamedVolumeIsElsewhere(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("its image has a volume", func() {
@@ -440,8 +442,8 @@ func TestUnnamedVolumeIsElsewhere(t *testing.T) {
 	})
 }
 
-// TestEngineNamedVolumes goes on with the volumes that the engine named, as it did for
-// builds before.
+// TestEngineNamedVolumes checks that the anonymous volumes of earlier releases are recorded and
+// reused.
 func TestEngineNamedVolumes(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("its image has a volume", func() {
@@ -473,8 +475,8 @@ func TestEngineNamedVolumes(t *testing.T) {
 	})
 }
 
-// TestEngineNamedVolumeOutlivesItsContainer tells of a volume whose container has gone
-// before the log could take volumes.
+// TestEngineNamedVolumeOutlivesItsContainer checks that an anonymous volume is reported even if its
+// container was removed before the log format supported volume records.
 func TestEngineNamedVolumeOutlivesItsContainer(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
