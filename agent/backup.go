@@ -15,7 +15,8 @@ type DataEngine interface {
 	// VolumePath returns the directory of a volume's files on this node. It returns ErrNotFound if
 	// the volume does not exist, and another error if its files are not accessible.
 	VolumePath(ctx context.Context, name string) (string, error)
-	// VolumeMark reads, and MarkVolume writes, a volume's copy mark. The mark is removed with the volume.
+	// VolumeMark reads, and MarkVolume writes, a volume's copy mark. The mark is removed with the
+	// volume.
 	VolumeMark(ctx context.Context, name string) (CopyMark, error)
 	MarkVolume(ctx context.Context, name string, mark CopyMark) error
 	// Pause freezes a container. Unpause resumes it, and does nothing if it is not paused.
@@ -65,7 +66,7 @@ func (k *backupKeeper) run(ctx context.Context) error {
 	for {
 		state, views := k.State.Changed(), k.Views.Changed()
 		var wake <-chan time.Time
-		if at := k.begin(ctx); !at.IsZero() {
+		if at := k.startDue(ctx); !at.IsZero() {
 			timer.Reset(time.Until(at))
 			wake = timer.C
 		}
@@ -80,19 +81,19 @@ func (k *backupKeeper) run(ctx context.Context) error {
 	}
 }
 
-// begin starts the runs that are due, and returns when it must be called again, or zero.
-func (k *backupKeeper) begin(ctx context.Context) time.Time {
+// startDue starts the runs that are due, and returns when it must be called again, or zero.
+func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	in := k.lookLocked()
+	in := k.readInputLocked()
 	due, wake := dueBackups(in)
 	for _, set := range groupBackups(&in, due) {
 		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.busy[r.lane()] }) {
 			continue // the end of that run wakes the loop
 		}
-		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.scratch.fence.bars([]string{r.engine}) != "" }) {
+		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.scratch.fence.blockReason([]string{r.engine}) != "" }) {
 			// The volume may have failed over to another node.
-			if again := time.Now().Add(fenceLook); wake.IsZero() || again.Before(wake) {
+			if again := time.Now().Add(fenceCheckInterval); wake.IsZero() || again.Before(wake) {
 				wake = again
 			}
 			continue

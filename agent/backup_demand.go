@@ -134,7 +134,7 @@ func (d *demands) finish(r *backupRun, b *cluster.Backup) {
 	case b.Saved.Equal(r.before.Saved): // nothing new was saved
 		result.Problem = b.Problem
 	case b.Unproved != "":
-		result.Problem = clip("verification failed: "+b.Unproved, reasonBytes)
+		result.Problem = clip("verification failed: "+b.Unproved, maxReasonBytes)
 	default:
 		result.Saved, result.KeepUntil = b.Saved, r.keepUntil
 	}

@@ -54,7 +54,7 @@ func withDemands(t *testing.T, change func(*desired.VolumeBackup), scenario func
 			return nil
 		}
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		scenario(w)
 	})
 }
@@ -100,19 +100,19 @@ func TestBackupTagIsServedOnce(t *testing.T) {
 		w.changeState(func(s *fakeState) { s.demanded.refuse = errors.New("no leader") })
 		pushed := time.Now()
 		w.pushTag("backup/shop/1", "alice")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.changeState(func(s *fakeState) { s.demanded.refuse = nil })
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.kill()
 		w.start()
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		saved, result := w.savedBackups(), w.lastResult()
 		if len(saved) != 1 || saved[0].Reason != "backup/shop/1" || !saved[0].KeepUntil.Equal(pushed.Add(48*time.Hour)) || !result.Saved.Equal(saved[0].At) {
 			t.Fatalf("saved %+v, reported %+v", saved, result)
 		}
 		w.pushTag("backup/shop/2", "alice")
 		w.pushTag("backup/shop/3", "alice")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if saved := w.savedBackups(); len(saved) != 3 {
 			t.Errorf("three tags made %d backups", len(saved))
 		}
@@ -122,12 +122,12 @@ func TestBackupTagIsServedOnce(t *testing.T) {
 func TestBackupTagIsVerifiedByTheNode(t *testing.T) {
 	withDemands(t, commands, func(w *world) {
 		w.pushTag("backup/shop/forged", "mallory")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if r := w.lastResult(); len(w.savedBackups()) > 0 || r.Problem != "node node-1 does not accept the tag: unknown signer" {
 			t.Errorf("saved %+v, reported %+v", w.savedBackups(), r)
 		}
 		w.pushTag("backup/shop/signed", "alice")
-		w.pass(5 * time.Minute)
+		w.advance(5 * time.Minute)
 		if r := w.lastResult(); !r.Done() {
 			t.Errorf("the forged tag blocks the next tag: %+v", r)
 		}
@@ -138,20 +138,20 @@ func TestBackupTagIsRetriedUntilItExpires(t *testing.T) {
 	withDemands(t, commands, func(w *world) {
 		w.archive.breaks("main", errors.New("the target is full"))
 		w.pushTag("backup/shop/1", "alice")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if r := w.lastResult(); !strings.Contains(r.Problem, "the target is full") {
 			t.Fatalf("reported %+v", r)
 		}
 		w.archive.breaks("main", nil)
-		w.pass(retryBackupMax + time.Minute)
+		w.advance(retryBackupMax + time.Minute)
 		if r := w.lastResult(); !r.Done() {
 			t.Fatalf("the backup was not retried: %+v", r)
 		}
 		w.archive.breaks("main", errors.New("the target is full"))
 		w.pushTag("backup/shop/2", "alice")
-		w.pass(cluster.RunRequestAge + time.Minute)
+		w.advance(cluster.RunRequestAge + time.Minute)
 		w.archive.breaks("main", nil)
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if r := w.lastResult(); r.Done() {
 			t.Errorf("an expired tag was served: %+v", r)
 		}
@@ -176,12 +176,12 @@ func TestBackupBeforeUpdate(t *testing.T) {
 			s.demanded.services = []cluster.Service{{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: running.Desired.Services[0].SpecHash}}}
 		})
 		w.state.accept(view)
-		w.pass(5 * time.Minute)
+		w.advance(5 * time.Minute)
 		if r := w.lastResult(); r.Revision != rev2 || !strings.HasPrefix(r.Problem, "verification failed: ") {
 			t.Fatalf("with bad data: %+v", r)
 		}
 		w.archive.write("jaco_shop_data", "4 orders")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		saved := slices.DeleteFunc(w.savedBackups(), func(b fakeBackup) bool { return b.text != "dump of 4 orders" })
 		if r := w.lastResult(); !r.Done() || len(saved) != 1 || saved[0].Reason != cluster.BeforeUpdate || saved[0].Branch != 7 {
 			t.Errorf("saved %+v, reported %+v", saved, r)

@@ -19,13 +19,13 @@ const (
 
 // backupInput holds everything that determines which backups are due on a node.
 type backupInput struct {
-	node    string
-	now     time.Time
-	view    *cluster.View // with rollbacks applied
-	format  uint32
-	volumes []cluster.Volume
-	whole   bool // the node has all of the cluster's state
-	last    func(DataName) cluster.Backup
+	node         string
+	now          time.Time
+	view         *cluster.View // with rollbacks applied
+	format       uint32
+	volumes      []cluster.Volume
+	hasFullState bool // the node has all of the cluster's state
+	last         func(DataName) cluster.Backup
 
 	holds   map[string]*cluster.BackupHold // by deployment
 	open    map[DataName][]demand
@@ -48,25 +48,26 @@ type backupRun struct {
 	reason    string    // the tag, or cluster.BeforeUpdate
 }
 
-// lookLocked reads the input of dueBackups from the current state and view.
-func (k *backupKeeper) lookLocked() backupInput {
+// readInputLocked reads the input of dueBackups from the current state and view.
+func (k *backupKeeper) readInputLocked() backupInput {
 	snapshot, view := k.State.Read(), k.Views.View()
 	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format(), demands: k.demands}
-	if view == nil || in.format < cluster.FormatBackups || !backsUp(view) {
+	if view == nil || in.format < cluster.FormatBackups || !hasBackups(view) {
 		k.demands.forgetClosed(nil)
 		return in
 	}
 	statuses := snapshot.DeploymentStatuses()
 	in.view, in.volumes = view.InForce(statuses), snapshot.Volumes()
-	in.whole = k.Cluster != nil && k.Cluster.Whole()
+	in.hasFullState = k.Cluster != nil && k.Cluster.Whole()
 	in.last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
 		if a := in.view.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
 			known = cluster.Backup{}
 		}
-		// The report may have failed. A record that hides this node's last backup must not cause another.
+		// The report may have failed. A record that hides this node's last backup must not cause
+		// another.
 		own := k.last[name]
-		if own.Began.After(known.Began) || own.Saved.After(known.Saved) || !own.Began.IsZero() && ahead(known.Began, in.now) {
+		if own.Began.After(known.Began) || own.Saved.After(known.Saved) || !own.Began.IsZero() && isInFuture(known.Began, in.now) {
 			return own
 		}
 		return known
@@ -82,9 +83,9 @@ func (k *backupKeeper) lookLocked() backupInput {
 	return in
 }
 
-// backsUp reports whether the view configures any backup. It is a fast path, because the check runs
+// hasBackups reports whether the view configures any backup. It is a fast path, because the check runs
 // at every state change and most clusters have no backups.
-func backsUp(view *cluster.View) bool {
+func hasBackups(view *cluster.View) bool {
 	if b := view.Cluster.Backup; b != nil && b.Cluster != nil {
 		return true
 	}
@@ -157,9 +158,9 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// ahead reports whether a timestamp is in the future, which means that the clock was set back after
+// isInFuture reports whether a timestamp is in the future, which means that the clock was set back after
 // it was taken. Callers must not wait for such a time.
-func ahead(at, now time.Time) bool { return at.After(now.Add(clockSlack)) }
+func isInFuture(at, now time.Time) bool { return at.After(now.Add(clockSlack)) }
 
 // dueAt returns when the next scheduled backup or retry starts, or zero if never. made is the
 // volume's creation time. A result in the past means that the backup is overdue.
@@ -168,7 +169,7 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 	never := time.Unix(0, 0)
 	since := never
 	for _, at := range []time.Time{made, r.before.Saved} {
-		if at.After(since) && !ahead(at, now) {
+		if at.After(since) && !isInFuture(at, now) {
 			since = at
 		}
 	}
@@ -180,7 +181,7 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 		return at
 	}
 	at = at.Add(late)
-	if r.before.Problem == "" || !r.before.Ended.After(at) || ahead(r.before.Ended, now) {
+	if r.before.Problem == "" || !r.before.Ended.After(at) || isInFuture(r.before.Ended, now) {
 		return at
 	}
 	if since.Equal(never) { // it is unknown how long the backup has been overdue

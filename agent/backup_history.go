@@ -52,7 +52,7 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 		}
 		h.own = append(h.own, b)
 		// Earlier releases stored neither the engine's name nor a result with a backup.
-		legacy := b.Engine == "" && !r.ofState()
+		legacy := b.Engine == "" && !r.isStateBackup()
 		// This process verified the backup, and may have failed to store the result.
 		own := b.At.Equal(verified.At) && b.Verification == verified.Verification
 		h.unconfirmed[b.ID] = b.Verification != stored && !own || legacy && stored == cluster.VerificationFailed
@@ -78,7 +78,7 @@ func listBackups(ctx context.Context, archive Archive, target *desired.BackupTar
 			if err = fmt.Errorf("list the backups of %s: %w", name, err); !errors.Is(err, ErrListIncomplete) {
 				return nil, err
 			}
-			incomplete = first(incomplete, err)
+			incomplete = firstError(incomplete, err)
 		}
 		for _, b := range saved {
 			b.Name = name
@@ -113,7 +113,8 @@ func (b *SavedData) completeFrom(record *cluster.Backup) {
 	case b.At.Equal(record.Proved):
 		result = cluster.VerifiedReadBack
 	case b.At.Equal(record.Saved) && record.Unproved != "":
-		// Backups between Proved and Saved may never have been verified, and a failed backup is soon deleted.
+		// Backups between Proved and Saved may never have been verified, and a failed backup is
+		// soon deleted.
 		result = cluster.VerificationFailed
 	}
 	for _, e := range record.Entries {
@@ -147,7 +148,7 @@ func (h *backupHistory) before(at time.Time) []SavedData {
 func (h *backupHistory) entries(name DataName) []cluster.BackupEntry {
 	var out []cluster.BackupEntry
 	for i, b := range slices.Concat(h.own, h.foreign) {
-		e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: clip(clean(b.Reason), reasonBytes)}
+		e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: clip(sanitize(b.Reason), maxReasonBytes)}
 		if i >= len(h.own) {
 			e.Cluster = b.Cluster
 		}

@@ -16,7 +16,7 @@ func TestBackupWithUnlistedRepository(t *testing.T) {
 		w.archive.mu.Lock()
 		w.archive.unlisted = "old"
 		w.archive.mu.Unlock()
-		w.pass(25 * time.Hour)
+		w.advance(25 * time.Hour)
 		if b := w.backup(); b.Problem != "" || b.Proved.IsZero() || b.Warning(cluster.BackupOlderUnlisted) == nil {
 			t.Errorf("got %+v, want a verified backup with a warning", b)
 		}
@@ -33,7 +33,7 @@ func TestRestoreWithUnlistedRepository(t *testing.T) {
 			w.archive.unlisted = unlisted
 			w.planFailover(planned)
 			w.state.assign(assigned("a")...)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			if got, _ := w.content(movedVolume); got != want {
 				t.Errorf("failover with %q unlisted: restored %q, want %q", unlisted, got, want)
 			}
@@ -45,7 +45,7 @@ func TestRestoreWithUnlistedRepository(t *testing.T) {
 		w.archive.unlisted = "newest"
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.wantNoVolume(latestVolume)
 	})
 }

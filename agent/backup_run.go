@@ -29,14 +29,14 @@ func problemText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return clip(clean(err.Error()), reasonBytes)
+	return clip(sanitize(err.Error()), maxReasonBytes)
 }
 
 // save saves the volumes of a set, and returns the results in the order of its runs.
 func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 	var result saveResult
 	switch r := set.runs[0]; {
-	case r.ofState():
+	case r.isStateBackup():
 		result.saved, result.err = k.saveState(ctx, r)
 	case r.volume.Backup.Dump != nil:
 		result.saved, result.err = k.saveDump(ctx, r, r.contents())
@@ -69,13 +69,13 @@ func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Con
 func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedData, b *cluster.Backup) error {
 	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
 	b.Folder = saved.Folder
-	if ahead(b.Proved, saved.At) {
+	if isInFuture(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
 	b.Warnings = k.inspectSource(ctx, r, saved)
 	h, err := k.readHistory(ctx, r)
 	if err == nil && !slices.ContainsFunc(h.own, func(o SavedData) bool { return o.ID == saved.ID }) {
-		err = first(h.incomplete, fmt.Errorf("target %s does not list it", r.target.Name))
+		err = firstError(h.incomplete, fmt.Errorf("target %s does not list it", r.target.Name))
 	}
 	if err != nil {
 		if w := r.before.Warning(cluster.BackupShrank); w != nil {
@@ -105,7 +105,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *SavedD
 			k.mu.Unlock()
 		}
 	}
-	if !r.ofState() { // the state shrinks whenever its log is compacted
+	if !r.isStateBackup() { // the state shrinks whenever its log is compacted
 		previous := r.before.Warnings
 		for _, earlier := range h.before(saved.At) {
 			if earlier.At.After(r.before.Saved) { // its report was lost, and any hold with it
@@ -125,7 +125,7 @@ func (r *backupRun) verificationDue(h *backupHistory, saved *SavedData, verified
 	switch {
 	case r.before.Unproved != "" || r.before.Warning(cluster.BackupNotVerified) != nil || r.reason != "":
 		return true
-	case r.ofState():
+	case r.isStateBackup():
 		return saved.At.Sub(verifiedAt) >= verifyStateInterval
 	}
 	// Retention may have deleted backups since then, so count the runs of the schedule too.
@@ -143,7 +143,7 @@ func (r *backupRun) verificationDue(h *backupHistory, saved *SavedData, verified
 // could not run.
 func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *SavedData, b *cluster.Backup) cluster.Verification {
 	verify := k.scratch.verify
-	if r.ofState() {
+	if r.isStateBackup() {
 		verify = k.verifyState
 	}
 	b.Unproved = ""
@@ -166,7 +166,8 @@ func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *SavedDat
 	}
 }
 
-// applyRetention stores new verification results, then deletes expired backups from the repository and from h.
+// applyRetention stores new verification results, then deletes expired backups from the repository
+// and from h.
 func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *backupHistory) error {
 	for _, b := range h.unstored {
 		if err := k.Archive.SetVerification(ctx, r.target, b.ID, b.Verification); err != nil {
@@ -182,7 +183,7 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 				ids = append(ids, b.ID)
 			}
 		}
-		err = first(err, k.Archive.Remove(ctx, r.target, name, ids))
+		err = firstError(err, k.Archive.Remove(ctx, r.target, name, ids))
 	}
 	// They may be gone even after an error, so a failover must not choose them.
 	h.own = slices.DeleteFunc(h.own, func(b SavedData) bool { return slices.Contains(expired, b.ID) })

@@ -21,7 +21,7 @@ func withBackupDetails(t *testing.T, view *cluster.View, scenario func(*world)) 
 		w.state.mu.Lock()
 		w.state.format = cluster.FormatNewest
 		w.state.mu.Unlock()
-		w.pass(5 * time.Minute)
+		w.advance(5 * time.Minute)
 		scenario(w)
 	})
 }
@@ -68,12 +68,12 @@ func keepOne(change func(*desired.VolumeBackup)) *cluster.View {
 
 func TestFailedBackupsDoNotEvictVerified(t *testing.T) {
 	withBackupDetails(t, keepOne(commands), func(w *world) {
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		good := w.backup().Saved
 		w.archive.write("jaco_shop_data", "truncated")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:checked", "truncated:failed")
-		w.pass(6 * time.Hour)
+		w.advance(6 * time.Hour)
 		w.expectStored("3 orders:checked", "truncated:failed", "truncated:failed", "truncated:failed")
 		b := w.backup()
 		if len(b.Entries) != 4 || b.Entries[0].Verification != cluster.VerificationFailed || !b.Entries[3].At.Equal(good) || !b.Proved.Equal(good) {
@@ -85,12 +85,12 @@ func TestFailedBackupsDoNotEvictVerified(t *testing.T) {
 
 func TestRepairAfterDamage(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.archive.set(func() { w.archive.spoilt = true })
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:read-back", "3 orders:failed")
 		w.archive.set(func() { w.archive.spoilt = false })
-		w.pass(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		if b := w.backup(); w.archive.repairs != 1 || b.Unproved != "" {
 			t.Errorf("%d saves with Repair, want 1; record %+v", w.archive.repairs, b)
 		}
@@ -109,7 +109,7 @@ func TestResultsOfEarlierRelease(t *testing.T) {
 			Deployment: "shop", Volume: "data", Began: bad, Ended: bad, Saved: bad, Proved: good, Unproved: "no orders", Kept: []time.Time{bad, skipped, good},
 		}})
 		w.archive.write("jaco_shop_data", "truncated")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("good:read-back", "unknown:", "bad:failed", "truncated:failed")
 	})
 }
@@ -122,7 +122,7 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 		w.store("oldest", 3*time.Hour, SavedData{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.store("renamed", 2*time.Hour, SavedData{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("renamed:read-back", "staging:checked", "3 orders:read-back")
 		if b := w.backup(); len(b.Kept) != 2 || len(b.Entries) != 3 || b.Entries[0].Cluster != "" || b.Entries[1].Cluster != "staging" || b.Entries[2].FormerName != "store/data" {
 			t.Errorf("record: %+v", b)
@@ -133,9 +133,9 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 // TestVerifyEvery verifies every fourth backup although retention keeps fewer than four.
 func TestVerifyEvery(t *testing.T) {
 	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { b.Every = 4 }), func(w *world) {
-		w.pass(4 * time.Hour)
+		w.advance(4 * time.Hour)
 		w.expectStored("3 orders:read-back", "3 orders:")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:read-back")
 	})
 }
@@ -146,10 +146,10 @@ func TestVerificationChecksSpace(t *testing.T) {
 			w.state.mu.Lock()
 			w.state.format = format
 			w.state.mu.Unlock()
-			w.pass(time.Hour)
+			w.advance(time.Hour)
 			w.archive.write("jaco_shop_data", "4 orders")
 			w.archive.set(func() { w.archive.diskUsed, w.archive.restore = fakeDiskSize-diskReserve(fakeDiskSize)-5, 0 })
-			w.pass(3 * time.Hour)
+			w.advance(3 * time.Hour)
 			w.expectStored("3 orders:read-back", "4 orders:")
 			b := w.backup()
 			if w.archive.restore != 0 || !strings.Contains(b.WithoutDetails().Unproved, "not enough free disk space") || b.Problem != "" {
@@ -160,7 +160,7 @@ func TestVerificationChecksSpace(t *testing.T) {
 			}
 			w.expectNoScratch()
 			w.archive.set(func() { w.archive.diskUsed = 0 })
-			w.pass(time.Hour)
+			w.advance(time.Hour)
 			if b := w.backup(); b.Unproved != "" || len(b.Warnings) > 0 || !b.Proved.Equal(b.Saved) {
 				t.Errorf("format %d, with space again: %+v", format, b)
 			}
@@ -177,7 +177,7 @@ func TestLoadStopsWhenDiskRunsLow(t *testing.T) {
 				return ctx.Err()
 			}
 		})
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:")
 		if b := w.backup(); !strings.Contains(fmt.Sprint(b.Warnings), "stopped with 1024 MiB left") {
 			t.Errorf("record: %+v", b)
@@ -196,7 +196,7 @@ func TestFullDiskDoesNotFailBackup(t *testing.T) {
 				return nil
 			}
 		})
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:")
 	})
 }
@@ -208,13 +208,13 @@ func TestDumpWaitsForInitialization(t *testing.T) {
 			w.archive.initTime = 2 * time.Minute
 			w.archive.onLoad = func(context.Context, string) error { loadedAt = time.Now(); return nil }
 		})
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("3 orders:checked")
 		if after := loadedAt.Sub(w.backup().Saved); after < 2*time.Minute {
 			t.Errorf("the dump was loaded after %s, during initialization", after)
 		}
 		w.archive.set(func() { w.archive.initTime = time.Hour })
-		w.pass(time.Hour + scratchStartTimeout)
+		w.advance(time.Hour + scratchStartTimeout)
 		if b := w.backup(); !strings.Contains(fmt.Sprint(b.Warnings), "must start the server with exec") {
 			t.Errorf("with an entrypoint that never ends: %+v", b)
 		}
@@ -231,12 +231,12 @@ func TestKilledContainerFailsRestore(t *testing.T) {
 				return nil
 			}
 		})
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if b := w.backup(); !b.Proved.IsZero() || !strings.Contains(fmt.Sprint(b.Warnings), "service web was killed") {
 			t.Errorf("record: %+v", b)
 		}
 		w.archive.set(func() { w.archive.idle = true })
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if b := w.backup(); b.Proved.IsZero() {
 			t.Errorf("a container without a server must be allowed to be killed: %+v", b)
 		}
@@ -246,7 +246,7 @@ func TestKilledContainerFailsRestore(t *testing.T) {
 
 func TestEmptyDumpFails(t *testing.T) {
 	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { commands(b); b.Dump, b.Check = []string{"print", ""}, nil }), func(w *world) {
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored()
 		if b := w.backup(); !strings.Contains(b.Problem, "the dump is empty") || strings.Contains(b.Problem, "no such database") {
 			t.Errorf("record: %+v", b)
@@ -277,18 +277,18 @@ func TestIsEmptyDump(t *testing.T) {
 func TestShrunkenBackupHoldsLastGood(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		good := w.backup().Saved
 		w.archive.write("jaco_shop_data", "few")
-		w.pass(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		w.kill() // the hold is in the cluster's record
 		w.start()
-		w.pass(shrinkHold - 2*time.Hour)
+		w.advance(shrinkHold - 2*time.Hour)
 		w.expectStored("many many many many :read-back", "few:read-back")
 		if b := w.backup(); len(b.Warnings) != 1 || b.Warnings[0].Kind != cluster.BackupShrank || !b.Warnings[0].Baseline.Equal(good) {
 			t.Errorf("record: %+v", b)
 		}
-		w.pass(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		w.expectStored("few:read-back")
 		if b := w.backup(); len(b.Warnings) > 0 {
 			t.Errorf("after the hold: %+v", b.Warnings)
@@ -299,10 +299,10 @@ func TestShrunkenBackupHoldsLastGood(t *testing.T) {
 func TestShrinkHoldSurvivesLostReport(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.storeBackup(testCluster, DataName{Deployment: "shop", Volume: "data"}, time.Now(), "unreported", cluster.VerifiedReadBack)
 		w.archive.write("jaco_shop_data", "just a few")
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.expectStored("many many many many :read-back", "just a few:read-back")
 	})
 }
@@ -331,11 +331,11 @@ func TestSourceWarnings(t *testing.T) {
 	} {
 		withBackupDetails(t, keepOne(test.change), func(w *world) {
 			w.archive.set(func() { w.archive.fakeInspection = test.found })
-			w.engine.by("mounts", "a", func(c *fakeContainer) {
+			w.engine.manually("mounts", "a", func(c *fakeContainer) {
 				w.engine.volumes[unnamed] = Volume{Name: unnamed}
 				c.Mounts = slices.Insert(c.Mounts, 0, Mount{Volume: unnamed, Target: "/var/lib/app", Writable: true})
 			})
-			w.pass(time.Hour)
+			w.advance(time.Hour)
 			var got []string
 			b := w.backup()
 			for _, warning := range b.Warnings {
@@ -362,7 +362,7 @@ func withSecondPausedVolume() *cluster.View {
 
 func TestPausedVolumesShareOneFreeze(t *testing.T) {
 	withBackupDetails(t, withSecondPausedVolume(), func(w *world) {
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		data := w.backup()
 		wal, _ := w.state.Read().Backup("shop", "wal")
 		if data.Saved.IsZero() || !wal.Saved.Equal(data.Saved) || !wal.Proved.Equal(data.Proved) {
@@ -372,7 +372,7 @@ func TestPausedVolumesShareOneFreeze(t *testing.T) {
 			t.Errorf("%d volumes were read during %d freezes, want 2 during 1", len(w.archive.frozen), w.archive.freezes)
 		}
 		w.archive.breaks("main", ErrTargetAway)
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if later, _ := w.state.Read().Backup("shop", "wal"); w.backup().Problem == "" || !later.Began.Equal(wal.Began) || w.archive.freezes != 1 {
 			t.Errorf("retries for the failing volume disturbed the other: %+v", later)
 		}
@@ -384,11 +384,11 @@ func TestPausedVolumesShareOneFreeze(t *testing.T) {
 func TestRecordOfAnotherVolumeIsIgnored(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.kill()
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		now := time.Now()
 		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "other", Backup: cluster.Backup{Deployment: "shop", Volume: "data", Engine: "other", Began: now, Ended: now, Saved: now}})
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expectStored("3 orders:read-back")
 	})
 }

@@ -68,7 +68,8 @@ func pausedWith(r *backupRun) []*desired.Volume {
 	return found[1:]
 }
 
-// companionRun returns a run for a volume that is saved together with r, or nil if this node cannot save it.
+// companionRun returns a run for a volume that is saved together with r, or nil if this node cannot
+// save it.
 func companionRun(in *backupInput, r *backupRun, v *desired.Volume) *backupRun {
 	engine := r.accepted.Desired.EngineVolume(v.Name)
 	live := cluster.LiveCopy(in.volumes, engine)
@@ -113,7 +114,7 @@ func (k *backupKeeper) savePaused(ctx context.Context, set backupSet) []saveResu
 	frozenAt := time.Now()
 	for i, r := range set.runs {
 		result := &results[i]
-		if result.err = first(result.err, err); result.err != nil {
+		if result.err = firstError(result.err, err); result.err != nil {
 			continue
 		}
 		contents, added := r.contents(), result.saved.Added

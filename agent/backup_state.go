@@ -8,7 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ClusterState is this node's copy of the cluster's state, from which the whole cluster can be recovered.
+// ClusterState is this node's copy of the cluster's state, from which the whole cluster can be
+// recovered.
 type ClusterState interface {
 	// Whole reports whether this node has the complete state, as only a voter does.
 	Whole() bool
@@ -24,7 +25,7 @@ const verifyStateInterval = 24 * time.Hour
 // stateBackup returns the run that backs up the cluster's state, or false if this node makes none.
 func stateBackup(in *backupInput) (backupRun, bool) {
 	settings := in.view.Cluster.Backup
-	if !in.whole || settings == nil || settings.Cluster == nil {
+	if !in.hasFullState || settings == nil || settings.Cluster == nil {
 		return backupRun{}, false
 	}
 	target, err := in.view.Cluster.BackupTarget(settings.Cluster.Target)
@@ -36,13 +37,13 @@ func stateBackup(in *backupInput) (backupRun, bool) {
 	return r, true
 }
 
-// ofState reports whether a run backs up the cluster's state.
-func (r *backupRun) ofState() bool { return r.name.Deployment == cluster.StateBackup }
+// isStateBackup reports whether a run backs up the cluster's state.
+func (r *backupRun) isStateBackup() bool { return r.name.Deployment == cluster.StateBackup }
 
 // lane returns the key that serializes runs: one at a time per target. The cluster's state has its
 // own lane, so that it does not wait for a large volume.
 func (r *backupRun) lane() string {
-	if r.ofState() {
+	if r.isStateBackup() {
 		return ""
 	}
 	return r.target.Name

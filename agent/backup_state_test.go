@@ -45,7 +45,7 @@ func TestStateBackups(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.whole = &fakeCluster{archive: w.archive}
+		w.clusterState = &fakeCluster{archive: w.archive}
 		w.state.format = cluster.FormatBackups
 		w.state.accept(view)
 		w.start()
@@ -54,26 +54,26 @@ func TestStateBackups(t *testing.T) {
 			defer w.state.mu.Unlock()
 			return w.state.backups[DataName{Deployment: cluster.StateBackup, Volume: "node-1"}]
 		}
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if b := own(); !b.Began.IsZero() {
 			t.Errorf("a node without a vote made %+v", b)
 		}
 		w.kill()
-		w.whole.votes = true
+		w.clusterState.votes = true
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		first := own()
 		if first.Saved.IsZero() || !first.Proved.Equal(first.Saved) || first.Problem != "" {
 			t.Fatalf("the first one: %+v", first)
 		}
-		w.pass(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		if b := own(); len(b.Kept) != 3 || !b.Kept[2].Equal(first.Saved) || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) { // the last two, plus the verified backup
 			t.Errorf("after two hours: %+v", b)
 		}
 		w.archive.mu.Lock()
 		w.archive.spoilt = true
 		w.archive.mu.Unlock()
-		w.pass(24 * time.Hour)
+		w.advance(24 * time.Hour)
 		if b := own(); b.Unproved != "it is damaged" {
 			t.Errorf("after a day, with a target that is damaged: %+v", b)
 		}

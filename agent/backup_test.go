@@ -34,7 +34,7 @@ func withBackups(t *testing.T, view *cluster.View, scenario func(*world)) {
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Running")
 		w.archive.write("jaco_shop_data", "3 orders")
 		scenario(w)
@@ -70,11 +70,11 @@ func TestBackups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBackups(t, backedUp(change), func(w *world) {
-				w.pass(50 * time.Minute)
+				w.advance(50 * time.Minute)
 				if b := w.backup(); !b.Began.IsZero() {
 					t.Errorf("made before it was due: %+v", b)
 				}
-				w.pass(4 * time.Hour)
+				w.advance(4 * time.Hour)
 				b := w.backup()
 				if b.Problem+b.Unproved != "" || b.Saved.IsZero() || !b.Proved.Equal(b.Saved) || len(b.Kept) != 3 || b.Target != "main" {
 					t.Errorf("after four hours: %+v", b)
@@ -96,9 +96,9 @@ func TestBackups(t *testing.T) {
 	}
 }
 
-// TestProofIsApart checks that a verification container has no network and cannot write to live
-// data.
-func TestProofIsApart(t *testing.T) {
+// TestVerificationIsIsolated checks that a verification container has no network and cannot write
+// to live data.
+func TestVerificationIsIsolated(t *testing.T) {
 	view := backedUp(commands)
 	d := view.Deployments["shop"].Desired
 	d.Volumes = append(d.Volumes, desired.Volume{Name: "files"})
@@ -108,7 +108,7 @@ func TestProofIsApart(t *testing.T) {
 	}, c.Mounts...)
 	c.Ports, c.Isolation.HostPID = []desired.Port{{Container: 80, Host: 80}}, true
 	withBackups(t, view, func(w *world) {
-		w.pass(61 * time.Minute)
+		w.advance(61 * time.Minute)
 		spec, found := w.engine.created["jaco-scratch_shop_data"]
 		if !found {
 			t.Fatalf("nothing read the dump: %+v", w.backup())
@@ -127,29 +127,29 @@ func TestProofIsApart(t *testing.T) {
 	})
 }
 
-// TestBackupTrouble checks that failed backups and verifications are reported, and that a failed
+// TestBackupFailures checks that failed backups and verifications are reported, and that a failed
 // backup is retried.
-func TestBackupTrouble(t *testing.T) {
+func TestBackupFailures(t *testing.T) {
 	withBackups(t, backedUp(commands), func(w *world) {
 		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetAway))
-		w.pass(62 * time.Minute)
+		w.advance(62 * time.Minute)
 		if b := w.backup(); !strings.Contains(b.Problem, "no route") || !b.Saved.IsZero() {
 			t.Errorf("without its target: %+v", b)
 		}
 		w.archive.breaks("main", nil)
-		w.pass(4 * time.Minute)
+		w.advance(4 * time.Minute)
 		if b := w.backup(); b.Problem != "" || b.Saved.IsZero() {
 			t.Errorf("with its target again: %+v", b)
 		}
 		w.archive.mu.Lock()
 		w.archive.spoilt = true
 		w.archive.mu.Unlock()
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		if b := w.backup(); !strings.Contains(b.Unproved, "count answers") || !b.Proved.Before(b.Saved) {
 			t.Errorf("with a backup that is not right: %+v", b)
 		}
-		w.engine.by("stops", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 0) })
-		w.pass(time.Hour)
+		w.engine.manually("stops", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 0) })
+		w.advance(time.Hour)
 		if b := w.backup(); !strings.Contains(b.Problem, "service web does not run here") {
 			t.Errorf("with its service stopped: %+v", b)
 		}
@@ -160,14 +160,14 @@ func TestBackupTrouble(t *testing.T) {
 // not count as drift.
 func TestBackupPauses(t *testing.T) {
 	withBackups(t, backedUp(func(b *desired.VolumeBackup) { b.Pause = true }), func(w *world) {
-		w.pass(61 * time.Minute)
+		w.advance(61 * time.Minute)
 		if b := w.backup(); b.Problem+b.Unproved != "" || b.Added != 2 || len(b.Kept) != 1 {
 			t.Errorf("backup %+v", b)
 		}
 		if got := w.archive.frozen; len(got) != 1 || got[0] != "a" {
 			t.Errorf("frozen while files were read: %v, want a, once", got)
 		}
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Running")
 	})
 }
@@ -178,7 +178,7 @@ func TestRestore(t *testing.T) {
 	for name, change := range map[string]func(*desired.VolumeBackup){"files": nil, "a dump": commands} {
 		t.Run(name, func(t *testing.T) {
 			withBackups(t, backedUp(change), func(w *world) {
-				w.pass(61 * time.Minute)
+				w.advance(61 * time.Minute)
 				w.archive.write("jaco_shop_data", "nothing")
 				view := backedUp(change)
 				d := view.Deployments["shop"].Desired
@@ -195,7 +195,7 @@ func TestRestore(t *testing.T) {
 				w.archive.takes, w.archive.restore = time.Minute, 0
 				w.archive.mu.Unlock()
 				w.state.assign(next)
-				w.pass(90 * time.Second)
+				w.advance(90 * time.Second)
 				if r := w.state.get("b"); r.Code() != cluster.ReplicaRestoring {
 					t.Errorf("while it is restored: %s %q", r.Phase, r.Reason)
 				}
@@ -204,7 +204,7 @@ func TestRestore(t *testing.T) {
 				}
 				w.kill() // during the restore
 				w.start()
-				w.pass(5 * time.Minute)
+				w.advance(5 * time.Minute)
 				w.expect("a=Stopped b=Running")
 				if got := w.archive.data["jaco_shop_data.latest"]; got != "3 orders" {
 					t.Errorf("it began with %q", got)
@@ -217,11 +217,11 @@ func TestRestore(t *testing.T) {
 				}
 				w.archive.write("jaco_shop_data.latest", "4 orders")
 				before := w.archive.restore
-				w.engine.by("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-				w.pass(time.Second)
+				w.engine.manually("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+				w.advance(time.Second)
 				next.ID, next.Attempt = "c", 1
 				w.state.assign(next)
-				w.pass(10 * time.Second)
+				w.advance(10 * time.Second)
 				w.expect("a=Stopped b=Failed c=Running")
 				if w.archive.data["jaco_shop_data.latest"] != "4 orders" || w.archive.restore != before {
 					t.Error("a restart restored it again")
@@ -236,7 +236,7 @@ func TestRestore(t *testing.T) {
 func TestRestoreIsNotDisturbed(t *testing.T) {
 	const latest = "jaco_shop_data.latest"
 	withBackups(t, backedUp(nil), func(w *world) {
-		w.pass(61 * time.Minute)
+		w.advance(61 * time.Minute)
 		view := backedUp(nil)
 		d := view.Deployments["shop"].Desired
 		d.Volumes[0].Restore, d.Volumes[0].Engine, d.Services[0].SpecHash = &desired.VolumeRestore{}, latest, "hash-2"
@@ -259,12 +259,12 @@ func TestRestoreIsNotDisturbed(t *testing.T) {
 		next.SpecHash, next.Revision = "hash-2", rev2
 		other.Deployment, other.Revision = "reader", rev2
 		w.state.assign(next)
-		w.pass(90 * time.Second)
+		w.advance(90 * time.Second)
 		if mark := w.mark(latest); !mark.Restoring {
 			t.Fatalf("it is not restored by now: %+v", mark)
 		}
 		w.state.assign(other)
-		w.pass(5 * time.Minute)
+		w.advance(5 * time.Minute)
 		w.expect("a=Stopped b=Running c=Running")
 		if got := w.archive.data[latest]; got != "3 orders" {
 			t.Errorf("it began with %q", got)
@@ -278,9 +278,9 @@ func (w *world) mark(volume string) CopyMark {
 	return w.engine.volumes[volume].Mark
 }
 
-// TestPartOfRestore checks that a new cluster discards an unfinished restore of an earlier cluster.
-// The volume is never reported, and its service starts on an empty volume.
-func TestPartOfRestore(t *testing.T) {
+// TestPartialRestoreIsDiscarded checks that a new cluster discards an unfinished restore of an
+// earlier cluster. The volume is never reported, and its service starts on an empty volume.
+func TestPartialRestoreIsDiscarded(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
@@ -289,13 +289,13 @@ func TestPartOfRestore(t *testing.T) {
 		w.engine.volumes["jaco_shop_data"] = Volume{Name: "jaco_shop_data", Labels: labels, Mark: CopyMark{Partial: true, Restoring: true}}
 		w.state.accept(backedUp(nil))
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if v := w.recorded(); v.Engine != "" {
 			t.Errorf("the cluster has heard of %+v", v)
 		}
 		w.record(cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned})
 		w.state.assign(assigned("a")...)
-		w.pass(10 * time.Second)
+		w.advance(10 * time.Second)
 		w.expect("a=Running")
 		if v := w.engine.volumes["jaco_shop_data"]; v.Mark != (CopyMark{}) || v.Labels[LabelRestored] != "" {
 			t.Errorf("it runs on %+v", v)
@@ -318,12 +318,12 @@ func TestRestoreWithoutBackup(t *testing.T) {
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase.Final() || !strings.Contains(r.Reason, "no route") {
 			t.Errorf("without its target: %s %q", r.Phase, r.Reason)
 		}
 		w.archive.breaks("main", nil)
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Failed || !strings.Contains(r.Reason, "none of its 0 backups") {
 			t.Errorf("without a backup: %s %q", r.Phase, r.Reason)
 		}
@@ -381,14 +381,14 @@ func TestDueBackups(t *testing.T) {
 	}
 }
 
-// TestSaysNo checks that a false query result is detected, although database clients exit with
+// TestIsFalseResult checks that a false query result is detected, although database clients exit with
 // status 0.
-func TestSaysNo(t *testing.T) {
+func TestIsFalseResult(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"": false, "f": true, "t\n": false, " ?column? \n----------\n f\n(1 row)\n\n": true, " count \n-------\n     0\n(1 row)\n": true, " count \n-------\n    10\n(1 row)\n": false,
 		"count(*)\n0\n": true, "+---+\n| 0 |\n+---+\n| 0 |\n+---+\n": false, "FALSE": true, "no such thing": false,
 	} {
-		if got := saysNo(answer); got != want {
+		if got := isFalseResult(answer); got != want {
 			t.Errorf("%q: %t", answer, got)
 		}
 	}

@@ -88,7 +88,7 @@ func (h *backupHistory) limitShrinkHolds(now time.Time) {
 // to it. A check that cannot run gives no warning.
 func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *SavedData) []cluster.BackupWarning {
 	inspector, ok := k.Data.(Inspector)
-	if !ok || r.ofState() {
+	if !ok || r.isStateBackup() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
@@ -131,7 +131,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *S
 	}
 	for i := range warnings { // file names come from containers
 		w := &warnings[i]
-		w.Path, w.Message = clip(clean(w.Path), reasonBytes), clip(clean(w.Message), reasonBytes)
+		w.Path, w.Message = clip(sanitize(w.Path), maxReasonBytes), clip(sanitize(w.Message), maxReasonBytes)
 	}
 	return warnings
 }

@@ -30,20 +30,20 @@ type Follower interface {
 }
 
 const (
-	// A copy is ready for its final pass once a pass takes at most copyClose. The service's
+	// A copy is ready for its final pass once a pass takes at most copyReadyThreshold. The service's
 	// downtime will be about as long.
-	copyClose = 5 * time.Second
-	// After copyPasses passes, a copy counts as ready even if the volume changes faster than it can
+	copyReadyThreshold = 5 * time.Second
+	// After maxCopyPasses passes, a copy counts as ready even if the volume changes faster than it can
 	// be copied.
-	copyPasses = 10
-	// copyTell is the interval between progress reports.
-	copyTell = 10 * time.Second
-	// copyAgain is how often a ready copy is refreshed while it waits for the service's other
+	maxCopyPasses = 10
+	// copyProgressInterval is the interval between progress reports.
+	copyProgressInterval = 10 * time.Second
+	// copyRefreshInterval is how often a ready copy is refreshed while it waits for the service's other
 	// volumes.
-	copyAgain = time.Minute
-	// copyPatience caps the backoff after a failed final pass. It is long because every attempt
+	copyRefreshInterval = time.Minute
+	// maxFinalPassBackoff caps the backoff after a failed final pass. It is long because every attempt
 	// stops the service.
-	copyPatience = 15 * time.Minute
+	maxFinalPassBackoff = 15 * time.Minute
 )
 
 // copyKeeper copies the volumes that are moving to this node, driven by their volume records.
@@ -75,8 +75,8 @@ func (k *copyKeeper) run(ctx context.Context) error {
 	for {
 		state, views := k.State.Changed(), k.Views.Changed()
 		for _, v := range k.State.Read().VolumesOnNode(k.cfg.Node) {
-			if v.Follows() && k.record(v.Engine) != nil {
-				k.begin(ctx, v.Engine)
+			if v.Follows() && k.incomingRecord(v.Engine) != nil {
+				k.startCopy(ctx, v.Engine)
 			}
 		}
 		select {
@@ -89,7 +89,7 @@ func (k *copyKeeper) run(ctx context.Context) error {
 	}
 }
 
-func (k *copyKeeper) begin(ctx context.Context, engine string) {
+func (k *copyKeeper) startCopy(ctx context.Context, engine string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.busy[engine] {
@@ -108,9 +108,9 @@ func (k *copyKeeper) begin(ctx context.Context, engine string) {
 	})
 }
 
-// record returns the record of a volume that is being copied to this node. It returns nil if there
-// is no such record, or if this node's own view does not declare the move.
-func (k *copyKeeper) record(engine string) *cluster.Volume {
+// incomingRecord returns the record of a volume that is being copied to this node. It returns nil
+// if there is no such record, or if this node's own view does not declare the move.
+func (k *copyKeeper) incomingRecord(engine string) *cluster.Volume {
 	snapshot := k.State.Read()
 	for _, v := range snapshot.VolumesOnNode(k.cfg.Node) {
 		if v.Engine == engine && v.Follows() && movesTo(k.Views.View().InForce(snapshot.DeploymentStatuses()), &v, k.cfg.Node) {
@@ -120,29 +120,29 @@ func (k *copyKeeper) record(engine string) *cluster.Volume {
 	return nil
 }
 
-// following holds the state of one volume copy in progress.
-type following struct {
+// volumeCopy holds the state of one volume copy in progress.
+type volumeCopy struct {
 	*copyKeeper
-	engine   string
-	source   string // the node that follower copies from
-	follower Follower
-	passes   int
-	failures int
-	broken   int       // number of failed final passes
-	fresh    time.Time // when a pass last left the copy ready
+	engine        string
+	source        string // the node that follower copies from
+	follower      Follower
+	passes        int
+	failures      int
+	finalFailures int       // number of failed final passes
+	readyAt       time.Time // when a pass last left the copy ready
 }
 
 // follow copies one volume. It returns when the move has finished or was cancelled.
 func (k *copyKeeper) follow(ctx context.Context, engine string) {
-	f := &following{copyKeeper: k, engine: engine}
+	f := &volumeCopy{copyKeeper: k, engine: engine}
 	for {
 		changed := k.State.Changed()
-		v := k.record(engine)
+		v := k.incomingRecord(engine)
 		if v == nil || ctx.Err() != nil {
 			return
 		}
-		wait, failed := copyAgain, false
-		switch again := time.Until(f.fresh.Add(copyAgain)); {
+		wait, failed := copyRefreshInterval, false
+		switch again := time.Until(f.readyAt.Add(copyRefreshInterval)); {
 		case v.Step == cluster.CopyWhole:
 		case v.Step == cluster.CopyReady && again > 0:
 			wait = again
@@ -167,7 +167,7 @@ func (k *copyKeeper) follow(ctx context.Context, engine string) {
 
 // advance runs one pass and reports the result to the cluster. It returns the delay before the next
 // pass, and whether this pass failed.
-func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.Duration, failed bool) {
+func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (wait time.Duration, failed bool) {
 	if v.Source != f.source {
 		f.follower, f.source, f.passes = nil, v.Source, 0
 	}
@@ -180,8 +180,8 @@ func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.D
 		return 0, true
 	case err != nil && last: // the service was stopped in vain
 		r.Problem = problemText(err)
-		wait = min(time.Minute<<min(f.broken, 10), copyPatience)
-		f.broken++
+		wait = min(time.Minute<<min(f.finalFailures, 10), maxFinalPassBackoff)
+		f.finalFailures++
 	case err != nil:
 		r.Problem = problemText(err)
 		wait = min(f.cfg.BackoffMin<<min(f.failures, 10), f.cfg.BackoffMax)
@@ -190,21 +190,21 @@ func (f *following) advance(ctx context.Context, v *cluster.Volume) (wait time.D
 		r.Step, r.Copied, r.Size = cluster.CopyWhole, size, size
 	default:
 		f.failures, r.Copied, r.Size = 0, size, size
-		if time.Since(began) <= copyClose || f.passes >= copyPasses {
-			r.Step, f.fresh = cluster.CopyReady, time.Now()
+		if time.Since(began) <= copyReadyThreshold || f.passes >= maxCopyPasses {
+			r.Step, f.readyAt = cluster.CopyReady, time.Now()
 		}
 	}
 	if r.Step == v.Step && r.Problem == v.Problem && !sizeDiffers(r.Size, v.Size) {
 		return wait, err != nil // nothing to report
 	}
-	if !f.tell(ctx, r) && wait == 0 {
+	if !f.sendReport(ctx, r) && wait == 0 {
 		return f.cfg.BackoffMin, false
 	}
 	return wait, err != nil
 }
 
-// tell sends a copy report to the cluster, and returns true if it was accepted.
-func (k *copyKeeper) tell(ctx context.Context, r *cluster.ReportCopy) bool {
+// sendReport sends a copy report to the cluster, and returns true if it was accepted.
+func (k *copyKeeper) sendReport(ctx context.Context, r *cluster.ReportCopy) bool {
 	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
 	defer cancel()
 	if r.Problem != "" {
@@ -217,8 +217,8 @@ func (k *copyKeeper) tell(ctx context.Context, r *cluster.ReportCopy) bool {
 	return err == nil
 }
 
-// open creates the target volume, or recreates it if it was removed, and sets up the follower.
-func (f *following) open(ctx context.Context, v *cluster.Volume) error {
+// ensureTarget creates the target volume, or recreates it if it was removed, and sets up the follower.
+func (f *volumeCopy) ensureTarget(ctx context.Context, v *cluster.Volume) error {
 	made, err := f.newVolume(v)
 	if err != nil {
 		return err
@@ -266,13 +266,13 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (Volume, error) {
 
 // prepareTarget creates or checks the target volume and marks it as incomplete. It holds the volume's
 // lock, so that no replica starts between the check and the mark.
-func (f *following) prepareTarget(ctx context.Context, v *cluster.Volume, mark CopyMark) error {
+func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark CopyMark) error {
 	unlock, err := f.volumes.lock(ctx, []string{v.Engine})
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if err := f.open(ctx, v); err != nil {
+	if err := f.ensureTarget(ctx, v); err != nil {
 		return err
 	}
 	if err := f.Data.MarkVolume(ctx, v.Engine, mark); err != nil {
@@ -282,7 +282,7 @@ func (f *following) prepareTarget(ctx context.Context, v *cluster.Volume, mark C
 }
 
 // pass copies the volume once. The volume is marked as incomplete until the last pass has succeeded.
-func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) {
+func (f *volumeCopy) pass(ctx context.Context, v *cluster.Volume) (int64, error) {
 	mark := CopyMark{Generation: v.Generation, Partial: true}
 	if err := f.prepareTarget(ctx, v, mark); err != nil {
 		return 0, err
@@ -290,7 +290,7 @@ func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) 
 	var done, all atomic.Int64
 	telling, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { f.tellProgress(telling, v, &done, &all) })
+	wg.Go(func() { f.reportProgress(telling, v, &done, &all) })
 	size, err := f.follower.Pass(ctx, v.Generation, v.Step == cluster.CopyLast, func(d, a int64) { done.Store(d); all.Store(a) })
 	stop()
 	wg.Wait()
@@ -304,13 +304,13 @@ func (f *following) pass(ctx context.Context, v *cluster.Volume) (int64, error) 
 	return size, nil
 }
 
-// tellProgress periodically reports the progress of a pass until the copy is ready. Passes after
+// reportProgress periodically reports the progress of a pass until the copy is ready. Passes after
 // that are short.
-func (k *copyKeeper) tellProgress(ctx context.Context, v *cluster.Volume, done, all *atomic.Int64) {
+func (k *copyKeeper) reportProgress(ctx context.Context, v *cluster.Volume, done, all *atomic.Int64) {
 	if v.Step != cluster.CopyRuns {
 		return
 	}
-	ticker := time.NewTicker(copyTell)
+	ticker := time.NewTicker(copyProgressInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -319,7 +319,7 @@ func (k *copyKeeper) tellProgress(ctx context.Context, v *cluster.Volume, done, 
 		case <-ticker.C:
 		}
 		if all.Load() > 0 {
-			k.tell(ctx, &cluster.ReportCopy{Node: k.cfg.Node, Engine: v.Engine, Generation: v.Generation, Copied: done.Load(), Size: all.Load()})
+			k.sendReport(ctx, &cluster.ReportCopy{Node: k.cfg.Node, Engine: v.Engine, Generation: v.Generation, Copied: done.Load(), Size: all.Load()})
 		}
 	}
 }
@@ -346,8 +346,9 @@ func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 	return false
 }
 
-// arrivingWith returns the images of the services whose volumes are being copied to this node.
-func (in *input) arrivingWith(view *cluster.View) map[imageKey]bool {
+// imagesOfIncomingVolumes returns the images of the services whose volumes are being copied to this
+// node.
+func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
 	found := map[imageKey]bool{}
 	for i := range in.records {
 		v := &in.records[i]

@@ -14,13 +14,13 @@ import (
 var ErrNotGiven = errors.New("no accepted file moves it there")
 
 const (
-	// knownWithin is how long this node waits for its state and view to catch up with the
+	// catchUpTimeout is how long this node waits for its state and view to catch up with the
 	// requesting node's.
-	knownWithin = 5 * time.Second
-	// endsWithin is how long the final pass waits for a volume's writers to end before it fails.
-	endsWithin = 5 * time.Minute
-	// endsLook is the interval between checks for writers.
-	endsLook = 100 * time.Millisecond
+	catchUpTimeout = 5 * time.Second
+	// writerExitTimeout is how long the final pass waits for a volume's writers to end before it fails.
+	writerExitTimeout = 5 * time.Minute
+	// writerPollInterval is the interval between checks for writers.
+	writerPollInterval = 100 * time.Millisecond
 )
 
 // GiveVolume calls give with the directory of a volume that another node is copying. That node must be
@@ -67,11 +67,11 @@ func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation 
 
 // awaitCopy waits until this node's state and view both authorize a copy.
 func (a *Agent) awaitCopy(ctx context.Context, node, engine string, generation uint64, last bool) error {
-	ctx, cancel := context.WithTimeout(ctx, knownWithin)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for {
 		changed := a.State.Changed()
-		err := a.mayGive(node, engine, generation, last)
+		err := a.authorizeCopy(node, engine, generation, last)
 		if err == nil {
 			return nil
 		}
@@ -84,9 +84,9 @@ func (a *Agent) awaitCopy(ctx context.Context, node, engine string, generation u
 	}
 }
 
-// mayGive returns an error unless the state records the copy and this node's own view declares the
+// authorizeCopy returns an error unless the state records the copy and this node's own view declares the
 // move.
-func (a *Agent) mayGive(node, engine string, generation uint64, last bool) error {
+func (a *Agent) authorizeCopy(node, engine string, generation uint64, last bool) error {
 	snapshot := a.State.Read()
 	view := a.Views.View()
 	if view != nil {
@@ -110,10 +110,10 @@ func (a *Agent) mayGive(node, engine string, generation uint64, last bool) error
 // awaitWriters waits until no container can write to a volume. The caller holds the volume's lock,
 // so the agent starts no new writer.
 func (a *Agent) awaitWriters(ctx context.Context, node, engine string, generation uint64) error {
-	ticker := time.NewTicker(endsLook)
+	ticker := time.NewTicker(writerPollInterval)
 	defer ticker.Stop()
-	for end := time.Now().Add(endsWithin); ; {
-		if err := a.mayGive(node, engine, generation, true); err != nil {
+	for end := time.Now().Add(writerExitTimeout); ; {
+		if err := a.authorizeCopy(node, engine, generation, true); err != nil {
 			return err
 		}
 		writer, _, err := a.writerOf(ctx, engine)

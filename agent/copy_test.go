@@ -105,18 +105,18 @@ func copying(step cluster.CopyStep, generation uint64) cluster.Volume {
 	return cluster.Volume{Node: "node-1", State: cluster.VolumeCopying, VolumeCopy: cluster.VolumeCopy{Generation: generation, Source: "node-2", Step: step, SteppedAt: time.Now()}}
 }
 
-// TestVolumeComesHere checks that no replica starts on a volume until its copy is complete.
-func TestVolumeComesHere(t *testing.T) {
+// TestIncomingCopy checks that no replica starts on a volume until its copy is complete.
+func TestIncomingCopy(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.copies.set(20*time.Second, nil)
 		w.record(copying(cluster.CopyRuns, 7))
-		w.state.assign(of("web", "a", 1))
-		w.pass(15 * time.Second)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(15 * time.Second)
 		if v := w.recorded(); v.Step != cluster.CopyRuns || v.Copied != 50 || v.Size != 100 {
 			t.Errorf("in the midst of it: %+v", v)
 		}
 		w.copies.set(time.Second, nil)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if v := w.recorded(); v.Step != cluster.CopyReady {
 			t.Errorf("after the second pass: %+v", v)
 		}
@@ -124,12 +124,12 @@ func TestVolumeComesHere(t *testing.T) {
 			t.Errorf("on half a copy it is %s: %q", r.Phase, r.Reason)
 		}
 		w.record(copying(cluster.CopyLast, 7))
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		if v := w.recorded(); v.Step != cluster.CopyWhole || w.copies.passes[len(w.copies.passes)-1] != "last" {
 			t.Errorf("after the last pass: %+v", v)
 		}
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Running")
 		if mark := w.engine.volumes[movedVolume].Mark; mark != (CopyMark{Generation: 7}) {
 			t.Errorf("marked as %+v", mark)
@@ -141,82 +141,82 @@ func TestVolumeComesHere(t *testing.T) {
 // reported as missing.
 func TestCopyIsNotMissed(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
-		w.pass(time.Second) // the first listing is done
+		w.advance(time.Second) // the first listing is done
 		w.record(copying(cluster.CopyLast, 7))
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if v := w.recorded(); v.State != cluster.VolumeHeld {
 			t.Errorf("it is %s", v.State)
 		}
 	})
 }
 
-// TestNewCopyIsNoData cancels a move after its volume was created but before it was marked. The
+// TestUnmarkedCopyIsPartial cancels a move after its volume was created but before it was marked. The
 // volume must be reported as a partial copy.
-func TestNewCopyIsNoData(t *testing.T) {
+func TestUnmarkedCopyIsPartial(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.engine.set("answers travel slowly", func() { w.engine.lag["ensure-volume"] = 5 * time.Second })
 		w.record(copying(cluster.CopyRuns, 7))
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.state.mu.Lock()
 		delete(w.state.volumes, movedVolume)
 		w.state.changedLocked()
 		w.state.mu.Unlock()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if v := w.recorded(); v.State != cluster.VolumeCopying {
 			t.Errorf("it is %s", cmp.Or(v.State, "not known"))
 		}
 	})
 }
 
-// TestCopyIsNotBelieved checks that no replica starts on an incomplete copy, even if the leader
+// TestNoStartOnIncompleteCopy checks that no replica starts on an incomplete copy, even if the leader
 // records it as complete.
-func TestCopyIsNotBelieved(t *testing.T) {
+func TestNoStartOnIncompleteCopy(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.record(copying(cluster.CopyRuns, 7))
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
-		w.state.assign(of("web", "a", 1))
-		w.pass(time.Minute)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is an incomplete copy") {
 			t.Errorf("it is %s: %q", r.Phase, r.Reason)
 		}
 	})
 }
 
-// TestCopyGoesOn checks that a failed pass is reported and retried.
-func TestCopyGoesOn(t *testing.T) {
+// TestFailedCopyIsRetried checks that a failed pass is reported and retried.
+func TestFailedCopyIsRetried(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.copies.set(time.Second, errors.New("the disk has no room for the copy"))
 		w.record(copying(cluster.CopyLast, 7))
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		if v := w.recorded(); v.Step != cluster.CopyRuns || !strings.Contains(v.Problem, "no room") {
 			t.Errorf("after a failure: %+v", v)
 		}
 		w.copies.set(time.Second, nil)
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		if v := w.recorded(); v.Step != cluster.CopyReady || v.Problem != "" {
 			t.Errorf("after that: %+v", v)
 		}
 	})
 }
 
-// TestVolumeIsGiven checks that a volume is served only to the node that an accepted revision
+// TestGiveVolume checks that a volume is served only to the node that an accepted revision
 // names, and that the final pass waits for writers to end.
-func TestVolumeIsGiven(t *testing.T) {
+func TestGiveVolume(t *testing.T) {
 	withCopies(t, "node-2", func(w *world) {
 		give := func(node string, generation uint64, last bool) (given bool, err error) {
 			err = w.agent.GiveVolume(w.t.Context(), node, movedVolume, generation, last, func(string) error {
 				given = true
-				w.pass(20 * time.Second)
+				w.advance(20 * time.Second)
 				return nil
 			})
 			return given, err
 		}
-		w.state.assign(of("web", "a", 1))
-		w.pass(time.Second)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(time.Second)
 		w.expect("a=Running")
 		if _, err := give("node-3", 7, false); !errors.Is(err, ErrNotGiven) {
 			t.Errorf("to a node that no file names: %v", err)
@@ -243,14 +243,14 @@ func TestVolumeIsGiven(t *testing.T) {
 		stopped := time.AfterFunc(10*time.Second, func() { w.state.stop("a") })
 		defer stopped.Stop()
 		began := time.Now()
-		w.state.assign(of("web", "b", 1)) // an honest leader would not assign this now
+		w.state.assign(assignmentOf("web", "b", 1)) // an honest leader would not assign this now
 		if given, err := give("node-2", 7, true); err != nil || !given || time.Since(began) < 30*time.Second {
 			t.Errorf("given %t after %s: %v", given, time.Since(began), err)
 		}
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if r := w.state.get("b"); r.Phase.Live() || !strings.Contains(r.Reason, "moves to node node-2") {
 			t.Errorf("meanwhile another one is %s: %q", r.Phase, r.Reason)
 		}
-		w.alone()
+		w.expectSingleWriter()
 	})
 }

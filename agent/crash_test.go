@@ -43,13 +43,13 @@ type storm struct {
 func (s *storm) round() {
 	for range 1 + s.rnd.IntN(5) {
 		s.disturb()
-		s.pass(time.Duration(s.rnd.IntN(300)) * time.Millisecond)
+		s.advance(time.Duration(s.rnd.IntN(300)) * time.Millisecond)
 	}
 	if s.kill == nil {
 		s.start()
 	}
 	s.engine.set("engine is up", func() { s.engine.down = false })
-	s.pass(30 * time.Second)
+	s.advance(30 * time.Second)
 	s.check()
 }
 

@@ -18,9 +18,9 @@ func diff(in *input) *plan {
 			outcomes: map[string]outcome{},
 			waiting:  map[string]time.Time{},
 		},
-		own:      map[string]*Container{},
-		recorded: in.recordsByName(),
-		kept:     in.slotVolumes(),
+		own:         map[string]*Container{},
+		recorded:    in.recordsByName(),
+		slotUnnamed: in.slotVolumes(),
 	}
 	if in.view != nil {
 		d.mesh = in.view.Networks()
@@ -28,39 +28,39 @@ func diff(in *input) *plan {
 	assigned := slices.Clone(in.assigned)
 	slices.SortFunc(assigned, func(a, b cluster.Replica) int { return cmp.Compare(a.ID, b.ID) })
 	strays := d.match(assigned)
-	d.excess, d.wrong = d.beyondDeclared()
+	d.excess, d.illegitimate = d.excessAssignments()
 	d.starting = slices.ContainsFunc(assigned, func(r cluster.Replica) bool {
 		m := d.memory[r.ID]
 		return m.busy == actStart && m.reached.phase == cluster.Starting
 	})
 	for _, r := range assigned {
-		d.replica(r)
+		d.planReplica(r)
 	}
 	for _, c := range strays {
-		d.stray(c)
+		d.planStrayRemoval(c)
 	}
-	d.prunedVolumes()
-	d.abandonedRestores()
-	d.measure()
+	d.planVolumePruning()
+	d.planRestoreCleanup()
+	d.planMeasurements()
 	d.plan.volumes = d.inventory()
-	d.giveUp(assigned)
+	d.cancelObsolete(assigned)
 	return d.plan
 }
 
 // differ holds the working state of one call to diff.
 type differ struct {
 	*input
-	plan   *plan
-	mesh   cluster.Networks
-	own    map[string]*Container // by replica ID
-	excess map[string]bool       // new assignments beyond the declared count plus surge
-	wrong  map[string]bool       // excess assignments that an honest leader would not make
+	plan         *plan
+	mesh         cluster.Networks
+	own          map[string]*Container // by replica ID
+	excess       map[string]bool       // new assignments beyond the declared count plus surge
+	illegitimate map[string]bool       // excess assignments that an honest leader would not make
 	// starting is true while the engine is starting any replica's container.
 	starting bool
-	// recorded holds this node's volume records by engine name. kept holds the unnamed volumes of
+	// recorded holds this node's volume records by engine name. slotUnnamed holds the unnamed volumes of
 	// each slot by mount path.
-	recorded map[string]*cluster.Volume
-	kept     map[slotKey]map[string]string
+	recorded    map[string]*cluster.Volume
+	slotUnnamed map[slotKey]map[string]string
 }
 
 // match pairs each assignment with its container, and returns the containers that match no
@@ -92,56 +92,56 @@ func (d *differ) match(assigned []cluster.Replica) (strays []*Container) {
 	return strays
 }
 
-// replica plans the next step for one assignment.
-func (d *differ) replica(r cluster.Replica) {
+// planReplica plans the next step for one assignment.
+func (d *differ) planReplica(r cluster.Replica) {
 	m, c := d.memory[r.ID], d.own[r.ID]
 	switch {
 	case r.Phase.Final():
 		if c != nil {
-			d.dismiss(r, c, "over: "+string(r.Phase))
+			d.planRemoval(r, c, "over: "+string(r.Phase))
 		}
 	case m.outcome != nil:
-		d.over(r, c, *m.outcome)
+		d.reportOutcome(r, c, *m.outcome)
 	case r.Stop:
-		d.stop(r, c)
-	case m.busy == actAutopsy || m.busy == actRemove || m.busy == actRecheck:
+		d.planStop(r, c)
+	case m.busy == actSaveExitLogs || m.busy == actRemove || m.busy == actRecheck:
 		// Wait for the action's result.
 	case m.busy == actStart:
-		if at := m.reached.phase; m.failed == actStart && (at == "" || at == cluster.Preparing || order(at) <= order(r.Phase)) {
-			d.again(r) // the retry has not got further yet, and the state may still lack the last failure
+		if at := m.reached.phase; m.failed == actStart && (at == "" || at == cluster.Preparing || phaseRank(at) <= phaseRank(r.Phase)) {
+			d.reportLastFailure(r) // the retry has not got further yet, and the state may still lack the last failure
 			return
 		}
 		d.report(r, cluster.ReplicaReport{
 			ID: r.ID, Phase: m.reached.phase, ContainerID: m.reached.container, ImageDigest: m.digest,
 			Reason: m.reached.reason, ReasonCode: m.reached.code,
 		})
-	case m.unseen != "" && (c == nil || c.Status == StatusCreated && m.failed == ""):
+	case m.uninspected != "" && (c == nil || c.Status == StatusCreated && m.failed == ""):
 		// A start may have created or started a container. Wait for the pending inspection.
 	case c == nil:
-		d.absent(r)
+		d.planWithoutContainer(r)
 	default:
-		d.present(r, c)
+		d.planWithContainer(r, c)
 	}
 }
 
-// stop handles a replica that the scheduler has asked to stop.
-func (d *differ) stop(r cluster.Replica, c *Container) {
+// planStop handles a replica that the scheduler has asked to stop.
+func (d *differ) planStop(r cluster.Replica, c *Container) {
 	m := d.memory[r.ID]
 	switch {
-	case m.busy == actStart, m.busy == actCheck, m.busy == actLeave && (c == nil || c.Status != StatusRunning):
+	case m.busy == actStart, m.busy == actCheck, m.busy == actDrain && (c == nil || c.Status != StatusRunning):
 		d.plan.cancel = append(d.plan.cancel, r.ID)
 		return // the cancellation is quick, and the next pass continues
-	case c == nil && m.busy == "" && m.unseen != "":
+	case c == nil && m.busy == "" && m.uninspected != "":
 		return // a cancelled start may have left a container
 	case c == nil && m.busy == "":
-		d.decide(r, c, outcome{phase: cluster.Stopped, exitCode: m.seen.exitCode})
+		d.setOutcome(r, c, outcome{phase: cluster.Stopped, exitCode: m.events.exitCode})
 		return
 	case c != nil:
-		d.dismiss(r, c, "told to stop")
+		d.planRemoval(r, c, "told to stop")
 		if m.failed == actRemove && (c.Status == StatusCreated || c.Status == StatusExited) {
 			// The container is not running. The engine's failure to remove it must not block the
 			// deployment.
-			d.decide(r, c, outcome{phase: cluster.Stopped, reason: "its container is left behind: " + m.trouble, exitCode: c.ExitCode})
+			d.setOutcome(r, c, outcome{phase: cluster.Stopped, reason: "its container is left behind: " + m.lastError, exitCode: c.ExitCode})
 			return
 		}
 	}
@@ -150,91 +150,91 @@ func (d *differ) stop(r cluster.Replica, c *Container) {
 	}
 }
 
-// absent handles an assignment that has no container.
-func (d *differ) absent(r cluster.Replica) {
-	if r.Phase.Live() || !d.memory[r.ID].seen.died.IsZero() {
-		d.decide(r, nil, outcome{
+// planWithoutContainer handles an assignment that has no container.
+func (d *differ) planWithoutContainer(r cluster.Replica) {
+	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {
+		d.setOutcome(r, nil, outcome{
 			phase:  cluster.Failed,
 			reason: "the container was removed by hand",
 			event:  cluster.EventDriftCorrected,
 		})
 		return
 	}
-	d.begin(r, nil)
+	d.planStart(r, nil)
 }
 
-// begin plans the start of a replica. c is a container that an earlier attempt created, or nil. If
+// planStart plans the start of a replica. c is a container that an earlier attempt created, or nil. If
 // the last attempt failed, begin also reports why.
-func (d *differ) begin(r cluster.Replica, c *Container) {
-	if !d.takes(r) {
+func (d *differ) planStart(r cluster.Replica, c *Container) {
+	if !d.mayStart(r) {
 		return
 	}
 	m := d.memory[r.ID]
 	s, a := specOf(d.view, r)
-	joins, missing := d.networkOf(r, s)
+	joins, missing := d.networkOwner(r, s)
 	if missing != "" {
 		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: missing})
 		return
 	}
-	d.act(action{kind: actStart, key: r.ID, replica: r, service: s, accepted: a, container: c, again: m.failed == actStart, joins: joins,
+	d.addAction(action{kind: actStart, key: r.ID, replica: r, service: s, accepted: a, container: c, retry: m.failed == actStart, joins: joins,
 		attachments: attachmentsOf(d.mesh, a.Desired, s), view: d.view, format: d.format, records: d.recorded,
-		unnamed: d.kept[slotKey{r.Deployment, r.Service, r.Slot}]})
+		unnamed: d.slotUnnamed[slotKey{r.Deployment, r.Service, r.Slot}]})
 	if m.failed == actStart {
-		d.again(r)
+		d.reportLastFailure(r)
 	}
 }
 
-// again reports why the last attempt to start a replica failed, in the phase that the replica had
-// reached.
-func (d *differ) again(r cluster.Replica) {
+// reportLastFailure reports why the last attempt to start a replica failed, in the phase that the
+// replica had reached.
+func (d *differ) reportLastFailure(r cluster.Replica) {
 	phase := cluster.Preparing
 	if r.Phase == cluster.Starting {
 		phase = cluster.Starting
 	}
-	d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: phase, Reason: d.memory[r.ID].trouble})
+	d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: phase, Reason: d.memory[r.ID].lastError})
 }
 
-// present handles an assignment that has a container.
-func (d *differ) present(r cluster.Replica, c *Container) {
+// planWithContainer handles an assignment that has a container.
+func (d *differ) planWithContainer(r cluster.Replica, c *Container) {
 	switch c.Status {
 	case StatusCreated:
-		d.begin(r, c)
+		d.planStart(r, c)
 	case StatusExited:
-		if known := c.EndedAt.Add(eventDelay); !d.memory[r.ID].seen.told && d.now.Before(known) && !d.now.Before(c.EndedAt) {
+		if known := c.EndedAt.Add(eventDelay); !d.memory[r.ID].events.dieReceived && d.now.Before(known) && !d.now.Before(c.EndedAt) {
 			d.wakeAt(known)
 			return
 		}
-		d.act(action{kind: actAutopsy, key: r.ID, replica: r, container: c})
+		d.addAction(action{kind: actSaveExitLogs, key: r.ID, replica: r, container: c})
 	case StatusPaused:
 		if d.memory[r.ID].frozen {
 			return
 		}
 		if what := d.drift(r, c); what != "" {
-			d.decide(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
+			d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
 			return
 		}
 		// No event showed a manual pause, so the agent or the engine may have stopped in the middle
 		// of a recheck. Just after a recheck, the engine may also still report a pause that has
 		// ended.
-		if calm := d.memory[r.ID].calm; d.now.Before(calm) {
+		if calm := d.memory[r.ID].ignorePauseUntil; d.now.Before(calm) {
 			d.wakeAt(calm)
 			return
 		}
-		d.act(action{kind: actRecheck, key: r.ID, container: c, why: "found paused"})
+		d.addAction(action{kind: actRecheck, key: r.ID, container: c, why: "found paused"})
 	case StatusRunning:
-		if what := d.cutOff(c); what != "" {
-			d.decide(r, c, outcome{phase: cluster.Failed, reason: what, blameless: true})
+		if what := d.lostSharedNetwork(c); what != "" {
+			d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: what, blameless: true})
 			return
 		}
 		if what := d.drift(r, c); what != "" {
-			d.decide(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
+			d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
 			return
 		}
 		if !d.awaitsFirstCheck(r, c) {
-			d.report(r, d.running(r, c))
+			d.report(r, d.runningReport(r, c))
 		}
-		d.recheck(r, c)
-		d.check(r, c)
+		d.planRecheck(r, c)
+		d.planEarlyCheck(r, c)
 	case StatusRemoving: // an event will report the removal
 	}
 }
@@ -243,17 +243,17 @@ func (d *differ) present(r cluster.Replica, c *Container) {
 // shows as exited. A busy engine answers requests before it delivers events.
 const eventDelay = 2 * time.Second
 
-// recheckSlack is how late a healthcheck result may be. recheckCalm is how long after a recheck the
+// recheckSlack is how late a healthcheck result may be. pauseSettleDelay is how long after a recheck the
 // engine may still report the pause that the recheck caused.
 const (
-	recheckSlack = time.Second
-	recheckCalm  = 2 * time.Second
+	recheckSlack     = time.Second
+	pauseSettleDelay = 2 * time.Second
 )
 
-// recheck plans a recheck of a container whose healthcheck result is overdue, because the engine
+// planRecheck plans a recheck of a container whose healthcheck result is overdue, because the engine
 // may have stopped running the healthcheck. See Engine.Recheck.
-func (d *differ) recheck(r cluster.Replica, c *Container) {
-	suspect := d.memory[r.ID].suspect
+func (d *differ) planRecheck(r cluster.Replica, c *Container) {
+	suspect := d.memory[r.ID].healthDue
 	if suspect.IsZero() || c.Health == HealthNone || c.HealthDue.After(suspect) {
 		return
 	}
@@ -261,31 +261,31 @@ func (d *differ) recheck(r cluster.Replica, c *Container) {
 		d.wakeAt(due)
 		return
 	}
-	d.act(action{kind: actRecheck, key: r.ID, container: c})
+	d.addAction(action{kind: actRecheck, key: r.ID, container: c})
 }
 
-// secondCheck is the time from a container's start to its second early healthcheck. It doubles for
+// secondCheckDelay is the time from a container's start to its second early healthcheck. It doubles for
 // each further check. The first check is immediate, because the engine takes about as long to
 // launch it as a small program takes to listen.
-const secondCheck = 100 * time.Millisecond
+const secondCheckDelay = 100 * time.Millisecond
 
-// startsFirstFor is how long after a container's start its early healthchecks yield to other
+// startPriorityWindow is how long after a container's start its early healthchecks yield to other
 // starts. Each check costs the engine a process, which slows those starts.
-const startsFirstFor = time.Second
+const startPriorityWindow = time.Second
 
-// check plans an early run of a new container's healthcheck. The engine waits a full interval (30 s
-// by default) before its first check, which would delay a rollout by that much per replica. Once
-// the engine has a result, only the engine's result counts.
-func (d *differ) check(r cluster.Replica, c *Container) {
+// planEarlyCheck plans an early run of a new container's healthcheck. The engine waits a full
+// interval (30 s by default) before its first check, which would delay a rollout by that much per
+// replica. Once the engine has a result, only the engine's result counts.
+func (d *differ) planEarlyCheck(r cluster.Replica, c *Container) {
 	m := d.memory[r.ID]
 	if c.Health != HealthStarting || m.passed == c.ID {
 		return
 	}
 	due := c.StartedAt
 	if m.checks > 0 {
-		due = due.Add(secondCheck << (min(m.checks, maxChecks) - 1))
+		due = due.Add(secondCheckDelay << (min(m.checks, maxChecks) - 1))
 	}
-	if latest := c.StartedAt.Add(startsFirstFor); d.starting && due.Before(latest) {
+	if latest := c.StartedAt.Add(startPriorityWindow); d.starting && due.Before(latest) {
 		due = latest
 	}
 	switch {
@@ -293,7 +293,7 @@ func (d *differ) check(r cluster.Replica, c *Container) {
 	case d.now.Before(due):
 		d.wakeAt(due)
 	default:
-		d.act(action{kind: actCheck, key: r.ID, container: c})
+		d.addAction(action{kind: actCheck, key: r.ID, container: c})
 	}
 }
 
@@ -323,13 +323,13 @@ const maxChecks = 20
 
 // drift describes a manual change to a running container, or returns "" if there is none.
 func (d *differ) drift(r cluster.Replica, c *Container) string {
-	seen := d.memory[r.ID].seen
+	seen := d.memory[r.ID].events
 	switch {
-	case seen.changed != "":
-		return seen.changed
+	case seen.drift != "":
+		return seen.drift
 	case c.Name != ContainerName(r):
 		return "the container was renamed by hand to " + c.Name
-	case !seen.died.IsZero() && c.StartedAt.After(seen.died):
+	case !seen.diedAt.IsZero() && c.StartedAt.After(seen.diedAt):
 		return "the container was restarted by hand"
 	}
 	s, a := specOf(d.view, r)
@@ -353,8 +353,8 @@ func (d *differ) drift(r cluster.Replica, c *Container) string {
 	return ""
 }
 
-// running returns the report for a running container without drift.
-func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport {
+// runningReport returns the report for a running container without drift.
+func (d *differ) runningReport(r cluster.Replica, c *Container) cluster.ReplicaReport {
 	rep := cluster.ReplicaReport{
 		ID:          r.ID,
 		Phase:       cluster.Running,
@@ -379,7 +379,7 @@ func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport 
 		rep.Phase = cluster.Unhealthy
 		rep.Reason = "healthcheck failed"
 		if c.HealthOutput != "" {
-			rep.Reason += "; " + seeLines(r)
+			rep.Reason += "; " + logsHint(r)
 		}
 	}
 	first := ""
@@ -398,23 +398,23 @@ func (d *differ) running(r cluster.Replica, c *Container) cluster.ReplicaReport 
 	return rep
 }
 
-// stray plans the removal of a container that matches no assignment.
-func (d *differ) stray(c *Container) {
+// planStrayRemoval plans the removal of a container that matches no assignment.
+func (d *differ) planStrayRemoval(c *Container) {
 	key := c.Labels[LabelReplica]
 	if key == "" {
 		key = "container:" + c.ID
 	}
-	d.act(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
+	d.addAction(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
 }
 
-// decide records a replica's final outcome and reports it.
-func (d *differ) decide(r cluster.Replica, c *Container, o outcome) {
+// setOutcome records a replica's final outcome and reports it.
+func (d *differ) setOutcome(r cluster.Replica, c *Container, o outcome) {
 	d.plan.outcomes[r.ID] = o
-	d.over(r, c, o)
+	d.reportOutcome(r, c, o)
 }
 
-// over reports a final outcome.
-func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
+// reportOutcome reports a final outcome.
+func (d *differ) reportOutcome(r cluster.Replica, c *Container, o outcome) {
 	rep := cluster.ReplicaReport{
 		ID: r.ID, Phase: o.phase, Reason: o.reason, ReasonCode: o.code, ExitCode: o.exitCode,
 		Drift: o.blameless || o.event == cluster.EventDriftCorrected, StartedAt: d.memory[r.ID].startedAt,
@@ -430,31 +430,31 @@ func (d *differ) over(r cluster.Replica, c *Container, o outcome) {
 // report adds rep to the plan, unless the state already reflects it.
 func (d *differ) report(r cluster.Replica, rep cluster.ReplicaReport) {
 	rep = rep.ForFormat(d.format)
-	if rep.Phase != "" && isNews(r, rep) {
+	if rep.Phase != "" && changesRecord(r, rep) {
 		d.plan.reports = append(d.plan.reports, rep)
 	}
 }
 
-// act adds an action to the plan. It skips the action if this node has no view, if another action
+// addAction adds an action to the plan. It skips the action if this node has no view, if another action
 // with the same key is in progress, or if a retry is not due yet.
-func (d *differ) act(a action) {
+func (d *differ) addAction(a action) {
 	m := d.memory[a.key]
 	switch {
 	case d.view == nil || m.busy != "":
 	case slices.ContainsFunc(d.plan.actions, func(b action) bool { return a.key == b.key }):
 		// A later pass plans it again.
-	case m.failed == a.kind && d.now.Before(d.due(m)):
-		d.wakeAt(d.due(m))
+	case m.failed == a.kind && d.now.Before(d.retryTime(m)):
+		d.wakeAt(d.retryTime(m))
 	default:
 		d.plan.actions = append(d.plan.actions, a)
 	}
 }
 
-// due returns when a failed action may be retried. The retry is earlier if the action waited for a
+// retryTime returns when a failed action may be retried. The retry is earlier if the action waited for a
 // writer that has since ended.
-func (d *differ) due(m memory) time.Time {
+func (d *differ) retryTime(m memory) time.Time {
 	if c, there := d.containers[m.writer]; m.writer != "" && (!there || c.Status.ended()) {
-		return m.retryAt.Add(handoverWait - writerWait)
+		return m.retryAt.Add(handoverRetryDelay - writerRetryDelay)
 	}
 	return m.retryAt
 }
@@ -465,4 +465,4 @@ func (d *differ) wakeAt(t time.Time) {
 	}
 }
 
-func short(hash string) string { return hash[:min(12, len(hash))] }
+func shortHash(hash string) string { return hash[:min(12, len(hash))] }

@@ -19,7 +19,7 @@ func TestStartsComeBeforeChecks(t *testing.T) {
 		checked bool
 	}{
 		{"another one starts", 100 * time.Millisecond, memory{busy: actStart, reached: progress{phase: cluster.Starting}}, false},
-		{"it has waited long enough", startsFirstFor, memory{busy: actStart, reached: progress{phase: cluster.Starting}}, true},
+		{"it has waited long enough", startPriorityWindow, memory{busy: actStart, reached: progress{phase: cluster.Starting}}, true},
 		{"another one is pulled", 100 * time.Millisecond, memory{busy: actStart, reached: progress{phase: cluster.Preparing}}, true},
 		{"the other start is over", 100 * time.Millisecond, memory{reached: progress{phase: cluster.Starting}}, true},
 	} {
@@ -40,7 +40,7 @@ func TestStartsComeBeforeChecks(t *testing.T) {
 			if checked := slices.ContainsFunc(p.actions, func(a action) bool { return a.kind == actCheck }); checked != c.checked {
 				t.Errorf("checked is %v:\n%s", checked, p)
 			}
-			if want := started.Add(startsFirstFor); !c.checked && !p.wake.Equal(want) {
+			if want := started.Add(startPriorityWindow); !c.checked && !p.wake.Equal(want) {
 				t.Errorf("it looks again at %s, want %s", p.wake, want)
 			}
 		})
@@ -93,13 +93,13 @@ func TestFirstCheckComesBeforeReport(t *testing.T) {
 	}
 }
 
-// TestTroubleOutlastsRetry checks that a retried start keeps reporting the last failure, even if
+// TestFailureIsReportedDuringRetry checks that a retried start keeps reporting the last failure, even if
 // the state does not have it yet.
-func TestTroubleOutlastsRetry(t *testing.T) {
+func TestFailureIsReportedDuringRetry(t *testing.T) {
 	s := newScene()
 	s.view = accepted(rev1, shop("1", 1), nil)
 	s.assign(replica("a", cluster.Assigned))
-	s.remember("a", memory{busy: actStart, reached: progress{phase: cluster.Preparing}, failed: actStart, trouble: "no firewall"})
+	s.remember("a", memory{busy: actStart, reached: progress{phase: cluster.Preparing}, failed: actStart, lastError: "no firewall"})
 	if p := diff(&s.input); len(p.reports) != 1 || p.reports[0].Reason != "no firewall" {
 		t.Errorf("the plan does not say why:\n%s", p)
 	}

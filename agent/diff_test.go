@@ -115,7 +115,7 @@ func TestDiffStart(t *testing.T) {
 		{"nobody has seen yet what its start came to", func(s *scene) {
 			s.assign(replica("a", cluster.Starting))
 			s.runs(altered(func(c *Container) { c.Status = StatusCreated }))
-			s.remember("a", memory{unseen: "c-a"})
+			s.remember("a", memory{uninspected: "c-a"})
 		}, ``},
 	})
 }
@@ -136,7 +136,7 @@ func TestDiffEnd(t *testing.T) {
 		{"ended, and its event has come", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *Container) { c.Status, c.EndedAt = StatusExited, noon.Add(-time.Second) }))
-			s.remember("a", memory{seen: sightings{told: true}})
+			s.remember("a", memory{events: eventSummary{dieReceived: true}})
 		}, `
 			autopsy a container=c-a`},
 		{"ended while nobody listened", func(s *scene) {
@@ -190,13 +190,13 @@ func TestDiffEnd(t *testing.T) {
 			report a Stopping`},
 		{"stopped, with the exit code that an event told", func(s *scene) {
 			s.stop("a", cluster.Stopping)
-			s.remember("a", memory{seen: sightings{exitCode: 143}})
+			s.remember("a", memory{events: eventSummary{exitCode: 143}})
 		}, `
 			outcome a Stopped "" event=
 			report a Stopped exit=143`},
 		{"trouble is told, and waits", func(s *scene) {
 			s.assign(replica("a", cluster.Preparing))
-			s.remember("a", memory{failed: actStart, tries: 1, retryAt: noon.Add(time.Second), trouble: "pull web:1: no route"})
+			s.remember("a", memory{failed: actStart, tries: 1, retryAt: noon.Add(time.Second), lastError: "pull web:1: no route"})
 		}, `
 			report a Preparing "pull web:1: no route"
 			wake 12:00:01.000`},
@@ -204,7 +204,7 @@ func TestDiffEnd(t *testing.T) {
 			r := replica("a", cluster.Preparing)
 			r.Reason = "dial 10.0.0.1:4711: refused"
 			s.assign(r)
-			s.remember("a", memory{failed: actStart, retryAt: noon.Add(time.Second), trouble: "dial 10.0.0.1:4712: refused"})
+			s.remember("a", memory{failed: actStart, retryAt: noon.Add(time.Second), lastError: "dial 10.0.0.1:4712: refused"})
 		}, `
 			wake 12:00:01.000`},
 	})
@@ -220,7 +220,7 @@ func TestDiffDrift(t *testing.T) {
 			report a Failed "the container was removed by hand"`},
 		{"removed by hand before it was reported running", func(s *scene) {
 			s.assign(replica("a", cluster.Starting))
-			s.remember("a", memory{seen: sightings{died: noon}})
+			s.remember("a", memory{events: eventSummary{diedAt: noon}})
 		}, `
 			outcome a Failed "the container was removed by hand" event=drift-corrected
 			report a Failed "the container was removed by hand"`},
@@ -232,7 +232,7 @@ func TestDiffDrift(t *testing.T) {
 		{"paused by hand", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *Container) { c.Status = StatusPaused }))
-			s.remember("a", memory{seen: sightings{changed: "the container was paused by hand"}})
+			s.remember("a", memory{events: eventSummary{drift: "the container was paused by hand"}})
 		}, `
 			outcome a Failed "the container was paused by hand" event=drift-corrected
 			report a Failed container=c-a "the container was paused by hand"`},
@@ -259,7 +259,7 @@ func TestDiffDrift(t *testing.T) {
 		{"restarted by hand", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *Container) { c.StartedAt = noon }))
-			s.remember("a", memory{seen: sightings{died: noon.Add(-time.Second)}})
+			s.remember("a", memory{events: eventSummary{diedAt: noon.Add(-time.Second)}})
 		}, `
 			outcome a Failed "the container was restarted by hand" event=drift-corrected
 			report a Failed container=c-a "the container was restarted by hand"`},
@@ -270,9 +270,9 @@ func TestDiffDrift(t *testing.T) {
 	})
 }
 
-// TestRecordsAreSortedOnce checks that all starts of a pass share one map of volume records,
+// TestStartsShareVolumeRecords checks that all starts of a pass share one map of volume records,
 // because there may be thousands of both.
-func TestRecordsAreSortedOnce(t *testing.T) {
+func TestStartsShareVolumeRecords(t *testing.T) {
 	s := newScene()
 	s.view = accepted(rev1, shop("1", 2), nil)
 	b := replica("b", cluster.Assigned)
@@ -380,7 +380,7 @@ func TestDiffVolumes(t *testing.T) {
 		{"a container has it: later", func(s *scene) {
 			present(s, "jaco_old_data", "old", "data")
 			given(s, "old", "data")
-			s.remember("volume:jaco_old_data", memory{failed: actVolume, tries: 1, retryAt: noon.Add(time.Second)})
+			s.remember("volume:jaco_old_data", memory{failed: actRemoveVolume, tries: 1, retryAt: noon.Add(time.Second)})
 		}, `
 			wake 12:00:01.000`},
 		{"nothing accepted is known", func(s *scene) {

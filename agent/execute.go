@@ -23,7 +23,7 @@ type executor struct {
 	put     func(message)
 	gate    Gate
 	traffic Traffic
-	rooms   *rooms
+	bridges *bridgeAllocator
 	prep    *preparer
 	secrets *secretKeeper
 	files   *fileKeeper
@@ -31,18 +31,18 @@ type executor struct {
 	saved   LogFiles      // nil if logs are not saved
 	saves   chan struct{} // semaphore for saving long logs
 	log     *slog.Logger
-	starts  chan struct{} // semaphore for create and start
-	stops   *shares       // limits concurrent stops
-	rest    *shares       // limits all other operations on a container or volume
+	starts  chan struct{}      // semaphore for create and start
+	stops   *deploymentLimiter // limits concurrent stops
+	others  *deploymentLimiter // limits all other operations on a container or volume
 	volumes *volumeLocks
 	data    DataEngine // nil if volumes cannot be copied
 	scratch *scratch   // nil if backups cannot be restored
 	fence   *fence     // nil if this node does not fence
 	state   State
-	// volumesKnown commits a volume report to the state.
-	volumesKnown func(context.Context, *cluster.ReportVolumes) error
-	measuring    chan struct{} // semaphore for measuring volumes
-	wg           sync.WaitGroup
+	// reportVolumes commits a volume report to the state.
+	reportVolumes func(context.Context, *cluster.ReportVolumes) error
+	measuring     chan struct{} // semaphore for measuring volumes
+	wg            sync.WaitGroup
 }
 
 func newExecutor(a *Agent, put func(message)) *executor {
@@ -57,22 +57,22 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		gate:    a.Gate,
 		state:   a.State,
 		traffic: a.Traffic,
-		rooms:   newRooms(),
+		bridges: newBridgeAllocator(),
 		secrets: secrets,
 		files:   newFileKeeper(a.Files),
 		lines:   newLineKeeper(a.LastLines),
 		saved:   a.SavedLogs,
-		saves:   make(chan struct{}, savesAtOnce),
+		saves:   make(chan struct{}, maxConcurrentSaves),
 		log:     a.Log,
 		prep: newPreparer(a.Engine, a.cfg, func(ctx context.Context, reference string) (*Account, error) {
 			return secrets.account(ctx, a.Views, reference)
 		}),
 		starts: make(chan struct{}, a.cfg.Workers),
-		stops:  newShares(4 * a.cfg.Workers),
-		rest:   newShares(4 * a.cfg.Workers),
+		stops:  newDeploymentLimiter(4 * a.cfg.Workers),
+		others: newDeploymentLimiter(4 * a.cfg.Workers),
 
-		volumesKnown: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
-		measuring:    make(chan struct{}, 1),
+		reportVolumes: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
+		measuring:     make(chan struct{}, 1),
 	}
 	if a.Archive != nil && a.Data != nil {
 		x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, names: map[string]bool{}}
@@ -88,16 +88,16 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 	go func() {
 		defer x.wg.Done()
 		defer cancel()
-		var d done
+		var d actionResult
 		switch a.kind {
 		case actStart:
 			d = x.start(ctx, run, a)
-		case actLeave:
-			d = x.leave(ctx, a)
+		case actDrain:
+			d = x.drain(ctx, a)
 		case actRemove:
 			d = x.remove(ctx, run, a)
-		case actAutopsy:
-			d = x.autopsy(ctx, a)
+		case actSaveExitLogs:
+			d = x.saveExitLogs(ctx, a)
 		case actCheck:
 			d = x.check(ctx, a)
 		case actRecheck:
@@ -105,13 +105,13 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 		case actMeasure:
 			d = x.measure(ctx, a)
 		case actDiscard:
-			d.trouble = x.discard(ctx, a.volume.Engine)
-		case actVolume:
-			d.trouble = x.rest.do(ctx, a.volume.Deployment, func() error {
+			d.err = x.discard(ctx, a.volume.Engine)
+		case actRemoveVolume:
+			d.err = x.others.do(ctx, a.volume.Deployment, func() error {
 				return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.RemoveVolume(ctx, a.volume.Engine) })
 			})
 		}
-		d.action, d.givenUp = a, ctx.Err() != nil
+		d.action, d.cancelled = a, ctx.Err() != nil
 		x.put(d)
 	}()
 	return cancel
@@ -125,8 +125,8 @@ func (x *executor) wait() {
 
 // start prepares, creates and starts a replica's container. It is safe to cancel or crash at any
 // step, because the next start finds the container by name.
-func (x *executor) start(ctx, run context.Context, a action) (d done) {
-	x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing}})
+func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
+	x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}})
 	key := imageKey{
 		reference: a.service.Container.Image,
 		policy:    a.service.Container.PullPolicy,
@@ -134,7 +134,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	}
 	img, err := x.prep.image(ctx, run, key)
 	if err != nil {
-		return x.ended(ctx, d, err)
+		return x.withError(ctx, d, err)
 	}
 	d.digest = img.Digest
 	unnamed := a.unnamedVolumes(x.cluster, img)
@@ -144,7 +144,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if a.joins != "" {
 		spec.Labels[LabelJoins] = a.joins
 	}
-	err = errors.Join(spec.hooked(), x.findNetworks(ctx, a.attachments))
+	err = errors.Join(spec.setPreStopLabel(), x.findNetworks(ctx, a.attachments))
 	if err == nil {
 		err = x.checkSources(ctx, spec, desired.BindMount) // before a restore starts a container with them
 	}
@@ -154,42 +154,42 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if err == nil {
 		err = x.checkSources(ctx, spec, desired.VolumeMount)
 	}
-	if err == nil && a.again && a.container == nil { // a retry may have to keep waiting, so check before creating a container
-		err = x.alone(ctx, &a, &spec, "")
+	if err == nil && a.retry && a.container == nil { // a retry may have to keep waiting, so check before creating a container
+		err = x.checkSoleWriter(ctx, &a, &spec, "")
 	}
 	if err == nil {
 		err = x.attach(ctx, &a, &spec)
 	}
 	if err != nil {
-		return x.ended(ctx, d, err)
+		return x.withError(ctx, d, err)
 	}
 	err = x.do(ctx, 0, func(ctx context.Context) error { return x.secrets.provide(ctx, a, &spec) })
 	if err == nil {
 		err = x.files.provide(a, &spec)
 	}
 	if err != nil {
-		return x.ended(ctx, d, errors.Join(err, x.secrets.drop(a.replica.ID)))
+		return x.withError(ctx, d, errors.Join(err, x.secrets.drop(a.replica.ID)))
 	}
 	var id string
 	var ran bool // the container was already started
-	err = slot(ctx, x.starts, startSlot, func() error {
+	err = withSemaphore(ctx, x.starts, maxStartHold, func() error {
 		var err error
-		if id, ran, err = x.obtain(ctx, a, spec); err != nil {
+		if id, ran, err = x.ensureContainer(ctx, a, spec); err != nil {
 			return err
 		}
 		d.touched = id
-		x.put(progressed{key: a.key, progress: progress{phase: cluster.Starting, container: id}, digest: d.digest})
+		x.put(startProgress{key: a.key, progress: progress{phase: cluster.Starting, container: id}, digest: d.digest})
 		if ran {
 			return nil
 		}
-		if err := x.stillOpen(ctx, a.attachments, &spec); err != nil {
+		if err := x.confirmNetworks(ctx, a.attachments, &spec); err != nil {
 			return err
 		}
-		err = x.startAlone(ctx, &a, &spec, id)
-		if wait := (*laterError)(nil); errors.As(err, &wait) {
+		err = x.startAsSoleWriter(ctx, &a, &spec, id)
+		if wait := (*retryAfterError)(nil); errors.As(err, &wait) {
 			return err
 		}
-		return x.final(ctx, a.once(), "cannot start the container", err)
+		return x.classifyEngineError(ctx, a.runsOnce(), "cannot start the container", err)
 	})
 	if err == nil && !ran {
 		err = x.postStart(ctx, &a, id)
@@ -197,12 +197,12 @@ func (x *executor) start(ctx, run context.Context, a action) (d done) {
 	if errors.Is(err, ErrNotFound) { // the image, or something else that was prepared, has disappeared
 		x.prep.forgetImage(key)
 	}
-	d = x.ended(ctx, d, err)
+	d = x.withError(ctx, d, err)
 	if ctx.Err() != nil && run.Err() == nil { // cancelled, but the engine may still complete the request
 		ctx, d.touched = run, spec.Name
 	}
 	if d.touched != "" {
-		x.look(ctx, &d)
+		x.inspectTouched(ctx, &d)
 	}
 	if img.ID != "" && d.container != nil && d.container.ImageID != "" && d.container.ImageID != img.ID {
 		d.digest = d.container.ImageID // the tag was changed manually after the image was resolved
@@ -227,9 +227,9 @@ func (x *executor) findNetworks(ctx context.Context, attachments []attachment) e
 	return nil
 }
 
-// obtain returns the ID of the replica's container. It reuses a complete container from an earlier
-// start, or creates a new one. ran is true if the container had already been started.
-func (x *executor) obtain(ctx context.Context, a action, spec ContainerSpec) (id string, ran bool, err error) {
+// ensureContainer returns the ID of the replica's container. It reuses a complete container from an
+// earlier start, or creates a new one. ran is true if the container had already been started.
+func (x *executor) ensureContainer(ctx context.Context, a action, spec ContainerSpec) (id string, ran bool, err error) {
 	if a.container != nil {
 		id, ran, err = x.adopt(ctx, a, spec)
 		if err != nil || id != "" {
@@ -239,7 +239,7 @@ func (x *executor) obtain(ctx context.Context, a action, spec ContainerSpec) (id
 	for range 2 {
 		id, err = call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (string, error) { return x.engine.Create(ctx, spec) })
 		if !errors.Is(err, ErrConflict) {
-			return id, false, x.final(ctx, a.once(), "cannot create the container", err)
+			return id, false, x.classifyEngineError(ctx, a.runsOnce(), "cannot create the container", err)
 		}
 		id, ran, err = x.adopt(ctx, a, spec)
 		if err != nil || id != "" {
@@ -259,12 +259,12 @@ func (x *executor) obtain(ctx context.Context, a action, spec ContainerSpec) (id
 func (x *executor) adopt(ctx context.Context, a action, spec ContainerSpec) (id string, ran bool, err error) {
 	c, err := call(ctx, x.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return x.engine.Inspect(ctx, spec.Name) })
 	if err != nil {
-		return "", false, x.final(ctx, a.once(), "cannot look at container "+spec.Name, err)
+		return "", false, x.classifyEngineError(ctx, a.runsOnce(), "cannot look at container "+spec.Name, err)
 	}
 	for _, label := range []string{LabelCluster, LabelReplica, LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
 			return "", false, &finalError{fmt.Errorf("the name %s is taken by container %s, which is not the replica's: remove or rename it",
-				spec.Name, short(c.ID))}
+				spec.Name, shortHash(c.ID))}
 		}
 	}
 	whole := len(c.Networks) == len(spec.Networks) || spec.Container.Isolation.Network != ""
@@ -276,31 +276,31 @@ func (x *executor) adopt(ctx context.Context, a action, spec ContainerSpec) (id 
 	switch {
 	case c.Status != StatusCreated && c.Status != StatusRemoving:
 		return c.ID, true, nil
-	case c.Status == StatusCreated && whole && !a.again:
+	case c.Status == StatusCreated && whole && !a.retry:
 		return c.ID, false, nil
 	}
 	err = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, c.ID) })
 	if errors.Is(err, ErrConflict) {
 		return c.ID, true, nil // the earlier start succeeded after all
 	}
-	return "", false, x.final(ctx, a.once(), "cannot replace container "+spec.Name, err)
+	return "", false, x.classifyEngineError(ctx, a.runsOnce(), "cannot replace container "+spec.Name, err)
 }
 
-// firstMoments is how long a program that has just started may need to install its stop signal
+// signalSetupDelay is how long a program that has just started may need to install its stop signal
 // handler.
-const firstMoments = 2 * time.Second
+const signalSetupDelay = 2 * time.Second
 
 // remove stops a container if it is running, and removes it. An exited container may be running
 // again by now, because docker restart is a stop followed by a start.
-func (x *executor) remove(ctx, run context.Context, a action) (d done) {
-	d = x.end(ctx, run, a, a.container.Status == StatusRunning || a.container.Status == StatusPaused)
-	if errors.Is(d.trouble, ErrConflict) && pause(ctx, firstMoments) {
-		d = x.end(ctx, run, a, true)
+func (x *executor) remove(ctx, run context.Context, a action) (d actionResult) {
+	d = x.stopAndRemove(ctx, run, a, a.container.Status == StatusRunning || a.container.Status == StatusPaused)
+	if errors.Is(d.err, ErrConflict) && pause(ctx, signalSetupDelay) {
+		d = x.stopAndRemove(ctx, run, a, true)
 	}
 	return d
 }
 
-func (x *executor) end(ctx, run context.Context, a action, running bool) (d done) {
+func (x *executor) stopAndRemove(ctx, run context.Context, a action, running bool) (d actionResult) {
 	deployment := a.container.Labels[LabelDeployment]
 	if running {
 		x.preStop(ctx, &a)
@@ -308,13 +308,13 @@ func (x *executor) end(ctx, run context.Context, a action, running bool) (d done
 			return x.do(ctx, a.container.StopGrace, func(ctx context.Context) error { return x.engine.Stop(ctx, a.container.ID) })
 		})
 		if err != nil && !errors.Is(err, ErrNotFound) {
-			d.trouble = fmt.Errorf("stop container: %w", err)
+			d.err = fmt.Errorf("stop container: %w", err)
 			return d
 		}
 	}
-	err := x.rest.do(ctx, deployment, func() error {
+	err := x.others.do(ctx, deployment, func() error {
 		if a.container.Health == HealthUnhealthy {
-			_, _ = x.keep(ctx, a.container.Labels[LabelReplica], a.container) // a failure must not block the removal
+			_, _ = x.saveLastLines(ctx, a.container.Labels[LabelReplica], a.container) // a failure must not block the removal
 		}
 		x.saveLog(ctx, run, a.container)
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) })
@@ -327,19 +327,19 @@ func (x *executor) end(ctx, run context.Context, a action, running bool) (d done
 		d.gone, d.at = a.container.ID, time.Now()
 		return d
 	}
-	d.trouble = err
+	d.err = err
 	return d
 }
 
-// autopsy saves the last log lines of an exited container. The loop determines the exit reason,
+// saveExitLogs saves the last log lines of an exited container. The loop determines the exit reason,
 // because it has the events.
-func (x *executor) autopsy(ctx context.Context, a action) (d done) {
-	err := x.rest.do(ctx, a.replica.Deployment, func() (err error) {
-		d.kept, err = x.keep(ctx, a.replica.ID, a.container)
+func (x *executor) saveExitLogs(ctx context.Context, a action) (d actionResult) {
+	err := x.others.do(ctx, a.replica.Deployment, func() (err error) {
+		d.linesSaved, err = x.saveLastLines(ctx, a.replica.ID, a.container)
 		return err
 	})
 	if errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
-		d.trouble = err
+		d.err = err
 	}
 	// Other errors, such as a removed container or an unreadable log driver, are ignored. The exit
 	// code is still reported.
@@ -348,10 +348,10 @@ func (x *executor) autopsy(ctx context.Context, a action) (d done) {
 
 // recheck inspects a container and, if there is still no new healthcheck result, makes the engine
 // resume the healthcheck. That also unpauses the container.
-func (x *executor) recheck(ctx context.Context, a action) (d done) {
+func (x *executor) recheck(ctx context.Context, a action) (d actionResult) {
 	d.touched = a.container.ID
-	d.trouble = x.rest.do(ctx, a.container.Labels[LabelDeployment], func() error {
-		x.look(ctx, &d)
+	d.err = x.others.do(ctx, a.container.Labels[LabelDeployment], func() error {
+		x.inspectTouched(ctx, &d)
 		c := d.container
 		if c == nil || c.Status != a.container.Status || c.HealthDue.After(a.container.HealthDue) {
 			return nil
@@ -360,7 +360,7 @@ func (x *executor) recheck(ctx context.Context, a action) (d done) {
 			return fmt.Errorf("take up the healthcheck again: %w", err)
 		}
 		d.touched = a.container.ID
-		x.look(ctx, &d)
+		x.inspectTouched(ctx, &d)
 		return nil
 	})
 	return d
@@ -368,20 +368,20 @@ func (x *executor) recheck(ctx context.Context, a action) (d done) {
 
 // check runs a container's healthcheck once. Errors are ignored, because the engine's own check is
 // authoritative.
-func (x *executor) check(ctx context.Context, a action) (d done) {
+func (x *executor) check(ctx context.Context, a action) (d actionResult) {
 	d.touched = a.container.ID
-	d.trouble = x.rest.do(ctx, a.container.Labels[LabelDeployment], func() error {
+	d.err = x.others.do(ctx, a.container.Labels[LabelDeployment], func() error {
 		passed, err := call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return x.engine.Check(ctx, a.container.ID) })
-		d.passed, d.hung = passed && err == nil, errors.Is(err, context.DeadlineExceeded)
-		x.look(ctx, &d)
+		d.passed, d.timedOut = passed && err == nil, errors.Is(err, context.DeadlineExceeded)
+		x.inspectTouched(ctx, &d)
 		return ctx.Err()
 	})
 	return d
 }
 
-// look inspects the container d.touched and stores the result in d. If the inspection fails,
+// inspectTouched inspects the container d.touched and stores the result in d. If the inspection fails,
 // d.touched stays set.
-func (x *executor) look(ctx context.Context, d *done) {
+func (x *executor) inspectTouched(ctx context.Context, d *actionResult) {
 	at := time.Now()
 	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (Container, error) { return x.engine.Inspect(ctx, d.touched) })
 	switch {
@@ -392,16 +392,16 @@ func (x *executor) look(ctx context.Context, d *done) {
 	}
 }
 
-// ended stores err in d, as either a final outcome or a retryable error.
-func (x *executor) ended(ctx context.Context, d done, err error) done {
+// withError stores err in d, as either a final outcome or a retryable error.
+func (x *executor) withError(ctx context.Context, d actionResult, err error) actionResult {
 	var final *finalError
-	var later *laterError
+	var later *retryAfterError
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
-		d.outcome = &outcome{phase: cluster.Failed, reason: clip(clean(final.Error()), reasonBytes)}
+		d.outcome = &outcome{phase: cluster.Failed, reason: clip(sanitize(final.Error()), maxReasonBytes)}
 	default:
-		d.trouble = err
+		d.err = err
 		if errors.As(err, &later) {
 			d.retryAt, d.writer = later.at, later.writer
 		}
@@ -409,11 +409,12 @@ func (x *executor) ended(ctx context.Context, d done, err error) done {
 	return d
 }
 
-// final wraps an engine's refusal or timeout in a finalError, which fails the replica. The error
-// stays retryable if an object was not found, or if the engine is unreachable, because an engine
-// that is shutting down refuses everything. A timeout is also retryable if once is set: such a
-// replica would not be replaced, and its unique container name keeps it from running twice.
-func (x *executor) final(ctx context.Context, once bool, what string, err error) error {
+// classifyEngineError wraps an engine's refusal or timeout in a finalError, which fails the
+// replica. The error stays retryable if an object was not found, or if the engine is unreachable,
+// because an engine that is shutting down refuses everything. A timeout is also retryable if once
+// is set: such a replica would not be replaced, and its unique container name keeps it from running
+// twice.
+func (x *executor) classifyEngineError(ctx context.Context, once bool, what string, err error) error {
 	if err == nil {
 		return nil
 	}

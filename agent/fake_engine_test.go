@@ -469,8 +469,8 @@ func (h *fakeHandle) Logs(ctx context.Context, idOrName string, o LogOptions, li
 	return err
 }
 
-// by simulates a manual action on a replica's container.
-func (f *fakeEngine) by(what, replica string, f2 func(c *fakeContainer)) {
+// manually simulates a manual action on a replica's container.
+func (f *fakeEngine) manually(what, replica string, f2 func(c *fakeContainer)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.log.print("person", what+" "+replica)

@@ -22,14 +22,14 @@ func (h *fakeHandle) Recheck(ctx context.Context, id string) error {
 		h.emitLocked(c, Event{Action: ActionUnpause})
 		c.Status, c.Health, c.HealthDue = StatusRunning, HealthHealthy, time.Now().Add(fakeInterval)
 		h.emitLocked(c, Event{Action: ActionHealth})
-		go h.afterthought(c)
+		go h.replayLatePause(c)
 		return nil
 	})
 }
 
-// afterthought simulates Docker processing a pause notification late. It reports the container as
+// replayLatePause simulates Docker processing a pause notification late. It reports the container as
 // paused again until it processes the unpause.
-func (f *fakeEngine) afterthought(c *fakeContainer) {
+func (f *fakeEngine) replayLatePause(c *fakeContainer) {
 	for _, step := range []struct {
 		status Status
 		action EventAction

@@ -212,7 +212,7 @@ func (s *fakeState) Report(_ context.Context, r *cluster.ReportReplicas) error {
 func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 	for _, rep := range reports {
 		rec, ok := s.replicas[rep.ID]
-		if !ok || rec.Phase.Final() || order(rep.Phase) < order(rec.Phase) {
+		if !ok || rec.Phase.Final() || phaseRank(rep.Phase) < phaseRank(rec.Phase) {
 			continue
 		}
 		rec.Phase, rec.Reason, rec.ExitCode, rec.Drift, rec.ModifyIndex = rep.Phase, rep.Reason, rep.ExitCode, rec.Drift || rep.Drift, s.index+1

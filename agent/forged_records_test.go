@@ -31,13 +31,13 @@ func (w *world) writeMark(engine string, mark CopyMark) {
 // runOnce starts and stops a replica of the service that mounts the volume.
 func (w *world) runOnce(id string) {
 	w.t.Helper()
-	w.state.assign(of("web", id, 1))
-	w.pass(5 * time.Second)
+	w.state.assign(assignmentOf("web", id, 1))
+	w.advance(5 * time.Second)
 	if r := w.state.get(id); r.Phase != cluster.Running {
 		w.t.Fatalf("replica %s is %s: %s", id, r.Phase, r.Reason)
 	}
 	w.state.stop(id)
-	w.pass(time.Minute)
+	w.advance(time.Minute)
 }
 
 // TestStartClearsMarkWithoutRecord hides the record while a replica starts, so that a mark which
@@ -51,7 +51,7 @@ func TestStartClearsMarkWithoutRecord(t *testing.T) {
 				w.forgetRecord(movedVolume)
 				w.runOnce("b")
 				w.record(copying(cluster.CopyRuns, 99))
-				w.pass(time.Minute)
+				w.advance(time.Minute)
 				if _, exists := w.content(movedVolume); !exists || len(w.copies.passes) > 0 {
 					t.Errorf("the volume exists: %t; %d passes overwrote it", exists, len(w.copies.passes))
 				}
@@ -63,10 +63,10 @@ func TestStartClearsMarkWithoutRecord(t *testing.T) {
 func TestNoStartOnIncompleteCopyOfGenerationZero(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.record(copying(cluster.CopyRuns, 0))
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true})
-		w.state.assign(of("web", "a", 1))
-		w.pass(time.Minute)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is an incomplete copy") {
 			t.Errorf("the replica is %s: %q", r.Phase, r.Reason)
 		}
@@ -79,10 +79,10 @@ func TestMarkIsCheckedAtContainerStart(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.runOnce("a")
 		w.engine.set("creation is slow", func() { w.engine.lag["create"] = 5 * time.Second })
-		w.state.assign(of("web", "b", 1))
-		w.pass(2 * time.Second)
+		w.state.assign(assignmentOf("web", "b", 1))
+		w.advance(2 * time.Second)
 		w.writeMark(movedVolume, CopyMark{Generation: 9, Partial: true})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if r := w.state.get("b"); r.Phase.Live() {
 			t.Errorf("a replica is %s on an incomplete copy", r.Phase)
 		}
@@ -97,14 +97,14 @@ func TestGiveUpDoesNotCoverLaterWrites(t *testing.T) {
 		w.state.accept(view)
 		w.runOnce("a")
 		w.record(copying(cluster.CopyRuns, 99))
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if len(w.copies.passes) > 0 {
 			w.t.Fatal("an old Give-Up let a move overwrite the volume")
 		}
 		view = shopOn("node-1")
 		view.GiveUps = []cluster.GiveUp{{Node: "node-1", Volume: movedVolume, Commit: rev2}}
 		w.state.accept(view)
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		if len(w.copies.passes) == 0 {
 			t.Error("a new Give-Up does not let a move overwrite the volume")
 		}
@@ -137,14 +137,14 @@ func TestRecordCannotMountAnotherVolume(t *testing.T) {
 			w.engine.volume(ActionCreate, Volume{Name: victim})
 			w.engine.runs("bank", labelsOf(testCluster, "bank", "gone"), Mount{Volume: victim, Target: "/data", Writable: true})
 			w.start()
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.state.mu.Lock()
 			w.state.volumes[victim] = cluster.Volume{
 				Node: "node-1", Engine: victim, Deployment: "shop", Service: "web", Slot: 1, Target: "/cache", State: cluster.VolumeHeld,
 			}
 			w.state.mu.Unlock()
-			w.state.assign(of("web", "a", 1))
-			w.pass(time.Minute)
+			w.state.assign(assignmentOf("web", "a", 1))
+			w.advance(time.Minute)
 			w.expect("a=Running")
 			for _, c := range w.engine.containers {
 				if c.Labels[LabelReplica] == "a" && c.writesTo(victim) {
@@ -173,7 +173,7 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 		withBackupDetails(t, keepOne(nil), func(w *world) {
 			w.store("accounts", time.Hour, SavedData{Name: bank, Engine: "jaco_bank_data", Verification: cluster.VerifiedReadBack})
 			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", Engine: "jaco_shop_data"})
-			w.pass(time.Hour)
+			w.advance(time.Hour)
 			w.expectStored("accounts:read-back", "3 orders:read-back")
 		})
 	})
@@ -184,7 +184,7 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", Engine: "jaco_shop_data"})
 			w.plan(latestVolume)
 			w.state.assign(assigned("a")...)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.wantContent(latestVolume, "3 orders")
 		})
 	})
@@ -200,7 +200,7 @@ func TestRecordCannotExpireBackups(t *testing.T) {
 					Deployment: "shop", Volume: "data", Began: time.Now(), Saved: time.Now(),
 					Entries: []cluster.BackupEntry{{At: at, Verification: cluster.VerificationFailed}},
 				})
-				w.pass(5 * time.Hour)
+				w.advance(5 * time.Hour)
 				w.archive.set(func() {
 					if saved := w.archive.saved["main"]; len(saved) != 6 || !slices.ContainsFunc(saved, func(b fakeBackup) bool { return b.At.Equal(at) }) {
 						t.Errorf("the repository has %+v, want yesterday's backup and five more", saved)
@@ -215,11 +215,11 @@ func TestRecordCannotExpireBackups(t *testing.T) {
 // push the older ones out of keep.last.
 func TestRecordCannotRepeatBackups(t *testing.T) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		w.pass(time.Hour)
+		w.advance(time.Hour)
 		w.archive.write("jaco_shop_data", "damaged")
 		for range 3 {
 			w.forgeBackupRecord(cluster.Backup{Deployment: "shop", Volume: "data", Began: time.Now(), Saved: time.Now().Add(-24 * time.Hour)})
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 		}
 		w.expectStored("3 orders:read-back")
 	})
@@ -232,7 +232,7 @@ func TestRecordCannotRequestRestore(t *testing.T) {
 		at := w.store("planted", time.Hour, SavedData{})
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePlanned, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: at}})
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Failed")
 		w.wantNoVolume(movedVolume)
 	})
@@ -245,7 +245,7 @@ func TestRestorePrefersOwnCluster(t *testing.T) {
 		w.store("staging", time.Hour, SavedData{Cluster: "staging"})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.wantContent(latestVolume, "production")
 	})
 }

@@ -16,9 +16,9 @@ import (
 // hookTimeout limits each post_start command.
 const hookTimeout = 5 * time.Minute
 
-// hooked stores the pre_stop commands in a label, because the spec may be gone when the container
-// stops. The label then also stands for the privilege, so the privilege is checked here.
-func (s *ContainerSpec) hooked() error {
+// setPreStopLabel stores the pre_stop commands in a label, because the spec may be gone when the
+// container stops. The label then also stands for the privilege, so the privilege is checked here.
+func (s *ContainerSpec) setPreStopLabel() error {
 	if len(s.Container.PreStop) == 0 {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (s *ContainerSpec) hooked() error {
 // replica, as in docker compose.
 func (x *executor) postStart(ctx context.Context, a *action, id string) error {
 	for i := range a.service.Container.PostStart {
-		if err := x.hook(ctx, id, &a.service.Container.PostStart[i], a.accepted.Privileges, hookTimeout); err != nil {
-			return x.final(ctx, false, "post_start", err)
+		if err := x.runHook(ctx, id, &a.service.Container.PostStart[i], a.accepted.Privileges, hookTimeout); err != nil {
+			return x.classifyEngineError(ctx, false, "post_start", err)
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (x *executor) preStop(ctx context.Context, a *action) {
 	}
 	until := time.Now().Add(c.StopGrace)
 	for i := range hooks {
-		if err := x.hook(ctx, c.ID, &hooks[i], privileges, time.Until(until)); err != nil {
+		if err := x.runHook(ctx, c.ID, &hooks[i], privileges, time.Until(until)); err != nil {
 			x.log.Warn("a command of pre_stop failed", "replica", c.Labels[LabelReplica], "error", err)
 		}
 	}
@@ -83,8 +83,8 @@ func (x *executor) preStopHooks(ctx context.Context, view *cluster.View, c *Cont
 	return hooks, []string{desired.PrivilegePrivileged}, nil
 }
 
-// hook runs one command, and returns an error unless it exits with status 0 within limit.
-func (x *executor) hook(ctx context.Context, id string, h *desired.Hook, privileges []string, limit time.Duration) error {
+// runHook runs one command, and returns an error unless it exits with status 0 within limit.
+func (x *executor) runHook(ctx context.Context, id string, h *desired.Hook, privileges []string, limit time.Duration) error {
 	type result struct {
 		status int
 		output string

@@ -24,17 +24,17 @@ func TestHooks(t *testing.T) {
 		{"hooks", func(w *world) {
 			w.state.accept(accepted(rev1, hooked("warm"), nil))
 			w.state.assign(assigned("a")...)
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.expect("a=Running")
 			w.state.stop("a")
-			w.pass(15 * time.Second)
+			w.advance(15 * time.Second)
 			w.expect("a=Stopped")
 			ran = w.engine.hooks
 		}},
 		{"hook-that-fails", func(w *world) {
 			w.state.accept(accepted(rev1, hooked("fail"), nil))
 			w.state.assign(assigned("a")...)
-			w.pass(15 * time.Second)
+			w.advance(15 * time.Second)
 			w.expect("a=Failed")
 			if reason := w.state.get("a").Reason; strings.Contains(reason, "no such table") {
 				w.t.Errorf("the reason contains the command's output: %s", reason)

@@ -8,24 +8,24 @@ import (
 // message is a notification from another goroutine to the loop.
 type message interface{ message() }
 
-// listed carries the full listing that is made after the event stream opens. at is when the listing
-// began.
-type listed struct {
+// engineListed carries the full listing that is made after the event stream opens. at is when the
+// listing began.
+type engineListed struct {
 	at         time.Time
 	info       Info
 	containers []Container
 	volumes    []Volume
 }
 
-// lost means that the engine is unreachable.
-type lost struct{ err error }
+// engineLost means that the engine is unreachable.
+type engineLost struct{ err error }
 
-// happened carries an engine event.
-type happened struct{ event Event }
+// engineEvent carries an engine event.
+type engineEvent struct{ event Event }
 
-// looked carries the result of a container inspection. at is when the inspection began. container
+// inspected carries the result of a container inspection. at is when the inspection began. container
 // is nil if the container does not exist.
-type looked struct {
+type inspected struct {
 	id        string
 	at        time.Time
 	container *Container
@@ -37,31 +37,31 @@ type frozenChanged struct {
 	frozen  bool
 }
 
-// progressed carries the progress of a start.
-type progressed struct {
+// startProgress carries the progress of a start.
+type startProgress struct {
 	key string
 	progress
 	digest string
 }
 
-// done is the result of an action.
-type done struct {
+// actionResult is the result of an action.
+type actionResult struct {
 	action action
 	// container is the result of an inspection that began at the time at, or nil if there was none.
-	container *Container
-	at        time.Time
-	touched   string // ID or name of a container that still needs an inspection
-	gone      string // ID of a container that no longer existed at the time at
-	outcome   *outcome
-	kept      bool // for actAutopsy: log lines were saved
-	passed    bool // for actCheck: the healthcheck passed
-	hung      bool // for actCheck: the healthcheck timed out
-	// unconfirmed is set by actLeave if the replica may still receive traffic, and explains why.
+	container  *Container
+	at         time.Time
+	touched    string // ID or name of a container that still needs an inspection
+	gone       string // ID of a container that no longer existed at the time at
+	outcome    *outcome
+	linesSaved bool // for actSaveExitLogs: log lines were saved
+	passed     bool // for actCheck: the healthcheck passed
+	timedOut   bool // for actCheck: the healthcheck timed out
+	// unconfirmed is set by actDrain if the replica may still receive traffic, and explains why.
 	unconfirmed string
-	trouble     error     // a retryable error
-	givenUp     bool      // the action was cancelled
-	retryAt     time.Time // when to retry after trouble; zero means the usual backoff
-	writer      string    // see laterError.writer
+	err         error     // a retryable error
+	cancelled   bool      // the action was cancelled
+	retryAt     time.Time // when to retry after err; zero means the usual backoff
+	writer      string    // see retryAfterError.writer
 	digest      string
 	size        int64         // for actMeasure
 	took        time.Duration // for actMeasure
@@ -79,19 +79,19 @@ type volumesMade struct {
 	volumes []Volume
 }
 
-// pressed reports a full disk. An empty reason means that the disk is no longer full.
-type pressed struct{ reason string }
+// diskPressure reports a full disk. An empty reason means that the disk is no longer full.
+type diskPressure struct{ reason string }
 
-func (listed) message()        {}
-func (lost) message()          {}
-func (happened) message()      {}
+func (engineListed) message()  {}
+func (engineLost) message()    {}
+func (engineEvent) message()   {}
 func (frozenChanged) message() {}
-func (looked) message()        {}
-func (progressed) message()    {}
-func (done) message()          {}
+func (inspected) message()     {}
+func (startProgress) message() {}
+func (actionResult) message()  {}
 func (volumesListed) message() {}
 func (volumesMade) message()   {}
-func (pressed) message()       {}
+func (diskPressure) message()  {}
 
 // inbox is the loop's unbounded message queue. put never blocks, so a sender cannot deadlock with
 // the loop.
@@ -111,7 +111,7 @@ func (b *inbox) put(m message) {
 	poke(b.ready)
 }
 
-func (b *inbox) take() []message {
+func (b *inbox) drain() []message {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	ms := b.messages

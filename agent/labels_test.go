@@ -25,7 +25,7 @@ func TestReplicaIgnoresImageLabels(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.engine.set("the image has labels", func() { w.engine.imageLabels = hostileLabels() })
 		w.state.assign(assigned("a")...)
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		w.expect("a=Running")
 		for key := range hostileLabels() {
 			if _, set := w.engine.created[ContainerName(assigned("a")[0])].Labels[key]; !set {
@@ -33,7 +33,7 @@ func TestReplicaIgnoresImageLabels(t *testing.T) {
 			}
 		}
 		w.state.stop("a")
-		w.pass(15 * time.Second)
+		w.advance(15 * time.Second)
 		w.expect("a=Stopped")
 		if len(w.engine.hooks) > 0 {
 			t.Errorf("ran %q", w.engine.hooks)
@@ -43,7 +43,7 @@ func TestReplicaIgnoresImageLabels(t *testing.T) {
 
 func TestVerificationIgnoresImageLabels(t *testing.T) {
 	withBackups(t, backedUp(commands), func(w *world) {
-		w.pass(61 * time.Minute)
+		w.advance(61 * time.Minute)
 		for key := range hostileLabels() {
 			if _, set := w.engine.created["jaco-scratch_shop_data"].Labels[key]; !set {
 				t.Errorf("the image can set %s", key)
@@ -76,19 +76,19 @@ func TestSourceOfPreStop(t *testing.T) {
 				w.engine.set("the image has a hook", func() { w.engine.imageLabels = map[string]string{LabelPreStop: imageHook} })
 				w.state.accept(view)
 				w.state.assign(assigned("a")...)
-				w.pass(5 * time.Second)
+				w.advance(5 * time.Second)
 				w.expect("a=Running")
 				if test.inherited {
 					w.kill()
 					w.engine.set("upgrade", func() { w.engine.containers["a-c"].Labels[LabelPreStop] = imageHook })
 					w.start()
-					w.pass(5 * time.Second)
+					w.advance(5 * time.Second)
 				}
 				if test.removed {
 					w.state.accept(&cluster.View{})
 				}
 				w.state.stop("a")
-				w.pass(time.Minute)
+				w.advance(time.Minute)
 				w.expect("a=Stopped")
 				if !slices.Equal(w.engine.hooks, want) {
 					t.Errorf("ran %q, want %q", w.engine.hooks, want)
@@ -110,7 +110,7 @@ func TestPrivilegedHookNeedsItsPrivilege(t *testing.T) {
 			change(&d.Services[0].Container)
 			w.state.accept(accepted(rev1, d, nil))
 			w.state.assign(assigned("a")...)
-			w.pass(15 * time.Second)
+			w.advance(15 * time.Second)
 			w.expect("a=Failed")
 		})
 	}

@@ -22,10 +22,10 @@ type LineFiles interface {
 	Read(replica string) ([]byte, error)
 }
 
-// lastLines and lastBytes limit how much of a container's log is kept.
+// maxLastLines and maxLastBytes limit how much of a container's log is kept.
 const (
-	lastLines = 200
-	lastBytes = 64 << 10
+	maxLastLines = 200
+	maxLastBytes = 64 << 10
 )
 
 // lineKeeper keeps a replica's last log lines until its record is deleted. If files is nil, it
@@ -39,20 +39,20 @@ func newLineKeeper(files LineFiles) *lineKeeper {
 	return &lineKeeper{files: files, replicaFiles: replicaFiles{store: files, held: map[string]bool{}}}
 }
 
-// keep saves the last log lines of a container that has exited or is about to be removed, and
+// saveLastLines saves the last log lines of a container that has exited or is about to be removed, and
 // reports whether it saved any.
-func (x *executor) keep(ctx context.Context, replica string, c *Container) (kept bool, err error) {
+func (x *executor) saveLastLines(ctx context.Context, replica string, c *Container) (kept bool, err error) {
 	if x.lines.files == nil || replica == "" {
 		return false, nil
 	}
 	var lines []LogLine
 	err = x.do(ctx, 0, func(ctx context.Context) error {
-		return x.engine.Logs(ctx, c.ID, LogOptions{Tail: lastLines}, func(l LogLine) error {
+		return x.engine.Logs(ctx, c.ID, LogOptions{Tail: maxLastLines}, func(l LogLine) error {
 			lines = append(lines, l)
 			return nil
 		})
 	})
-	if lines = bounded(append(lines, healthLines(c)...)); len(lines) == 0 {
+	if lines = limitLines(append(lines, healthLines(c)...)); len(lines) == 0 {
 		return false, err
 	}
 	data, failed := json.Marshal(lines)
@@ -66,9 +66,9 @@ func (x *executor) keep(ctx context.Context, replica string, c *Container) (kept
 	return failed == nil, err
 }
 
-// bounded returns the longest suffix of lines that fits in lastBytes.
-func bounded(lines []LogLine) []LogLine {
-	room := lastBytes
+// limitLines returns the longest suffix of lines that fits in maxLastBytes.
+func limitLines(lines []LogLine) []LogLine {
+	room := maxLastBytes
 	for i := len(lines) - 1; i >= 0; i-- {
 		if room -= len(lines[i].Text); room < 0 {
 			return lines[i+1:]
@@ -80,14 +80,14 @@ func bounded(lines []LogLine) []LogLine {
 // healthLines returns the output of a container's last failed healthcheck as log lines.
 func healthLines(c *Container) []LogLine {
 	var lines []LogLine
-	for text := range strings.Lines(clip(c.HealthOutput, healthBytes)) {
-		lines = append(lines, LogLine{Time: time.Now(), Text: "healthcheck: " + clean(text)})
+	for text := range strings.Lines(clip(c.HealthOutput, maxHealthOutputBytes)) {
+		lines = append(lines, LogLine{Time: time.Now(), Text: "healthcheck: " + sanitize(text)})
 	}
 	return lines
 }
 
-// seeLines returns a hint with the command that shows a replica's log.
-func seeLines(r cluster.Replica) string {
+// logsHint returns a hint with the command that shows a replica's log.
+func logsHint(r cluster.Replica) string {
 	return "see jaco status logs " + r.Deployment + "/" + r.Service
 }
 

@@ -33,21 +33,21 @@ func TestLastLines(t *testing.T) {
 			}
 		})
 		w.state.assign(assigned("a", "b")...)
-		w.pass(time.Second)
-		w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-		w.engine.by("becomes unhealthy", "b", func(c *fakeContainer) {
+		w.advance(time.Second)
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		w.engine.manually("becomes unhealthy", "b", func(c *fakeContainer) {
 			c.Health, c.HealthOutput = HealthUnhealthy, "token=hunter3\n"
 			w.engine.emitLocked(c, Event{Action: ActionHealth})
 		})
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if got, want := w.lines("b", LogOptions{}), "b listens|password=hunter2|healthcheck: token=hunter3"; got != want {
 			t.Errorf("of one that runs: %q, want %q", got, want)
 		}
 		w.state.stop("b")
-		w.pass(30 * time.Second)
+		w.advance(30 * time.Second)
 		w.kill()
 		w.start()
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Failed b=Stopped")
 		for _, test := range []struct {
 			id, want string
@@ -71,8 +71,8 @@ func TestLastLines(t *testing.T) {
 			t.Errorf("the cluster was told of a secret:\n%s", w.log.String())
 		}
 		w.state.drop("a")
-		w.pass(time.Second)
-		if held, _ := w.written.Replicas(); len(held) != 1 || held[0] != "b" {
+		w.advance(time.Second)
+		if held, _ := w.lastLines.Replicas(); len(held) != 1 || held[0] != "b" {
 			t.Errorf("there are lines of %v, want b alone", held)
 		}
 	})
@@ -89,16 +89,16 @@ func TestLastLinesBound(t *testing.T) {
 			w.engine.logs["b"] = []LogLine{{Text: "lost"}}
 		})
 		w.state.assign(assigned("a", "b")...)
-		w.pass(time.Second)
-		w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-		w.pass(time.Second)
+		w.advance(time.Second)
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		w.advance(time.Second)
 		got := w.lines("a", LogOptions{})
-		if len(got) > lastBytes+lastLines || !strings.HasPrefix(got[strings.LastIndex(got, "|")+1:], "299x") {
+		if len(got) > maxLastBytes+maxLastLines || !strings.HasPrefix(got[strings.LastIndex(got, "|")+1:], "299x") {
 			t.Errorf("%d bytes, which end with %.20s", len(got), got[strings.LastIndex(got, "|")+1:])
 		}
-		w.written.set(errors.New("no memory"))
-		w.engine.by("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-		w.pass(time.Second)
+		w.lastLines.set(errors.New("no memory"))
+		w.engine.manually("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		w.advance(time.Second)
 		w.expect("a=Failed b=Failed")
 		if got := w.reason("b"); got != "exited with code 2" {
 			t.Errorf("the reason is %q", got)

@@ -17,35 +17,35 @@ type loop struct {
 	inspect *inspector
 	exec    *executor
 
-	observed   bool   // the containers have been listed, and the engine is reachable
-	wasLost    bool   // the engine was reported as unreachable
-	older      string // set if the state is older than the containers; see newerContainer
-	pressure   string // the warning about a full disk, or ""
-	info       Info
-	containers map[string]observation
-	gone       map[string]time.Time // when containers were removed, since the last listing
-	taken      map[string]bool      // IDs of containers that ended in an engine or machine shutdown
-	volumes    map[string]Volume
-	disk       diskMemory
-	coming     comingImages
-	lastWhole  lastWhole
-	memory     map[string]memory
-	cancels    map[string]context.CancelFunc
-	events     []cluster.Event // audit events to send with the next reports
-	blamed     map[string]bool // replica and reason pairs already passed to Misbehaviour
+	observed        bool   // the containers have been listed, and the engine is reachable
+	wasLost         bool   // the engine was reported as unreachable
+	staleReason     string // set if the state is older than the containers; see newerContainer
+	diskWarning     string // the warning about a full disk, or ""
+	info            Info
+	containers      map[string]observation
+	gone            map[string]time.Time // when containers were removed, since the last listing
+	endedByShutdown map[string]bool      // IDs of containers that ended in an engine or machine shutdown
+	volumes         map[string]Volume
+	disk            volumeMemory
+	prefetches      prefetcher
+	lastConverged   convergedClaims
+	memory          map[string]memory
+	cancels         map[string]context.CancelFunc
+	events          []cluster.Event // audit events to send with the next reports
+	blamed          map[string]bool // replica and reason pairs already passed to Misbehaviour
 }
 
 func (l *loop) reset() {
 	l.containers = map[string]observation{}
 	l.gone = map[string]time.Time{}
-	l.taken = map[string]bool{}
+	l.endedByShutdown = map[string]bool{}
 	for _, id := range l.TurnedOff {
-		l.taken[id] = true
+		l.endedByShutdown[id] = true
 	}
 	l.volumes = map[string]Volume{}
-	l.disk = newDiskMemory()
-	l.coming = comingImages{wanted: map[imageKey]*comingImage{}}
-	l.lastWhole = lastWhole{}
+	l.disk = newVolumeMemory()
+	l.prefetches = prefetcher{wanted: map[imageKey]*prefetch{}}
+	l.lastConverged = convergedClaims{}
 	l.memory = map[string]memory{}
 	l.blamed = map[string]bool{}
 	l.cancels = map[string]context.CancelFunc{}
@@ -59,12 +59,12 @@ func (l *loop) run(ctx context.Context) error {
 	ready := l.Ready
 	for {
 		state, views := l.State.Changed(), l.Views.Changed()
-		for _, m := range l.in.take() {
+		for _, m := range l.in.drain() {
 			l.receive(m)
 		}
 		var wake <-chan time.Time
 		if ready == nil && l.observed {
-			if at := l.pass(ctx); !at.IsZero() {
+			if at := l.reconcile(ctx); !at.IsZero() {
 				timer.Reset(time.Until(at))
 				wake = timer.C
 			}
@@ -82,72 +82,72 @@ func (l *loop) run(ctx context.Context) error {
 	}
 }
 
-// pass computes one plan and executes it. It returns when the next pass is due even if nothing
+// reconcile computes one plan and executes it. It returns when the next pass is due even if nothing
 // changes, or zero.
-func (l *loop) pass(ctx context.Context) time.Time {
+func (l *loop) reconcile(ctx context.Context) time.Time {
 	now := time.Now()
-	in := l.look(now)
+	in := l.gatherInput(now)
 	if in.clean() {
 		l.clean.Store(in.index)
 	}
-	l.fetchComing(ctx, in)
+	l.updatePrefetches(ctx, in)
 	p := diff(in)
 	assigned := make(map[string]bool, len(in.assigned))
 	for _, r := range in.assigned {
 		assigned[r.ID] = true
 		if o, ok := p.outcomes[r.ID]; ok {
-			l.fix(r, o)
+			l.recordOutcome(r, o)
 		}
 	}
 	l.forget(assigned, p.waiting)
 	for _, key := range p.cancel {
 		l.cancels[key]()
 	}
-	l.exec.rooms.look(in.containers, func(replica string) bool { return l.memory[replica].busy == actStart })
+	l.exec.bridges.update(in.containers, func(replica string) bool { return l.memory[replica].busy == actStart })
 	for _, a := range p.actions {
 		l.Log.Debug("act", "action", string(a.kind), "key", a.key, "why", a.why)
 		l.update(a.key, func(m *memory) { m.busy, m.reached = a.kind, progress{} })
 		l.cancels[a.key] = l.exec.begin(ctx, a)
 	}
-	l.reports.want(now, p.reports, p.volumes, assigned, l.events)
+	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
 	l.events = nil
 	return p.wake
 }
 
-// look gathers the input of one pass. It reads the view before the state, so that the state
+// gatherInput gathers the input of one pass. It reads the view before the state, so that the state
 // contains every claim that the view has verified.
-func (l *loop) look(now time.Time) *input {
-	l.noteUnnamed()
+func (l *loop) gatherInput(now time.Time) *input {
+	l.trackAnonymousVolumes()
 	in := &input{
-		cluster:     l.cfg.Cluster,
-		node:        l.cfg.Node,
-		now:         now,
-		rejectAfter: l.cfg.RejectAfter,
-		view:        l.Views.View(),
-		containers:  make(map[string]Container, len(l.containers)),
-		volumes:     l.volumes,
-		sizes:       l.disk.sizes.bytes,
-		measureAt:   l.disk.sizes.due,
-		unnamed:     l.disk.unnamed,
-		lastWhole:   l.lastWhole,
-		memory:      l.memory,
+		cluster:       l.cfg.Cluster,
+		node:          l.cfg.Node,
+		now:           now,
+		rejectAfter:   l.cfg.RejectAfter,
+		view:          l.Views.View(),
+		containers:    make(map[string]Container, len(l.containers)),
+		volumes:       l.volumes,
+		sizes:         l.disk.sizes.bytes,
+		measureAt:     l.disk.sizes.due,
+		unnamed:       l.disk.unnamed,
+		lastConverged: l.lastConverged,
+		memory:        l.memory,
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), snapshot.DeploymentStatuses()
-	in.records, in.told = snapshot.VolumesOnNode(l.cfg.Node), snapshot.Told(l.cfg.Node)
+	in.records, in.inventoryComplete = snapshot.VolumesOnNode(l.cfg.Node), snapshot.Told(l.cfg.Node)
 	in.assigned, in.arriving = snapshot.ReplicasOnNode(l.cfg.Node), snapshot.MovesTo(l.cfg.Node)
 	in.covered = covered(snapshot, in.assigned)
 	for id, c := range l.containers {
 		in.containers[id] = c.Container
 	}
-	l.noteOlder(newerContainer(snapshot, in.containers))
-	if l.older != "" {
+	l.setStaleReason(newerContainer(snapshot, in.containers))
+	if l.staleReason != "" {
 		in.view = nil // without a view, diff plans no actions
 	}
 	if in.view == nil {
 		return in
 	}
-	l.lastWhole.note(in.view, in.deployments)
+	l.lastConverged.update(in.view, in.deployments)
 	if claims := snapshot.ClaimsAfter(in.view.Claim); len(claims) > 0 {
 		in.nextClaim = claims[0].Index
 	}
@@ -166,9 +166,9 @@ func (l *loop) look(now time.Time) *input {
 	return in
 }
 
-// fix stores a replica's final outcome and queues its audit event. A misbehaviour event is sent
-// only once per replica and reason.
-func (l *loop) fix(r cluster.Replica, o outcome) {
+// recordOutcome stores a replica's final outcome and queues its audit event. A misbehaviour event
+// is sent only once per replica and reason.
+func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
 	l.update(r.ID, func(m *memory) { m.outcome = &o })
 	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service,
 		"phase", string(o.phase), "reason", o.reason)
@@ -213,13 +213,13 @@ func (l *loop) forget(assigned map[string]bool, waiting map[string]time.Time) {
 			delete(l.memory, key)
 			continue
 		}
-		if m.waiting != waiting[key] {
-			m.waiting = waiting[key]
+		if m.waitingSince != waiting[key] {
+			m.waitingSince = waiting[key]
 			l.memory[key] = m
 		}
 	}
 	for key, since := range waiting {
-		l.update(key, func(m *memory) { m.waiting = since })
+		l.update(key, func(m *memory) { m.waitingSince = since })
 	}
 	// A replica without a container needs no files, because its next start writes them again.
 	needed := func(replica string) bool {
@@ -250,36 +250,36 @@ func (l *loop) update(key string, f func(*memory)) {
 // receive handles one message.
 func (l *loop) receive(m message) {
 	switch m := m.(type) {
-	case listed:
+	case engineListed:
 		l.onListed(m)
-	case lost:
-		l.onLost(m.err)
-	case happened:
+	case engineLost:
+		l.onEngineLost(m.err)
+	case engineEvent:
 		l.onEvent(m.event)
-	case looked:
-		l.onLooked(m)
-	case progressed:
+	case inspected:
+		l.onInspected(m)
+	case startProgress:
 		l.update(m.key, func(mem *memory) {
 			mem.reached = m.progress
 			if m.digest != "" {
 				mem.digest = m.digest
 			}
 		})
-	case done:
-		l.onDone(m)
-	case fetched:
-		m.image.take(m.err)
-	case pressed:
-		if l.pressure = m.reason; l.observed {
-			l.reports.nodeState(l.status())
+	case actionResult:
+		l.onActionResult(m)
+	case prefetchResult:
+		m.image.recordResult(m.err)
+	case diskPressure:
+		if l.diskWarning = m.reason; l.observed {
+			l.reports.nodeState(l.nodeStatus())
 		}
-	case fenced:
-		l.update(m.replica, func(mem *memory) { mem.seen.fenced = true })
+	case replicaFenced:
+		l.update(m.replica, func(mem *memory) { mem.events.fenced = true })
 	case frozenChanged:
 		l.update(m.replica, func(mem *memory) {
 			mem.frozen = m.frozen
 			if !m.frozen { // the engine may still report the pause for a moment
-				mem.calm = time.Now().Add(recheckCalm)
+				mem.ignorePauseUntil = time.Now().Add(pauseSettleDelay)
 			}
 		})
 	case volumesListed:
@@ -291,20 +291,20 @@ func (l *loop) receive(m message) {
 	}
 }
 
-// onDone handles the result of an action.
-func (l *loop) onDone(d done) {
+// onActionResult handles the result of an action.
+func (l *loop) onActionResult(d actionResult) {
 	delete(l.cancels, d.action.key)
-	if d.action.kind == actVolume && d.trouble == nil {
-		l.pruned(d.action.volume)
+	if d.action.kind == actRemoveVolume && d.err == nil {
+		l.onVolumePruned(d.action.volume)
 	}
 	if d.container != nil {
-		l.onLooked(looked{id: d.container.ID, at: d.at, container: d.container})
+		l.onInspected(inspected{id: d.container.ID, at: d.at, container: d.container})
 	}
 	if d.gone != "" {
-		l.removed(d.gone, d.at)
+		l.markRemoved(d.gone, d.at)
 	}
 	if d.touched != "" {
-		l.inspect.look(d.touched)
+		l.inspect.request(d.touched)
 	}
 	if d.action.kind == actMeasure {
 		l.onMeasured(d.action.volume.Engine, d.size, d.took)
@@ -313,75 +313,75 @@ func (l *loop) onDone(d done) {
 	// Inspect again if an event arrived after the action's last inspection. A container may have
 	// appeared after its start was cancelled, or exited after it was seen running. The inspection
 	// of d.touched above already covers that container.
-	if looked := !d.at.IsZero(); (looked || d.action.kind == actStart) && m.seen.missed.After(d.at) && m.seen.container != d.touched {
-		l.inspect.look(m.seen.container)
+	if looked := !d.at.IsZero(); (looked || d.action.kind == actStart) && m.events.missedAt.After(d.at) && m.events.container != d.touched {
+		l.inspect.request(m.events.container)
 	}
-	m.seen.missed = time.Time{}
+	m.events.missedAt = time.Time{}
 	m.busy, m.reached = "", progress{}
 	switch d.action.kind {
 	case actStart:
-		m.checks, m.passed, m.unseen = 0, "", d.touched
+		m.checks, m.passed, m.uninspected = 0, "", d.touched
 	case actRemove:
 		if d.gone != "" {
 			m.startedAt = d.action.container.StartedAt
 		}
 	case actCheck:
 		m.checks++
-		if d.hung { // the check may still be running in the container, so start no more
+		if d.timedOut { // the check may still be running in the container, so start no more
 			m.checks = maxChecks
 		}
 		if d.passed {
 			m.passed = d.action.container.ID
 		}
-	case actLeave:
-		if d.trouble == nil {
-			m.left = d.action.container.ID
-			l.unconfirmed(d)
+	case actDrain:
+		if d.err == nil {
+			m.drained = d.action.container.ID
+			l.auditUnconfirmedStop(d)
 		}
 	default:
 	}
 	if d.action.kind == actRecheck {
-		m.calm = time.Now().Add(recheckCalm)
+		m.ignorePauseUntil = time.Now().Add(pauseSettleDelay)
 	}
 	if d.digest != "" {
 		m.digest = d.digest
 	}
-	if d.trouble != nil {
-		l.repeat(&m, d)
+	if d.err != nil {
+		l.scheduleRetry(&m, d)
 	} else {
-		m.failed, m.tries, m.retryAt, m.trouble = "", 0, time.Time{}, ""
+		m.failed, m.tries, m.retryAt, m.lastError = "", 0, time.Time{}, ""
 		if d.action.kind == actRecheck {
-			m.suspect = time.Time{}
+			m.healthDue = time.Time{}
 		}
 	}
 	l.memory[d.action.key] = m
 	switch {
 	case d.outcome != nil:
-		l.fix(d.action.replica, *d.outcome)
-	case d.action.kind == actAutopsy && d.trouble == nil:
-		o := autopsy(*d.action.container, m.seen, l.taken[d.action.container.ID])
-		if d.kept {
-			o.reason += "; " + seeLines(d.action.replica)
+		l.recordOutcome(d.action.replica, *d.outcome)
+	case d.action.kind == actSaveExitLogs && d.err == nil:
+		o := exitOutcome(*d.action.container, m.events, l.endedByShutdown[d.action.container.ID])
+		if d.linesSaved {
+			o.reason += "; " + logsHint(d.action.replica)
 		}
-		l.fix(d.action.replica, o)
+		l.recordOutcome(d.action.replica, o)
 	}
 }
 
-// unconfirmed records an audit event if a replica is being stopped while it may still receive
+// auditUnconfirmedStop records an audit event if a replica is being stopped while it may still receive
 // traffic.
-func (l *loop) unconfirmed(d done) {
+func (l *loop) auditUnconfirmedStop(d actionResult) {
 	if d.unconfirmed == "" {
 		return
 	}
 	r := d.action.replica
 	l.events = append(l.events, cluster.Event{
 		Type: cluster.EventStopUnconfirmed, Node: l.cfg.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID, Revision: r.Revision,
-		Message: clip(clean(d.unconfirmed), reasonBytes),
+		Message: clip(sanitize(d.unconfirmed), maxReasonBytes),
 	})
 }
 
-// pruned forgets a removed volume and records an audit event.
-func (l *loop) pruned(p cluster.PrunedVolume) {
+// onVolumePruned forgets a removed volume and records an audit event.
+func (l *loop) onVolumePruned(p cluster.PrunedVolume) {
 	delete(l.volumes, p.Engine)
 	l.Log.Info("volume pruned", "volume", p.Engine, "deployment", p.Deployment)
 	l.events = append(l.events, cluster.Event{
@@ -390,28 +390,28 @@ func (l *loop) pruned(p cluster.PrunedVolume) {
 	})
 }
 
-// repeat records a failed action and schedules its retry.
-func (l *loop) repeat(m *memory, d done) {
-	if d.givenUp && errors.Is(d.trouble, context.Canceled) {
+// scheduleRetry records a failed action and schedules its retry.
+func (l *loop) scheduleRetry(m *memory, d actionResult) {
+	if d.cancelled && errors.Is(d.err, context.Canceled) {
 		return
 	}
 	m.failed = d.action.kind
 	if m.failed == actStart {
 		m.digest = ""
 	}
-	var closed *closedError
-	if !errors.As(d.trouble, &closed) { // waiting does not count as a failed attempt
+	var closed *blockedError
+	if !errors.As(d.err, &closed) { // waiting does not count as a failed attempt
 		m.tries++
 	}
 	m.retryAt, m.writer = d.retryAt, d.writer
 	if m.retryAt.IsZero() {
 		m.retryAt = time.Now().Add(l.cfg.backoff(m.tries))
 	}
-	before := m.trouble
-	m.trouble = clip(clean(d.trouble.Error()), reasonBytes)
-	if closed != nil && sameReason(before, m.trouble) {
+	before := m.lastError
+	m.lastError = clip(sanitize(d.err.Error()), maxReasonBytes)
+	if closed != nil && sameReason(before, m.lastError) {
 		return // still waiting for the same reason, which was logged before
 	}
 	l.Log.Warn("trying again later", "action", string(d.action.kind), "key", d.action.key,
-		"tries", m.tries, "error", d.trouble)
+		"tries", m.tries, "error", d.err)
 }

@@ -33,42 +33,42 @@ func play(t *testing.T, scenarios []scenario) {
 	}
 }
 
-// TestLoopLife covers the lifecycle of replicas.
-func TestLoopLife(t *testing.T) {
+// TestLoopLifecycle covers the lifecycle of replicas.
+func TestLoopLifecycle(t *testing.T) {
 	play(t, []scenario{
 		{"start-and-stop", func(w *world) {
 			w.state.assign(assigned("a", "b", "c")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running b=Running c=Running")
 			w.state.stop("b")
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running b=Stopped c=Running")
 			w.state.drop("b")
-			w.pass(time.Second)
+			w.advance(time.Second)
 		}},
 		{"health", func(w *world) {
 			w.engine.set("containers have a healthcheck", func() { w.engine.unchecked = false })
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			for _, h := range []Health{HealthHealthy, HealthUnhealthy, HealthHealthy} {
-				w.engine.by("becomes "+string(h), "a", func(c *fakeContainer) {
+				w.engine.manually("becomes "+string(h), "a", func(c *fakeContainer) {
 					c.Health = h
 					if h == HealthUnhealthy {
 						c.HealthOutput = "503"
 					}
 					w.engine.emitLocked(c, Event{Action: ActionHealth})
 				})
-				w.pass(time.Second)
+				w.advance(time.Second)
 			}
 			w.expect("a=Healthy")
 		}},
 		{"restarted-agent-adopts", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.kill()
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.start()
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running b=Running")
 		}},
 		{"crash", func(w *world) {
@@ -76,32 +76,32 @@ func TestLoopLife(t *testing.T) {
 				w.engine.logs["a"] = []LogLine{{Text: "listening"}, {Text: "panic: no database", Stderr: true}}
 			})
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
-			w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-			w.pass(time.Second)
+			w.advance(time.Second)
+			w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+			w.advance(time.Second)
 			w.expect("a=Failed")
 		}},
 		{"crash-at-once", func(w *world) {
 			w.engine.set("web:1 exits at once", func() { w.engine.starting["web:1"] = "exit 1" })
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Failed")
 		}},
 		{"deployment-retired", func(w *world) {
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.state.accept(&cluster.View{})
 			w.state.stop("a")
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.state.drop("a")
-			w.pass(time.Second)
+			w.advance(time.Second)
 		}},
 		{"reports-refused", func(w *world) {
 			w.state.mu.Lock()
 			w.state.faults = []error{errors.New("no leader"), errors.New("no leader")}
 			w.state.mu.Unlock()
 			w.state.assign(assigned("a", "b")...)
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Running b=Running")
 		}},
 	})
@@ -119,7 +119,7 @@ func TestLoopImages(t *testing.T) {
 			rs := assigned("a")
 			rs[0].SpecHash = "hash-2"
 			w.state.assign(rs...)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.expect("a=Running")
 		}},
 		{"pull-never", func(w *world) {
@@ -129,7 +129,7 @@ func TestLoopImages(t *testing.T) {
 			rs := assigned("a")
 			rs[0].SpecHash = "hash-2"
 			w.state.assign(rs...)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.expect("a=Failed")
 		}},
 		{"pull-backoff-is-shared", func(w *world) {
@@ -140,20 +140,20 @@ func TestLoopImages(t *testing.T) {
 			rs := assigned("a", "b")
 			rs[0].SpecHash, rs[1].SpecHash = "hash-2", "hash-2"
 			w.state.assign(rs[0])
-			w.pass(5500 * time.Millisecond) // the second attempt has just failed
+			w.advance(5500 * time.Millisecond) // the second attempt has just failed
 			w.state.assign(rs[1])
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.expect("a=Running b=Running")
 		}},
 		{"image-changed-by-hand", func(w *world) {
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.engine.set("docker tag", func() { w.engine.images["web:1"] = Image{ID: "sha256:two", Digest: "web@sha256:d2"} })
 			w.state.assign(assigned("a", "b")[1])
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.engine.set("docker rmi", func() { delete(w.engine.images, "web:1") })
 			w.state.assign(assigned("a", "b", "c")[2])
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			w.expect("a=Running b=Running c=Running")
 		}},
 		{"stopped-while-pulling", func(w *world) {
@@ -161,26 +161,26 @@ func TestLoopImages(t *testing.T) {
 			d.Services[0].Container.PullPolicy = desired.PullAlways
 			w.state.accept(accepted(rev1, d, nil))
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.state.stop("a")
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			w.expect("a=Stopped")
 		}},
 	})
 }
 
-// TestLoopHands covers manual changes on the engine.
-func TestLoopHands(t *testing.T) {
+// TestLoopManualChanges covers manual changes on the engine.
+func TestLoopManualChanges(t *testing.T) {
 	play(t, []scenario{
 		{"by-hand", func(w *world) {
 			w.state.assign(assigned("a", "b", "c")...)
-			w.pass(time.Second)
-			w.engine.by("docker rm -f", "a", func(c *fakeContainer) { w.engine.removeLocked(c.ID) })
-			w.pass(time.Second)
-			w.engine.by("docker stop", "b", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
-			w.pass(time.Second)
-			w.engine.by("docker update", "c", func(c *fakeContainer) { w.engine.emitLocked(c, Event{Action: ActionUpdate}) })
-			w.pass(time.Second)
+			w.advance(time.Second)
+			w.engine.manually("docker rm -f", "a", func(c *fakeContainer) { w.engine.removeLocked(c.ID) })
+			w.advance(time.Second)
+			w.engine.manually("docker stop", "b", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
+			w.advance(time.Second)
+			w.engine.manually("docker update", "c", func(c *fakeContainer) { w.engine.emitLocked(c, Event{Action: ActionUpdate}) })
+			w.advance(time.Second)
 			w.expect("a=Failed b=Failed c=Failed")
 		}},
 		{"name-taken-by-ours", func(w *world) {
@@ -195,7 +195,7 @@ func TestLoopHands(t *testing.T) {
 				}
 			})
 			w.state.assign(assigned("a")...)
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Running")
 		}},
 		{"name-taken-by-others", func(w *world) {
@@ -204,7 +204,7 @@ func TestLoopHands(t *testing.T) {
 				w.engine.containers[c.ID], w.engine.names[c.Name] = c, c.ID
 			})
 			w.state.assign(assigned("a")...)
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Failed")
 			if w.engine.containers["foreign"].Status != StatusRunning {
 				w.t.Error("the other container was touched")
@@ -213,9 +213,9 @@ func TestLoopHands(t *testing.T) {
 		{"network-removed-by-hand", func(w *world) {
 			w.engine.set("docker network rm", func() { delete(w.engine.networks, "jaco_shop_default") })
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.engine.set("the mesh makes it again", func() { w.engine.networks["jaco_shop_default"] = true })
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.expect("a=Running")
 		}},
 	})
@@ -226,24 +226,24 @@ func TestLoopEngine(t *testing.T) {
 	play(t, []scenario{
 		{"engine-lost-in-the-middle", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
-			w.pass(50 * time.Millisecond)
+			w.advance(50 * time.Millisecond)
 			w.engine.set("engine goes down", func() { w.engine.down = true; w.engine.cutStreamsLocked() })
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.engine.set("engine comes up", func() { w.engine.down = false })
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Running b=Running")
 		}},
 		{"engine-takes-its-containers-along", func(w *world) {
 			w.state.assign(assigned("a")...)
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.engine.set("engine goes down without live-restore", func() {
 				w.engine.stopLocked("a-c")
 				w.engine.down = true
 				w.engine.cutStreamsLocked()
 			})
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.engine.set("engine comes up", func() { w.engine.down = false })
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Failed")
 			if r := w.state.get("a"); r.Reason != "ended with the engine or the machine, exited with code 143" {
 				w.t.Errorf("reason %q", r.Reason)
@@ -251,18 +251,18 @@ func TestLoopEngine(t *testing.T) {
 		}},
 		{"event-stream-cut", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.engine.set("the stream ends, and a dies unseen", func() {
 				w.engine.cutStreamsLocked()
 				w.engine.dieLocked(w.engine.containers["a-c"], 1)
 			})
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Failed b=Running")
 		}},
 		{"start-refused", func(w *world) {
 			w.engine.set("the port is taken", func() { w.engine.faults["start"] = []error{errors.New("port is already allocated")} })
 			w.state.assign(assigned("a")...)
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Failed")
 		}},
 		{"engine-hangs-on-one-container", func(w *world) {
@@ -272,44 +272,44 @@ func TestLoopEngine(t *testing.T) {
 				}
 			})
 			w.state.assign(assigned("a", "b")...)
-			w.pass(20 * time.Second)
-			w.engine.by("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
-			w.pass(time.Second)
+			w.advance(20 * time.Second)
+			w.engine.manually("crash", "b", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
+			w.advance(time.Second)
 			w.expect("a=Starting b=Failed")
-			w.pass(2 * time.Minute)
+			w.advance(2 * time.Minute)
 			w.expect("a=Failed b=Failed")
 			r := assigned("c")[0]
 			w.state.assign(r)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Failed b=Failed c=Running")
 		}},
 		{"engine-does-not-let-go", func(w *world) {
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.engine.set("removing a hangs", func() { w.engine.stuck["remove a-c"] = true })
 			w.state.stop("a")
-			w.pass(2 * time.Minute)
+			w.advance(2 * time.Minute)
 			w.expect("a=Stopped")
 		}},
 	})
 }
 
-// TestOldAnswersLose checks that a slow listing or inspection does not overwrite newer
+// TestStaleObservationsAreIgnored checks that a slow listing or inspection does not overwrite newer
 // observations.
-func TestOldAnswersLose(t *testing.T) {
+func TestStaleObservationsAreIgnored(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("ends")...)
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		w.engine.set("the stream ends; the listing after it travels slowly", func() {
 			w.engine.lag["list"] = time.Second
 			w.engine.cutStreamsLocked()
 		})
-		w.pass(5 * time.Millisecond) // listed: "ends" runs, "new" does not exist
+		w.advance(5 * time.Millisecond) // listed: "ends" runs, "new" does not exist
 		w.state.assign(assigned("new")...)
 		w.state.stop("ends")
-		w.pass(500 * time.Millisecond)
+		w.advance(500 * time.Millisecond)
 		w.expect("ends=Stopped new=Running")
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		w.expect("ends=Stopped new=Running")
 		for _, trace := range []string{"remove new", "create jaco_shop_web_1_new"} {
 			if n := w.log.count(trace); trace[:6] == "remove" && n != 0 || trace[:6] == "create" && n != 1 {
@@ -322,13 +322,13 @@ func TestOldAnswersLose(t *testing.T) {
 		w.engine.set("an inspection travels slowly", func() {
 			w.engine.lag["list"], w.engine.lag["inspect"] = 0, time.Second
 		})
-		w.engine.by("health changes", "new", func(c *fakeContainer) { w.engine.emitLocked(c, Event{Action: ActionHealth}) })
-		w.pass(5 * time.Millisecond)
+		w.engine.manually("health changes", "new", func(c *fakeContainer) { w.engine.emitLocked(c, Event{Action: ActionHealth}) })
+		w.advance(5 * time.Millisecond)
 		w.engine.set("and a listing overtakes it", func() { w.engine.cutStreamsLocked() })
-		w.engine.by("crash", "new", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
-		w.pass(500 * time.Millisecond)
+		w.engine.manually("crash", "new", func(c *fakeContainer) { w.engine.dieLocked(c, 1) })
+		w.advance(500 * time.Millisecond)
 		w.expect("ends=Stopped new=Failed")
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		if n := len(w.engine.containers); n != 0 {
 			t.Errorf("%d containers, want none", n)
 		}
@@ -342,9 +342,9 @@ func TestReportsOnce(t *testing.T) {
 		w.state.lag = 5 * time.Second
 		w.state.mu.Unlock()
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.state.assign(assigned("a", "b")[1]) // wakes the loop
-		w.pass(10 * time.Second)
+		w.advance(10 * time.Second)
 		w.expect("a=Running b=Running")
 		for _, id := range []string{"a", "b"} {
 			if n := w.log.count("report " + id + " Running"); n != 1 {
@@ -358,10 +358,10 @@ func TestReportsOnce(t *testing.T) {
 func TestIdle(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a", "b", "c")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Running b=Running c=Running")
 		before := w.log.String()
-		w.pass(24 * time.Hour)
+		w.advance(24 * time.Hour)
 		if after := w.log.String(); after != before {
 			t.Errorf("an idle day was not silent:\n%s", after[len(before):])
 		}
@@ -372,17 +372,17 @@ func TestIdle(t *testing.T) {
 func TestNotReady(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.kill()
 		w.ready = make(chan struct{})
 		w.state.drop("a") // an old snapshot lacks the replica
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if n := len(w.engine.containers); n != 1 {
 			t.Fatalf("%d containers, want the one that ran", n)
 		}
 		close(w.ready)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if n := len(w.engine.containers); n != 0 {
 			t.Errorf("%d containers, want none once the state is current", n)
 		}
@@ -399,15 +399,15 @@ func TestManyStartsAreBounded(t *testing.T) {
 			ids = append(ids, fmt.Sprintf("r%02d", i))
 		}
 		w.state.assign(assigned(ids...)...)
-		w.pass(235 * time.Millisecond)
+		w.advance(235 * time.Millisecond)
 		if n := w.log.count("engine  start"); n != 4 {
 			t.Errorf("%d containers started after one round, want 4", n)
 		}
-		w.pass(450 * time.Millisecond)
+		w.advance(450 * time.Millisecond)
 		if n := w.log.count("engine  start"); n != 12 {
 			t.Errorf("%d containers started after three rounds, want 12", n)
 		}
-		w.pass(time.Second)
+		w.advance(time.Second)
 		for what, want := range map[string]int{
 			"engine  image": 1, "engine  create": 12, "engine  inspect": 12,
 			// The third round waits long enough for its transient phases to be reported.
@@ -427,16 +427,16 @@ func TestLoopPrunesVolumes(t *testing.T) {
 		w.state.view.Deployments["shop"].Desired.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 		w.state.mu.Unlock()
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Running")
 		w.state.stop("a")
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.state.drop("a")
 		w.state.accept(&cluster.View{
 			Claim: 2, Deployments: map[string]*cluster.Accepted{},
 			Prune: []cluster.PrunedVolume{{Deployment: "shop", Volume: "data", Engine: "jaco_shop_data", Revision: rev2}},
 		})
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if len(w.engine.volumes) != 0 {
 			w.t.Errorf("left: %v", w.engine.volumes)
 		}
@@ -448,13 +448,13 @@ func TestLoopPrunesVolumes(t *testing.T) {
 func TestOneContainerOfAName(t *testing.T) {
 	old, next := containerOf(recorded()), containerOf(recorded())
 	old.Status, next.ID = StatusCreated, "c-next"
-	seen := []looked{{id: old.ID, at: noon, container: &old}, {id: next.ID, at: noon.Add(time.Second), container: &next}}
-	for name, order := range map[string][]looked{"in order": seen, "the older word comes later": {seen[1], seen[0]}} {
+	seen := []inspected{{id: old.ID, at: noon, container: &old}, {id: next.ID, at: noon.Add(time.Second), container: &next}}
+	for name, order := range map[string][]inspected{"in order": seen, "the older word comes later": {seen[1], seen[0]}} {
 		inspect := newInspector(nil, nil)
 		l := &loop{Agent: &Agent{cfg: DefaultConfig("node-1", testCluster)}, inspect: inspect}
 		l.reset()
 		for _, m := range order {
-			l.onLooked(m)
+			l.onInspected(m)
 		}
 		if _, there := l.containers[next.ID]; !there || len(l.containers) != 1 {
 			t.Errorf("%s: known are %v", name, l.containers)

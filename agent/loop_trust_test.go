@@ -16,9 +16,9 @@ func TestLoopTrust(t *testing.T) {
 	}
 	play(t, []scenario{
 		{"not-accepted", func(w *world) {
-			w.pass(time.Second) // let the node status be reported first
+			w.advance(time.Second) // let the node status be reported first
 			w.state.assign(evil())
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Rejected")
 		}},
 		{"accepted-late", func(w *world) {
@@ -27,12 +27,12 @@ func TestLoopTrust(t *testing.T) {
 			r := assigned("a")[0]
 			r.Revision, r.CreateIndex = rev2, 8
 			w.state.assign(r)
-			w.pass(time.Hour) // verification may take arbitrarily long
+			w.advance(time.Hour) // verification may take arbitrarily long
 			w.expect("a=Assigned")
 			v := accepted(rev2, shop("1", 1), nil)
 			v.Claim = 1
 			w.state.accept(v)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running")
 		}},
 		{"refused-claim", func(w *world) {
@@ -40,21 +40,21 @@ func TestLoopTrust(t *testing.T) {
 			r := evil()
 			r.CreateIndex = 8
 			w.state.assign(r)
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			w.expect("a=Assigned")
 			v := accepted(rev1, shop("1", 3), nil)
 			v.Claim = 1 // the claim was verified and refused
 			w.state.accept(v)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Rejected")
 		}},
 		{"too-many", func(w *world) {
 			rs := assigned("a", "b", "c", "d", "e")
 			rs[0].Node = "node-2"
 			w.state.assign(rs...)
-			w.pass(20 * time.Second)
+			w.advance(20 * time.Second)
 			w.expect("a=Assigned b=Running c=Running d=Running e=Assigned")
-			w.pass(20 * time.Second)
+			w.advance(20 * time.Second)
 			w.expect("a=Assigned b=Running c=Running d=Running e=Rejected")
 		}},
 	})
@@ -68,15 +68,15 @@ func TestBlamedOnce(t *testing.T) {
 			r := assigned("a")[0]
 			r.SpecHash = "hash-evil"
 			w.state.assign(r)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Rejected")
 			w.state.drop("a")
-			w.pass(time.Second)
+			w.advance(time.Second)
 		}
 		r := assigned("b")[0]
 		r.SpecHash = "hash-evil"
 		w.state.assign(r)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if len(w.state.blamed) != 2 || w.state.blamed[0].Replica != "a" || w.state.blamed[1].Replica != "b" {
 			t.Fatalf("blamed for %+v", w.state.blamed)
 		}
@@ -102,48 +102,48 @@ func TestLoopReturningNode(t *testing.T) {
 	play(t, []scenario{
 		{"lost-while-away", func(w *world) {
 			w.state.assign(assigned("a", "b", "c")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running b=Running c=Running")
 			w.kill()
 			lose(w, "a", "b")
 			w.state.drop("b") // the scheduler has already deleted this record
 			w.start()
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Lost c=Running")
-			w.contains("c")
+			w.expectContainers("c")
 		}},
 		{"lost-while-pulling", func(w *world) {
 			w.state.accept(accepted(rev1, shop("2", 3), nil))
 			rs := assigned("a", "b")
 			rs[0].SpecHash, rs[1].SpecHash = "hash-2", "hash-2"
 			w.state.assign(rs...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			lose(w, "a")
 			w.state.drop("b")
-			w.pass(10 * time.Second)
-			w.contains()
+			w.advance(10 * time.Second)
+			w.expectContainers()
 			if n := w.log.count("engine  start"); n != 0 {
 				w.t.Errorf("%d containers were started of replicas that are lost", n)
 			}
 		}},
 		{"another-machine-of-that-name", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.kill() // the data directory is lost, but the engine keeps running
 			lose(w, "a", "b")
 			w.state.drop("b")
 			w.start()
 			next := assigned("c")[0]
 			w.state.assign(next)
-			w.pass(5 * time.Second)
+			w.advance(5 * time.Second)
 			w.expect("a=Lost c=Running")
-			w.contains("c")
+			w.expectContainers("c")
 		}},
 	})
 }
 
-// contains checks which replicas have a container.
-func (w *world) contains(want ...string) {
+// expectContainers checks which replicas have a container.
+func (w *world) expectContainers(want ...string) {
 	w.t.Helper()
 	w.engine.mu.Lock()
 	defer w.engine.mu.Unlock()

@@ -45,8 +45,8 @@ func isExternal(d *desired.Deployment, network string) bool {
 	return slices.ContainsFunc(d.Networks, func(n desired.Network) bool { return n.Name == network && n.External })
 }
 
-// holds reports whether the engine network engineName is a's network or one of its bridges.
-func (a *attachment) holds(engineName string) bool {
+// matches reports whether the engine network engineName is a's network or one of its bridges.
+func (a *attachment) matches(engineName string) bool {
 	if a.managed {
 		return cluster.NetworkOfSlice(engineName) == a.network
 	}
@@ -56,7 +56,7 @@ func (a *attachment) holds(engineName string) bool {
 // find returns the name in networks that belongs to a, or "" if there is none.
 func (a *attachment) find(networks map[string]netip.Addr) string {
 	for _, name := range sortedKeys(networks) {
-		if a.holds(name) {
+		if a.matches(name) {
 			return name
 		}
 	}
@@ -74,24 +74,25 @@ func addresses(attachments []attachment, networks map[string]netip.Addr) cluster
 	return cluster.NewNetworkAddresses(found)
 }
 
-// gateWait limits one wait for the mesh. After it, the replica reports what it is waiting for and
-// tries again. gateGlance limits the final check just before the container starts.
+// networkWaitTimeout limits one wait for the mesh. After it, the replica reports what it is waiting
+// for and tries again. networkConfirmTimeout limits the final check just before the container
+// starts.
 const (
-	gateWait   = 5 * time.Second
-	gateGlance = 500 * time.Millisecond
+	networkWaitTimeout    = 5 * time.Second
+	networkConfirmTimeout = 500 * time.Millisecond
 )
 
-// closedError marks an error as a reason to wait, such as a network that is not ready or a volume
+// blockedError marks an error as a reason to wait, such as a network that is not ready or a volume
 // that is in use. It does not count as a failed attempt.
-type closedError struct{ err error }
+type blockedError struct{ err error }
 
-func (e *closedError) Error() string { return e.err.Error() }
-func (e *closedError) Unwrap() error { return e.err }
+func (e *blockedError) Error() string { return e.err.Error() }
+func (e *blockedError) Unwrap() error { return e.err }
 
-// passGate waits up to limit for the mesh networks among attachments, and returns their bridges. If
-// they are not ready, it returns a *laterError. The retry is due immediately, unless the gate
+// awaitNetworks waits up to limit for the mesh networks among attachments, and returns their bridges. If
+// they are not ready, it returns a *retryAfterError. The retry is due immediately, unless the gate
 // returned early, which must not cause a busy loop.
-func (x *executor) passGate(ctx context.Context, attachments []attachment, limit time.Duration) (map[string][]Bridge, error) {
+func (x *executor) awaitNetworks(ctx context.Context, attachments []attachment, limit time.Duration) (map[string][]Bridge, error) {
 	var managed []string
 	for _, a := range attachments {
 		if a.managed {
@@ -109,38 +110,38 @@ func (x *executor) passGate(ctx context.Context, attachments []attachment, limit
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}
-	return nil, &laterError{at: again, err: &closedError{err}}
+	return nil, &retryAfterError{at: again, err: &blockedError{err}}
 }
 
-// stillOpen checks again, just before a container starts, that its bridges are ready. Time has
+// confirmNetworks checks again, just before a container starts, that its bridges are ready. Time has
 // passed while the start waited for a worker and created the container.
-func (x *executor) stillOpen(ctx context.Context, attachments []attachment, spec *ContainerSpec) error {
-	bridges, err := x.passGate(ctx, attachments, gateGlance)
+func (x *executor) confirmNetworks(ctx context.Context, attachments []attachment, spec *ContainerSpec) error {
+	bridges, err := x.awaitNetworks(ctx, attachments, networkConfirmTimeout)
 	if err != nil {
 		return err
 	}
 	for i, a := range attachments {
 		chosen := spec.Networks[i].Network
 		if a.managed && !slices.ContainsFunc(bridges[a.network], func(b Bridge) bool { return b.Network == chosen }) {
-			return &laterError{at: time.Now(), err: &closedError{fmt.Errorf("network %s is no longer ready on this node", chosen)}}
+			return &retryAfterError{at: time.Now(), err: &blockedError{fmt.Errorf("network %s is no longer ready on this node", chosen)}}
 		}
 	}
 	return nil
 }
 
-// rooms allocates bridges to replicas, within each bridge's capacity. It counts existing
+// bridgeAllocator allocates bridges to replicas, within each bridge's capacity. It counts existing
 // containers, and the reservations of starts in progress. It is safe for concurrent use.
-type rooms struct {
-	mu     sync.Mutex                 // guards the fields below
-	seen   map[string]map[string]bool // replicas with a container, by bridge
-	chosen map[string][]string        // reserved bridges, by replica
+type bridgeAllocator struct {
+	mu       sync.Mutex                 // guards the fields below
+	seen     map[string]map[string]bool // replicas with a container, by bridge
+	reserved map[string][]string        // reserved bridges, by replica
 }
 
-func newRooms() *rooms { return &rooms{chosen: map[string][]string{}} }
+func newBridgeAllocator() *bridgeAllocator { return &bridgeAllocator{reserved: map[string][]string{}} }
 
-// look updates the bridge usage from the current containers. It releases the reservations of
+// update updates the bridge usage from the current containers. It releases the reservations of
 // replicas for which starting returns false.
-func (r *rooms) look(containers map[string]Container, starting func(replica string) bool) {
+func (r *bridgeAllocator) update(containers map[string]Container, starting func(replica string) bool) {
 	seen := map[string]map[string]bool{}
 	for id, c := range containers {
 		if c.Status.ended() {
@@ -160,22 +161,22 @@ func (r *rooms) look(containers map[string]Container, starting func(replica stri
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = seen
-	for replica := range r.chosen {
+	for replica := range r.reserved {
 		if !starting(replica) {
-			delete(r.chosen, replica)
+			delete(r.reserved, replica)
 		}
 	}
 }
 
-// errFull means that all of a network's bridges on this node are full.
-var errFull = errors.New("every address that the network has on this node is taken")
+// errNetworkFull means that all of a network's bridges on this node are full.
+var errNetworkFull = errors.New("every address that the network has on this node is taken")
 
-// choose reserves the first bridge with a free address in each of a replica's networks. The
+// reserve reserves the first bridge with a free address in each of a replica's networks. The
 // reservation lasts until the start has ended.
-func (r *rooms) choose(replica string, attachments []attachment, bridges map[string][]Bridge) ([]Bridge, error) {
+func (r *bridgeAllocator) reserve(replica string, attachments []attachment, bridges map[string][]Bridge) ([]Bridge, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.chosen, replica)
+	delete(r.reserved, replica)
 	var out []Bridge
 	var names []string
 	for _, a := range attachments {
@@ -185,22 +186,22 @@ func (r *rooms) choose(replica string, attachments []attachment, bridges map[str
 		}
 		at := slices.IndexFunc(bridges[a.network], func(b Bridge) bool { return r.takenLocked(b.Network, replica) < b.Capacity })
 		if at < 0 {
-			return nil, fmt.Errorf("network %s: %w", a.network, errFull)
+			return nil, fmt.Errorf("network %s: %w", a.network, errNetworkFull)
 		}
 		out = append(out, bridges[a.network][at])
 		names = append(names, bridges[a.network][at].Network)
 	}
-	r.chosen[replica] = names
+	r.reserved[replica] = names
 	return out, nil
 }
 
 // takenLocked returns the number of other replicas that use or have reserved a bridge.
-func (r *rooms) takenLocked(bridge, replica string) int {
+func (r *bridgeAllocator) takenLocked(bridge, replica string) int {
 	others := map[string]bool{}
 	for other := range r.seen[bridge] {
 		others[other] = true
 	}
-	for other, names := range r.chosen {
+	for other, names := range r.reserved {
 		if slices.Contains(names, bridge) {
 			others[other] = true
 		}
@@ -212,14 +213,14 @@ func (r *rooms) takenLocked(bridge, replica string) int {
 // attach waits for the mesh and adds the replica's networks to spec. The DNS server is that of the
 // first mesh network.
 func (x *executor) attach(ctx context.Context, a *action, spec *ContainerSpec) error {
-	open, err := x.passGate(ctx, a.attachments, gateWait)
+	open, err := x.awaitNetworks(ctx, a.attachments, networkWaitTimeout)
 	if err != nil {
 		return err
 	}
-	bridges, err := x.rooms.choose(a.replica.ID, a.attachments, open)
+	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, open)
 	if err != nil {
 		// The leader will allocate more addresses, or other replicas will end.
-		return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
+		return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
 	}
 	for i, b := range bridges {
 		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network, Aliases: a.attachments[i].aliases})

@@ -48,7 +48,7 @@ func TestLoopGate(t *testing.T) {
 		{"gate-opens", func(w *world) {
 			shut(w, "the firewall cannot be loaded")
 			w.state.assign(assigned("a")...)
-			w.pass(17 * time.Second)
+			w.advance(17 * time.Second)
 			none(w, "create")
 			w.expect("a=Preparing")
 			if r := w.state.get("a"); !strings.Contains(r.Reason, "the firewall cannot be loaded") {
@@ -58,7 +58,7 @@ func TestLoopGate(t *testing.T) {
 				w.t.Errorf("%d reports of one reason, want 1", n)
 			}
 			open(w)
-			w.pass(300 * time.Millisecond)
+			w.advance(300 * time.Millisecond)
 			w.expect("a=Running")
 		}},
 		{"gate-closed-for-one-network", func(w *world) {
@@ -67,7 +67,7 @@ func TestLoopGate(t *testing.T) {
 			shut(w, "not isolated yet")
 			w.state.assign(assigned("a", "b", "c", "d", "e", "f")...)
 			w.state.assign(dbReplica("z"))
-			w.pass(300 * time.Millisecond)
+			w.advance(300 * time.Millisecond)
 			if r := w.state.get("z"); r.Phase != cluster.Running {
 				w.t.Errorf("the replica on the open network is %s", r.Phase)
 			}
@@ -77,40 +77,40 @@ func TestLoopGate(t *testing.T) {
 		}},
 		{"gate-closes-under-what-runs", func(w *world) {
 			w.state.assign(assigned("a", "b")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			shut(w, "the edge does not answer")
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			w.state.stop("b")
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running b=Stopped")
 		}},
 		{"told-to-stop-before-the-gate", func(w *world) {
 			shut(w, "not made yet")
 			w.state.assign(assigned("a")...)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.state.stop("a")
-			w.pass(50 * time.Millisecond)
+			w.advance(50 * time.Millisecond)
 			w.expect("a=Stopped")
 			none(w, "create")
 		}},
 		{"gate-closes-between-create-and-start", func(w *world) {
 			w.state.assign(assigned("a")...)
-			w.pass(10 * time.Millisecond)
+			w.advance(10 * time.Millisecond)
 			shut(w, "somebody removed the rules")
-			w.pass(6 * time.Second)
+			w.advance(6 * time.Second)
 			none(w, "start")
 			if r := w.state.get("a"); !strings.Contains(r.Reason, "somebody removed the rules") {
 				w.t.Errorf("reason %q", r.Reason)
 			}
 			open(w)
-			w.pass(time.Second)
+			w.advance(time.Second)
 			w.expect("a=Running")
 		}},
 	})
 }
 
-// TestGateUnasked checks that a replica without a mesh network does not wait for the mesh.
-func TestGateUnasked(t *testing.T) {
+// TestNoGateWithoutMeshNetwork checks that a replica without a mesh network does not wait for the mesh.
+func TestNoGateWithoutMeshNetwork(t *testing.T) {
 	for name, change := range map[string]func(*desired.Deployment){
 		"the node's network": func(d *desired.Deployment) {
 			d.Services[0].Container.Networks = nil
@@ -132,7 +132,7 @@ func TestGateUnasked(t *testing.T) {
 				w.state.accept(accepted(rev1, d, nil))
 				w.gate.set("closed", func() { w.gate.closed["lan"], w.gate.closed["jaco_shop_default"] = "no", "no" })
 				w.state.assign(assigned("a")...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				w.expect("a=Running")
 				if w.gate.asked > 0 {
 					w.t.Errorf("the mesh was asked %d times", w.gate.asked)
@@ -152,13 +152,13 @@ func TestExternalMissing(t *testing.T) {
 		d.Networks[0] = desired.Network{Name: "default", Engine: "lan", External: true}
 		w.state.accept(accepted(rev1, d, nil))
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Preparing")
 		if r := w.state.get("a"); !strings.Contains(r.Reason, "network lan, which is external") {
 			w.t.Errorf("reason %q", r.Reason)
 		}
 		w.engine.set("somebody makes it", func() { w.engine.networks["lan"] = true })
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		w.expect("a=Running")
 	})
 }
@@ -177,7 +177,7 @@ func TestBridgesFill(t *testing.T) {
 		})
 		w.state.accept(accepted(rev1, shop("1", 8), nil))
 		w.state.assign(assigned("a", "b", "c", "d")...)
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		running, on := 0, map[string]int{}
 		for _, id := range []string{"a", "b", "c", "d"} {
 			switch r := w.state.get(id); r.Phase {
@@ -187,7 +187,7 @@ func TestBridgesFill(t *testing.T) {
 					t.Errorf("%s has %q, and is at %s", id, r.Addresses, r.Address)
 				}
 			default:
-				if !strings.Contains(r.Reason, errFull.Error()) {
+				if !strings.Contains(r.Reason, errNetworkFull.Error()) {
 					t.Errorf("%s is %s: %q", id, r.Phase, r.Reason)
 				}
 			}
@@ -207,9 +207,9 @@ func TestBridgesFill(t *testing.T) {
 		if running != 3 || on["jaco_shop_default"] != 2 || on[second] != 1 {
 			t.Fatalf("%d run, on %v", running, on)
 		}
-		w.engine.by("docker stop", "a", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
-		w.engine.by("docker stop", "b", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
-		w.pass(5 * time.Second)
+		w.engine.manually("docker stop", "a", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
+		w.engine.manually("docker stop", "b", func(c *fakeContainer) { w.engine.stopLocked(c.ID) })
+		w.advance(5 * time.Second)
 		if !strings.Contains(w.phases(), "d=Running") {
 			t.Errorf("with room again: %s", w.phases())
 		}
@@ -233,7 +233,7 @@ func TestInternalPublishesNothing(t *testing.T) {
 				web.Ports = []desired.Port{{Container: 80, Host: 8080, Protocol: "tcp"}}
 				w.state.accept(accepted(rev1, d, nil))
 				w.state.assign(assigned("a")...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				w.expect("a=Running")
 				if ports := w.engine.created[ContainerName(assigned("a")[0])].Container.Ports; len(ports) != c.want {
 					t.Errorf("published: %v", ports)
@@ -321,53 +321,53 @@ func TestDiffSlices(t *testing.T) {
 	})
 }
 
-// TestWaitIsNoAttempt checks that waiting for the mesh does not increase the backoff of later
-// failures.
-func TestWaitIsNoAttempt(t *testing.T) {
+// TestWaitingDoesNotIncreaseBackoff checks that waiting for the mesh does not increase the backoff
+// of later failures.
+func TestWaitingDoesNotIncreaseBackoff(t *testing.T) {
 	l := idleLoop(t)
 	start := action{kind: actStart, key: "a"}
 	for range 9 {
-		l.receive(done{action: start, trouble: &laterError{at: noon, err: &closedError{errors.New("not made yet")}}, retryAt: noon})
+		l.receive(actionResult{action: start, err: &retryAfterError{at: noon, err: &blockedError{errors.New("not made yet")}}, retryAt: noon})
 	}
-	if m := l.memory["a"]; m.tries != 0 || m.trouble != "not made yet" || !m.retryAt.Equal(noon) {
-		t.Errorf("after waits: %d tries, %q, next at %v", m.tries, m.trouble, m.retryAt)
+	if m := l.memory["a"]; m.tries != 0 || m.lastError != "not made yet" || !m.retryAt.Equal(noon) {
+		t.Errorf("after waits: %d tries, %q, next at %v", m.tries, m.lastError, m.retryAt)
 	}
-	l.receive(done{action: start, trouble: errors.New("no such image")})
+	l.receive(actionResult{action: start, err: errors.New("no such image")})
 	if m := l.memory["a"]; m.tries != 1 {
 		t.Errorf("after a failure: %d tries", m.tries)
 	}
 }
 
-// TestRooms checks that a reservation lasts until its start ends, that a container counts until it
-// exits, and that a replica never blocks itself.
-func TestRooms(t *testing.T) {
-	r := newRooms()
+// TestBridgeAllocator checks that a reservation lasts until its start ends, that a container counts
+// until it exits, and that a replica never blocks itself.
+func TestBridgeAllocator(t *testing.T) {
+	r := newBridgeAllocator()
 	at := []attachment{{network: "n", managed: true}}
 	one := map[string][]Bridge{"n": {{Network: "n", Capacity: 1}}}
-	if _, err := r.choose("a", at, one); err != nil {
+	if _, err := r.reserve("a", at, one); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.choose("a", at, one); err != nil {
+	if _, err := r.reserve("a", at, one); err != nil {
 		t.Errorf("its own place: %v", err)
 	}
-	if _, err := r.choose("b", at, one); !errors.Is(err, errFull) {
+	if _, err := r.reserve("b", at, one); !errors.Is(err, errNetworkFull) {
 		t.Errorf("a second one: %v", err)
 	}
 	c := Container{Status: StatusRunning, Labels: map[string]string{LabelReplica: "a"}, Networks: map[string]netip.Addr{"n": {}}}
-	r.look(map[string]Container{"c": c}, func(string) bool { return false })
-	if _, err := r.choose("b", at, one); !errors.Is(err, errFull) {
+	r.update(map[string]Container{"c": c}, func(string) bool { return false })
+	if _, err := r.reserve("b", at, one); !errors.Is(err, errNetworkFull) {
 		t.Errorf("beside a container: %v", err)
 	}
-	if _, err := r.choose("a", at, one); err != nil {
+	if _, err := r.reserve("a", at, one); err != nil {
 		t.Errorf("the place of its own container: %v", err)
 	}
 	c.Status = StatusExited
-	r.look(map[string]Container{"c": c}, func(string) bool { return false })
-	if _, err := r.choose("b", at, one); err != nil {
+	r.update(map[string]Container{"c": c}, func(string) bool { return false })
+	if _, err := r.reserve("b", at, one); err != nil {
 		t.Errorf("when it has ended: %v", err)
 	}
-	r.look(nil, func(replica string) bool { return replica == "b" })
-	if _, err := r.choose("c", at, one); !errors.Is(err, errFull) {
+	r.update(nil, func(replica string) bool { return replica == "b" })
+	if _, err := r.reserve("c", at, one); !errors.Is(err, errNetworkFull) {
 		t.Errorf("beside a start: %v", err)
 	}
 }

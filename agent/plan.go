@@ -12,16 +12,16 @@ import (
 
 // input holds everything that diff reads. diff does not modify it.
 type input struct {
-	cluster     string // ID
-	node        string // this node's name
-	now         time.Time
-	rejectAfter time.Duration
-	index       uint64 // raft index of the state
-	view        *cluster.View
-	deployments []cluster.DeploymentStatus
-	lastWhole   lastWhole
-	assigned    []cluster.Replica // this node's assignments
-	arriving    []cluster.Service // services with a replica that is moving here
+	cluster       string // ID
+	node          string // this node's name
+	now           time.Time
+	rejectAfter   time.Duration
+	index         uint64 // raft index of the state
+	view          *cluster.View
+	deployments   []cluster.DeploymentStatus
+	lastConverged convergedClaims
+	assigned      []cluster.Replica // this node's assignments
+	arriving      []cluster.Service // services with a replica that is moving here
 	// peers holds the cluster-wide assignments of each deployment that has a new assignment on this
 	// node.
 	peers []cluster.Replica
@@ -38,12 +38,12 @@ type input struct {
 	measureAt  map[string]time.Time // when each volume is to be measured next
 	// unnamed holds the anonymous volumes seen on containers, by slot and mount path.
 	unnamed map[slotKey]map[string]string
-	// records holds this node's volume records. told is true if the node has reported its complete
-	// inventory. format is the log format.
-	records []cluster.Volume
-	told    bool
-	format  uint32
-	memory  map[string]memory // by action key
+	// records holds this node's volume records. inventoryComplete is true if the node has reported
+	// its complete inventory. format is the log format.
+	records           []cluster.Volume
+	inventoryComplete bool
+	format            uint32
+	memory            map[string]memory // by action key
 }
 
 // memory is the state that the loop keeps between passes for a replica or another action key. It is
@@ -52,36 +52,36 @@ type input struct {
 type memory struct {
 	busy    actionKind // the action in progress, or ""
 	reached progress   // of the start in progress
-	// waiting is when the assignment was first found to exceed the allowed replica count.
-	waiting time.Time
-	failed  actionKind // the last action, if it failed and can be retried
-	tries   int        // consecutive failures
-	retryAt time.Time  // when the retry is due
-	trouble string     // the last failure's message
+	// waitingSince is when the assignment was first found to exceed the allowed replica count.
+	waitingSince time.Time
+	failed       actionKind // the last action, if it failed and can be retried
+	tries        int        // consecutive failures
+	retryAt      time.Time  // when the retry is due
+	lastError    string     // the last failure's message
 	// startedAt is the start time of the removed container. It shows the cluster that the replica
 	// may have written data.
 	startedAt time.Time
-	writer    string // ID of the container that must end first; see laterError
+	writer    string // ID of the container that must end first; see retryAfterError
 	digest    string // of the image that was prepared
-	// suspect is when the next healthcheck result was due at the time of the last full listing. It
+	// healthDue is when the next healthcheck result was due at the time of the last full listing. It
 	// is zero if the engine is known to be running the healthcheck.
-	suspect time.Time
-	// calm is the time until which pauses are attributed to a recheck or a backup, and not to
-	// drift.
-	calm time.Time
+	healthDue time.Time
+	// ignorePauseUntil is the time until which pauses are attributed to a recheck or a backup, and
+	// not to drift.
+	ignorePauseUntil time.Time
 	// frozen is true while a backup has paused the container.
 	frozen bool
 	// checks counts the early healthchecks that the agent has run. passed is the ID of the
 	// container, if it passed one.
 	checks int
 	passed string
-	// left is the ID of the container, once its traffic has drained and it may be stopped.
-	left string
-	// unseen is the ID or name of a container that a start may have left behind. It is cleared once
+	// drained is the ID of the container, once its traffic has drained and it may be stopped.
+	drained string
+	// uninspected is the ID or name of a container that a start may have left behind. It is cleared once
 	// the container has been inspected.
-	unseen  string
-	outcome *outcome // the final outcome, kept until the state has it
-	seen    sightings
+	uninspected string
+	outcome     *outcome // the final outcome, kept until the state has it
+	events      eventSummary
 }
 
 // progress describes how far a start has got.
@@ -92,22 +92,22 @@ type progress struct {
 	code      cluster.ReplicaReason // the kind of reason; may be empty
 }
 
-// sightings summarizes the engine events of a replica's container, except those that the agent's
+// eventSummary summarizes the engine events of a replica's container, except those that the agent's
 // own actions caused.
-type sightings struct {
-	deadlySignal time.Time // the last terminating signal
-	anySignal    time.Time
-	stopped      bool
-	oom          bool
-	fenced       bool // the fence stopped the container
-	died         time.Time
-	told         bool // a die event arrived, even if during an action
-	exitCode     int
-	changed      string // describes a manual change to the container
-	container    string // the container ID in the last event
-	// missed is the time of the last event that triggered no inspection, because an action was in
+type eventSummary struct {
+	terminatingSignal time.Time // the last terminating signal
+	anySignal         time.Time
+	stopped           bool
+	oom               bool
+	fenced            bool // the fence stopped the container
+	diedAt            time.Time
+	dieReceived       bool // a die event arrived, even if during an action
+	exitCode          int
+	drift             string // describes a manual change to the container
+	container         string // the container ID in the last event
+	// missedAt is the time of the last event that triggered no inspection, because an action was in
 	// progress.
-	missed time.Time
+	missedAt time.Time
 }
 
 // outcome is a replica's final phase and its cause.
@@ -136,15 +136,15 @@ type actionKind string
 
 // The kinds of actions.
 const (
-	actStart   actionKind = "start"          // prepare, create or adopt, and start a container
-	actLeave   actionKind = "leave"          // drain a replica's traffic
-	actRemove  actionKind = "remove"         // stop a container if it is running, and remove it
-	actAutopsy actionKind = "autopsy"        // save the last log lines of an exited container
-	actCheck   actionKind = "check"          // run a healthcheck before the engine does
-	actRecheck actionKind = "recheck"        // make the engine resume a healthcheck
-	actDiscard actionKind = "discard-volume" // remove the volume of an abandoned restore
-	actVolume  actionKind = "remove-volume"  // remove a volume that a signed commit gave up
-	actMeasure actionKind = "measure"        // measure the size of a volume
+	actStart        actionKind = "start"          // prepare, create or adopt, and start a container
+	actDrain        actionKind = "leave"          // drain a replica's traffic
+	actRemove       actionKind = "remove"         // stop a container if it is running, and remove it
+	actSaveExitLogs actionKind = "autopsy"        // save the last log lines of an exited container
+	actCheck        actionKind = "check"          // run a healthcheck before the engine does
+	actRecheck      actionKind = "recheck"        // make the engine resume a healthcheck
+	actDiscard      actionKind = "discard-volume" // remove the volume of an abandoned restore
+	actRemoveVolume actionKind = "remove-volume"  // remove a volume that a signed commit gave up
+	actMeasure      actionKind = "measure"        // measure the size of a volume
 )
 
 // action is one operation for the executor.
@@ -153,27 +153,27 @@ type action struct {
 	// key serializes actions: two actions with the same key never overlap. It is a replica ID, or
 	// an ID or name with the prefix "container:", "volume:" or "size:".
 	key       string
-	replica   cluster.Replica // for actStart, actLeave and actAutopsy
+	replica   cluster.Replica // for actStart, actDrain and actSaveExitLogs
 	service   *desired.Service
 	accepted  *cluster.Accepted
 	container *Container // the existing container, if any
-	again     bool       // for actStart: an earlier attempt failed
+	retry     bool       // for actStart: an earlier attempt failed
 	// attachments lists the service's networks, for actStart. With network_mode: service, joins is
 	// the ID of the container whose network to share instead.
 	attachments []attachment
 	joins       string
 	// view is set for actStart and actRemove. format, records and unnamed are set for actStart.
-	view      *cluster.View
-	format    uint32
-	records   map[string]*cluster.Volume // by engine volume name
-	unnamed   map[string]string          // the slot's unnamed volumes, by mount path
-	volume    cluster.PrunedVolume       // for actVolume, actDiscard and actMeasure
-	departure departure                  // for actLeave
-	why       string                     // for the log
+	view    *cluster.View
+	format  uint32
+	records map[string]*cluster.Volume // by engine volume name
+	unnamed map[string]string          // the slot's unnamed volumes, by mount path
+	volume  cluster.PrunedVolume       // for actRemoveVolume, actDiscard and actMeasure
+	drain   drainPolicy                // for actDrain
+	why     string                     // for the log
 }
 
-// once reports whether the replica will not be replaced after it ends.
-func (a *action) once() bool { return a.service.Restart.Condition == desired.RestartNone }
+// runsOnce reports whether the replica will not be replaced after it ends.
+func (a *action) runsOnce() bool { return a.service.Restart.Condition == desired.RestartNone }
 
 // String formats the plan for tests and debug logs, with one decision per line.
 func (p *plan) String() string {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// pressureAge is how long a reading is cached. The kernel's values are 10 s averages.
-const pressureAge = 5 * time.Second
+// pressureCacheTTL is how long a reading is cached. The kernel's values are 10 s averages.
+const pressureCacheTTL = 5 * time.Second
 
 // PressureGauge caches ReadPressure for frequent callers. The zero value is ready to use.
 type PressureGauge struct {
@@ -26,7 +26,7 @@ type PressureGauge struct {
 func (g *PressureGauge) Read(proc fs.FS, now time.Time) (cpu, memory *float64, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.read.IsZero() || now.Sub(g.read) >= pressureAge {
+	if g.read.IsZero() || now.Sub(g.read) >= pressureCacheTTL {
 		g.cpu, g.memory, g.err = ReadPressure(proc)
 		g.read = now
 	}

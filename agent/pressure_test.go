@@ -52,7 +52,7 @@ func TestReadPressure(t *testing.T) {
 	}
 }
 
-// TestPressureGauge checks that a reading is cached for exactly pressureAge.
+// TestPressureGauge checks that a reading is cached for exactly pressureCacheTTL.
 func TestPressureGauge(t *testing.T) {
 	proc := fstest.MapFS{"pressure/cpu": {Data: []byte("some avg10=1\n")}, "pressure/memory": {Data: []byte("some avg10=2\n")}}
 	var gauge PressureGauge
@@ -66,8 +66,8 @@ func TestPressureGauge(t *testing.T) {
 	}
 	read(0, 1)
 	proc["pressure/cpu"].Data = []byte("some avg10=50\n")
-	read(pressureAge-time.Millisecond, 1)
-	read(pressureAge, 50)
+	read(pressureCacheTTL-time.Millisecond, 1)
+	read(pressureCacheTTL, 50)
 }
 
 // TestPressureUnknown checks that a kernel without PSI is not an error, but an unreadable file is.

@@ -47,9 +47,9 @@ func drawInput(t *rapid.T) *input {
 			in.containers[c.ID] = c
 		}
 		in.memory[r.ID] = memory{
-			busy:    rapid.SampledFrom([]actionKind{"", "", "", actStart, actLeave, actRemove, actAutopsy}).Draw(t, "busy"),
-			waiting: rapid.SampledFrom([]time.Time{{}, noon.Add(-time.Second), noon.Add(-time.Hour)}).Draw(t, "waiting"),
-			tries:   rapid.IntRange(0, 2).Draw(t, "tries"),
+			busy:         rapid.SampledFrom([]actionKind{"", "", "", actStart, actDrain, actRemove, actSaveExitLogs}).Draw(t, "busy"),
+			waitingSince: rapid.SampledFrom([]time.Time{{}, noon.Add(-time.Second), noon.Add(-time.Hour)}).Draw(t, "waiting"),
+			tries:        rapid.IntRange(0, 2).Draw(t, "tries"),
 		}
 	}
 	in.peers = slices.Clone(in.assigned)
@@ -115,14 +115,14 @@ func TestDiffKeepsItsRules(t *testing.T) {
 				if in.memory[a.key].tries == 0 && a.container == nil {
 					begun[a.replica.Service]++
 				}
-			case actRemove, actLeave:
+			case actRemove, actDrain:
 				checkRemoval(t, in, a)
-			case actVolume:
+			case actRemoveVolume:
 				v, given := in.volumes[a.volume.Engine], slices.Contains(in.view.Prune, a.volume)
 				if !given || v.Labels[LabelDeployment] != a.volume.Deployment || a.volume.Volume == "data" {
 					t.Fatalf("removed a volume that nobody gave up:\n%s", p)
 				}
-			case actAutopsy, actRecheck, actCheck, actMeasure, actDiscard:
+			case actSaveExitLogs, actRecheck, actCheck, actMeasure, actDiscard:
 			}
 		}
 		for service, n := range begun {
@@ -136,7 +136,7 @@ func TestDiffKeepsItsRules(t *testing.T) {
 		}
 		for _, rep := range p.reports {
 			for _, r := range in.assigned {
-				if r.ID == rep.ID && (r.Phase.Final() || order(rep.Phase) < order(r.Phase)) {
+				if r.ID == rep.ID && (r.Phase.Final() || phaseRank(rep.Phase) < phaseRank(r.Phase)) {
 					t.Fatalf("report takes %s back from %s:\n%s", r.ID, r.Phase, p)
 				}
 			}

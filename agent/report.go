@@ -21,13 +21,13 @@ const (
 	maxEvents      = 256
 )
 
-// reportAgain is how long to wait for an accepted report to appear in the local state before
+// reportResendDelay is how long to wait for an accepted report to appear in the local state before
 // sending it again. Replication is never that slow, so either the leader did not write the report,
 // or it recreated the replica between two passes.
-const reportAgain = 30 * time.Second
+const reportResendDelay = 30 * time.Second
 
 // reporter sends the loop's reports to the cluster. It sends the first report immediately, batches
-// those that follow, and does not repeat a report within reportAgain. It keeps only the latest
+// those that follow, and does not repeat a report within reportResendDelay. It keeps only the latest
 // pending report for each replica.
 type reporter struct {
 	to   Reporter
@@ -36,7 +36,7 @@ type reporter struct {
 	wake chan struct{}
 
 	mu      sync.Mutex // guards the fields below
-	wanted  map[string]wish
+	pending map[string]pendingReport
 	acked   map[string]ack // the last accepted report, by replica ID
 	events  []cluster.Event
 	volumes *cluster.ReportVolumes // pending, or nil
@@ -44,8 +44,8 @@ type reporter struct {
 	ackNode *NodeStatus
 }
 
-// wish is a pending report.
-type wish struct {
+// pendingReport is a pending report.
+type pendingReport struct {
 	report cluster.ReplicaReport
 	since  time.Time
 	after  time.Time // set if the report was already accepted; do not resend before this time
@@ -60,25 +60,25 @@ type ack struct {
 func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
 	return &reporter{
 		to: to, cfg: cfg, log: log,
-		wake:   make(chan struct{}, 1),
-		wanted: map[string]wish{},
-		acked:  map[string]ack{},
+		wake:    make(chan struct{}, 1),
+		pending: map[string]pendingReport{},
+		acked:   map[string]ack{},
 	}
 }
 
-// want replaces the pending replica and volume reports, and queues audit events, which are sent
+// setPending replaces the pending replica and volume reports, and queues audit events, which are sent
 // after the reports. volumes may be nil. The reporter forgets all replicas that are not in
 // assigned.
-func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes, assigned map[string]bool, events []cluster.Event) {
+func (r *reporter) setPending(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes, assigned map[string]bool, events []cluster.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wanted := make(map[string]wish, len(reports))
+	wanted := make(map[string]pendingReport, len(reports))
 	for _, rep := range reports {
-		w := wish{report: rep, since: now}
+		w := pendingReport{report: rep, since: now}
 		if acked, ok := r.acked[rep.ID]; ok && sameReport(acked.report, rep) {
-			w.after = acked.at.Add(reportAgain) // the local state has not caught up yet
+			w.after = acked.at.Add(reportResendDelay) // the local state has not caught up yet
 		}
-		if old, ok := r.wanted[rep.ID]; ok {
+		if old, ok := r.pending[rep.ID]; ok {
 			w.since = old.since
 		}
 		wanted[rep.ID] = w
@@ -88,7 +88,7 @@ func (r *reporter) want(now time.Time, reports []cluster.ReplicaReport, volumes 
 			delete(r.acked, id)
 		}
 	}
-	r.wanted, r.volumes = wanted, volumes
+	r.pending, r.volumes = wanted, volumes
 	r.recordLocked(events)
 	if len(wanted)+len(events) > 0 || volumes != nil {
 		poke(r.wake)
@@ -209,9 +209,9 @@ func (r *reporter) dueNode() *NodeStatus {
 func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, w := range r.wanted {
+	for _, w := range r.pending {
 		left := w.after.Sub(now)
-		if transient(w.report) {
+		if isTransientPhase(w.report) {
 			left = max(left, w.since.Add(r.cfg.Transient).Sub(now))
 		}
 		if left <= 0 {
@@ -224,15 +224,15 @@ func (r *reporter) dueReports(now time.Time) (due []cluster.ReplicaReport, wait 
 	return due, wait
 }
 
-func transient(rep cluster.ReplicaReport) bool {
+func isTransientPhase(rep cluster.ReplicaReport) bool {
 	return (rep.Phase == cluster.Starting || rep.Phase == cluster.Preparing || rep.Phase == cluster.Stopping) && rep.Reason == ""
 }
 
 func (r *reporter) ackLocked(reports []cluster.ReplicaReport) {
 	for _, rep := range reports {
 		r.acked[rep.ID] = ack{report: rep, at: time.Now()}
-		if w, ok := r.wanted[rep.ID]; ok && sameReport(w.report, rep) {
-			delete(r.wanted, rep.ID)
+		if w, ok := r.pending[rep.ID]; ok && sameReport(w.report, rep) {
+			delete(r.pending, rep.ID)
 		}
 	}
 }

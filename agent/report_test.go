@@ -34,7 +34,7 @@ func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 				r := newReporter(leader, Config{}, slog.New(slog.DiscardHandler))
 				go func() { _ = r.run(t.Context()) }()
 				want := func(reports ...cluster.ReplicaReport) {
-					r.want(time.Now(), reports, nil, map[string]bool{"a": true}, nil)
+					r.setPending(time.Now(), reports, nil, map[string]bool{"a": true}, nil)
 				}
 				taken := func(after time.Duration, n int64, when string) {
 					t.Helper()
@@ -49,7 +49,7 @@ func TestReportThatTheStateLacksIsSentAgain(t *testing.T) {
 				want(report)
 				taken(0, 1, "at first")
 				want(report)
-				taken(reportAgain-time.Second, 1, "while the state may be late")
+				taken(reportResendDelay-time.Second, 1, "while the state may be late")
 				taken(time.Second, 2, "when the state still lacks it")
 				want(report)
 				want()

@@ -76,7 +76,7 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, reco
 		return nil, err
 	}
 	report := func(what string) {
-		x.put(progressed{key: a.key, progress: progress{phase: cluster.Preparing, reason: "restores " + what, code: cluster.ReplicaRestoring}})
+		x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing, reason: "restores " + what, code: cluster.ReplicaRestoring}})
 	}
 	report(name.String() + " from a backup")
 	target, saved, err := x.chooseBackup(ctx, a, v.declared, record)
@@ -127,7 +127,7 @@ func (x *executor) fill(ctx context.Context, v *Volume, generation uint64, r *re
 }
 
 // clearForRestore removes the volume that an earlier attempt left behind, but only if it is empty
-// or its mark shows that no replica ever started on it. inUse is true if the requested restore has
+// or its mark shows that no replica ever started on it. inUseError is true if the requested restore has
 // already succeeded and a replica has used the result.
 func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
 	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)

@@ -52,8 +52,8 @@ func abandonedRestore(mark CopyMark, record *cluster.Volume) bool {
 	return record.State == cluster.VolumeCopying && mark.discardable()
 }
 
-// abandonedRestores removes the volumes of abandoned restores that no replica here is waiting for.
-func (d *differ) abandonedRestores() {
+// planRestoreCleanup removes the volumes of abandoned restores that no replica here is waiting for.
+func (d *differ) planRestoreCleanup() {
 	for _, name := range sortedKeys(d.recorded) {
 		v, present := d.volumes[name]
 		if !present || !abandonedRestore(v.Mark, d.recorded[name]) {
@@ -62,7 +62,7 @@ func (d *differ) abandonedRestores() {
 		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool {
 			return !r.Phase.Final() && slices.Contains(d.view.EngineVolumes(&r), name)
 		}) {
-			d.act(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{Engine: name}, why: "its restore was abandoned"})
+			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{Engine: name}, why: "its restore was abandoned"})
 		}
 	}
 }

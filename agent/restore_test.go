@@ -94,7 +94,7 @@ func TestFailoverChoosesOwnBackup(t *testing.T) {
 		w.store("staging", time.Hour, SavedData{Branch: 7, Cluster: "staging"})
 		w.planFailover(known)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.wantContent(movedVolume, "newer")
 	})
 }
@@ -103,7 +103,7 @@ func TestFailoverNeedsSignedSetting(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
 		w.planFailover(w.store("old", time.Hour, SavedData{Branch: 7}))
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Failed")
 		w.wantNoVolume(movedVolume)
 	})
@@ -114,7 +114,7 @@ func TestCancelledFailoverLeavesNothing(t *testing.T) {
 		w.planFailover(w.store("old", time.Hour, SavedData{Branch: 7}))
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
-		w.pass(90 * time.Second)
+		w.advance(90 * time.Second)
 		if !w.mark(movedVolume).Restoring {
 			t.Fatal("the restore is not in progress")
 		}
@@ -122,7 +122,7 @@ func TestCancelledFailoverLeavesNothing(t *testing.T) {
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeCopying, VolumeCopy: cluster.VolumeCopy{Generation: 1}})
 		w.state.stop("a")
 		w.start()
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Stopped")
 		w.wantNoVolume(movedVolume)
 	})
@@ -134,12 +134,12 @@ func TestFailedRestoreIsRemoved(t *testing.T) {
 		w.plan(latestVolume)
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
-		w.pass(90 * time.Second)
+		w.advance(90 * time.Second)
 		if !w.mark(latestVolume).Restoring {
 			t.Fatal("the restore is not in progress")
 		}
 		w.archive.breaks("main", errors.New("no space left on device"))
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Failed")
 		w.wantNoVolume(latestVolume)
 	})
@@ -152,14 +152,14 @@ func TestRestoredDataIsKept(t *testing.T) {
 		w.store("3 orders", time.Hour, SavedData{})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.wantContent(latestVolume, "3 orders")
 		w.archive.write(latestVolume, "4000 orders")
 		w.state.stop("a")
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.plan(latestVolume)
 		w.state.assign(assigned("b")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Stopped b=Running")
 		w.wantContent(latestVolume, "4000 orders")
 	})
@@ -173,7 +173,7 @@ func TestRestoreKeepsUnmarkedVolume(t *testing.T) {
 		w.engine.volume(ActionCreate, Volume{Name: latestVolume, Labels: map[string]string{LabelDeployment: "shop", LabelRestored: "2026-01-01T00:00:00Z"}})
 		w.archive.write(latestVolume, "4000 orders")
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Failed")
 		w.wantContent(latestVolume, "4000 orders")
 	})
@@ -192,7 +192,7 @@ func TestRestoreSources(t *testing.T) {
 				w.store("3 orders", time.Hour, SavedData{Name: old})
 				w.plan(engine)
 				w.state.assign(assigned("a")...)
-				w.pass(time.Minute)
+				w.advance(time.Minute)
 				w.wantContent(engine, "3 orders")
 			})
 		})
@@ -204,7 +204,7 @@ func TestRestoreRefusesDriverOptions(t *testing.T) {
 		w.store("3 orders", time.Hour, SavedData{})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Failed || !strings.Contains(r.Reason, "driver_opts") {
 			t.Errorf("the replica is %s: %s", r.Phase, r.Reason)
 		}
@@ -218,20 +218,20 @@ func TestMoveKeepsLiveData(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		refused := func(want string) {
 			t.Helper()
-			w.pass(time.Minute)
+			w.advance(time.Minute)
 			if problem := w.recorded().Problem; len(w.copies.passes) > 0 || !strings.Contains(problem, want) {
 				t.Errorf("%d passes, problem %q, want none and %q", len(w.copies.passes), problem, want)
 			}
 		}
-		w.state.assign(of("web", "a", 1))
-		w.pass(5 * time.Second)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(5 * time.Second)
 		w.record(copying(cluster.CopyRuns, 99))
 		refused("can write to volume")
 		w.state.stop("a")
 		refused("holds data that was never moved away")
 
 		w.agent.markHandedOn(t.Context(), movedVolume)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		if len(w.copies.passes) == 0 {
 			t.Error("a volume that was handed on is not overwritten")
 		}
@@ -241,13 +241,13 @@ func TestMoveKeepsLiveData(t *testing.T) {
 // TestRestartClearsHandedOn restarts a service on the source of a move that was cancelled.
 func TestRestartClearsHandedOn(t *testing.T) {
 	withCopies(t, "node-2", func(w *world) {
-		w.state.assign(of("web", "a", 1))
-		w.pass(5 * time.Second)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(5 * time.Second)
 		w.state.stop("a")
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.agent.markHandedOn(t.Context(), movedVolume)
-		w.state.assign(of("web", "b", 1))
-		w.pass(time.Minute)
+		w.state.assign(assignmentOf("web", "b", 1))
+		w.advance(time.Minute)
 		w.expect("a=Stopped b=Running")
 		if mark := w.mark(movedVolume); mark.HandedOn {
 			t.Errorf("the mark is %+v", mark)

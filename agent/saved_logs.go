@@ -48,10 +48,10 @@ const (
 	saveLines   = 200_000
 	openTimeout = 2 * time.Second
 	saveTimeout = time.Minute
-	// savesAtOnce limits concurrent saves of long logs, to bound memory use.
-	savesAtOnce = 4
-	// pruneEvery is the interval between removals of expired logs.
-	pruneEvery = 30 * time.Minute
+	// maxConcurrentSaves limits concurrent saves of long logs, to bound memory use.
+	maxConcurrentSaves = 4
+	// logPruneInterval is the interval between removals of expired logs.
+	logPruneInterval = 30 * time.Minute
 )
 
 // errLogCut means that the engine ended a log stream before the last line.
@@ -147,7 +147,7 @@ func (x *executor) copyLog(ctx context.Context, c *Container, tail int, until ti
 
 // pruneLogs periodically removes expired logs until ctx ends.
 func (a *Agent) pruneLogs(ctx context.Context) error {
-	ticker := time.NewTicker(pruneEvery)
+	ticker := time.NewTicker(logPruneInterval)
 	defer ticker.Stop()
 	for {
 		if err := a.SavedLogs.Prune(); err != nil {

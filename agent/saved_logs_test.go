@@ -101,12 +101,12 @@ func TestLogsAreSaved(t *testing.T) {
 			}
 		})
 		w.state.assign(assigned("a", "b")...)
-		w.pass(time.Second)
-		w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
-		w.pass(time.Second)
+		w.advance(time.Second)
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		w.advance(time.Second)
 		gone := w.state.get("b")
 		w.state.stop("b")
-		w.pass(30 * time.Second)
+		w.advance(30 * time.Second)
 		w.expect("a=Failed b=Stopped")
 		for _, id := range []string{"a", "b"} {
 			if got, want := w.saved.texts(id+"-c"), id+" begins|"+id+" ends"; got != want {
@@ -130,15 +130,15 @@ func TestRemovalDoesNotWaitForLogs(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.saveLogs()
 		w.state.assign(assigned("a", "b")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.engine.set("logs hang or fail", func() {
 			w.engine.stuck["logs a-c"] = true
 			w.engine.faults["logs"] = []error{errors.New("configured logging driver does not support reading")}
 		})
 		w.state.stop("b")
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		w.state.stop("a")
-		w.pass(saveTailTimeout + 2*time.Second)
+		w.advance(saveTailTimeout + 2*time.Second)
 		w.expect("a=Stopped b=Stopped")
 		if len(w.saved.saved) != 0 {
 			t.Errorf("there is %v", w.saved.saved)
@@ -181,27 +181,27 @@ func (w *world) expectNoContainers() {
 	}
 }
 
-// TestLongLogsHoldNobodyUp checks that long logs do not delay the removal of any container, because
+// TestLongLogsDoNotDelayRemoval checks that long logs do not delay the removal of any container, because
 // the next container on a volume waits for that removal.
-func TestLongLogsHoldNobodyUp(t *testing.T) {
+func TestLongLogsDoNotDelayRemoval(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.saveLogs()
-		ids := []string{"a", "b", "c", "d", "e", "f"} // more than savesAtOnce
+		ids := []string{"a", "b", "c", "d", "e", "f"} // more than maxConcurrentSaves
 		w.state.accept(accepted(rev1, shop("1", len(ids)), nil))
 		w.writeLongLogs(ids...)
 		w.state.assign(assigned(ids...)...)
-		w.pass(5 * time.Second)
-		w.engine.by("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
+		w.advance(5 * time.Second)
+		w.engine.manually("crash", "a", func(c *fakeContainer) { w.engine.dieLocked(c, 2) })
 		for _, id := range ids[1:] {
 			w.state.stop(id)
 		}
-		w.pass(1500 * time.Millisecond)
+		w.advance(1500 * time.Millisecond)
 		w.expect("a=Failed b=Stopped c=Stopped d=Stopped e=Stopped f=Stopped")
 		w.expectNoContainers()
 		for _, id := range ids {
 			w.expectSaved(id, saveTail)
 		}
-		w.pass(saveTimeout)
+		w.advance(saveTimeout)
 		for _, id := range ids {
 			w.expectSaved(id, longLog)
 		}
@@ -218,7 +218,7 @@ func TestEndOfLongLogStays(t *testing.T) {
 		},
 		"the agent ends": func(w *world) {
 			w.state.stop("a")
-			w.pass(2 * time.Second)
+			w.advance(2 * time.Second)
 			w.kill()
 			w.start()
 		},
@@ -228,9 +228,9 @@ func TestEndOfLongLogStays(t *testing.T) {
 				w.saveLogs()
 				w.writeLongLogs("a")
 				w.state.assign(assigned("a")...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				interrupt(w)
-				w.pass(saveTimeout)
+				w.advance(saveTimeout)
 				w.expect("a=Stopped")
 				w.expectSaved("a", saveTail)
 			})

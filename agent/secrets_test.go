@@ -166,7 +166,7 @@ func TestSecretsReachTheContainer(t *testing.T) {
 		c.SecretEnvironment = []desired.SecretEnvironment{{File: env, Names: []string{"PASSWORD", "QUOTED"}}}
 	}, func(w *world) {
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Running")
 		spec := w.engine.created[ContainerName(assigned("a")[0])]
 		want := map[string]string{"LOG": "debug", "PASSWORD": "correct horse battery staple", "QUOTED": "in quotes"}
@@ -185,12 +185,12 @@ func TestSecretsReachTheContainer(t *testing.T) {
 		}
 		w.kill()
 		w.start()
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if len(w.files.held) != 1 {
 			t.Error("a restart took the files of a replica that runs")
 		}
 		w.state.stop("a")
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.expect("a=Stopped")
 		if len(w.files.held) != 0 {
 			t.Errorf("files outlive their replica: %v", w.files.held)
@@ -198,9 +198,9 @@ func TestSecretsReachTheContainer(t *testing.T) {
 	})
 }
 
-// TestSecretsOfOthers checks that a replica fails with a reason if its secret was modified or is
+// TestUndecryptableSecrets checks that a replica fails with a reason if its secret was modified or is
 // encrypted to another recipient.
-func TestSecretsOfOthers(t *testing.T) {
+func TestUndecryptableSecrets(t *testing.T) {
 	recipient := fixtureKey(t).Recipient()
 	altered := encrypted(t, "good/dotenv/db.sops.env")
 	altered.Data = strings.Replace(altered.Data, "in clear", "in Clear", 1)
@@ -222,7 +222,7 @@ func TestSecretsOfOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inSecretWorld(t, test.container, func(w *world) {
 				w.state.assign(assigned("a")...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				w.expect("a=Failed")
 				reason := w.state.get("a").Reason
 				for _, part := range test.want {
@@ -261,16 +261,16 @@ func TestSecretsHaveToWait(t *testing.T) {
 			key := fixtureKey(t)
 			inSecretWorld(t, withFile(t, "good/dotenv/db.sops.env"), func(w *world) {
 				w.state.assign(assigned("a")...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				test.fail(w, key)
 				w.state.assign(assigned("a", "b")[1:]...)
-				w.pass(time.Second)
+				w.advance(time.Second)
 				w.expect("a=Running b=Preparing")
 				if reason := w.state.get("b").Reason; !strings.Contains(reason, test.want) {
 					t.Errorf("reason %q", reason)
 				}
 				test.mend(w, key)
-				w.pass(2 * time.Minute)
+				w.advance(2 * time.Minute)
 				w.expect("a=Running b=Running")
 			})
 		})
@@ -281,11 +281,11 @@ func TestSecretsHaveToWait(t *testing.T) {
 func TestSecretsAreSweptUp(t *testing.T) {
 	inSecretWorld(t, withFile(t, "good/dotenv/db.sops.env"), func(w *world) {
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.kill()
 		w.files.held["gone"] = []SecretFile{{Data: []byte("x")}}
 		w.start()
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if held, _ := w.files.Replicas(); !slices.Equal(held, []string{"a"}) {
 			t.Errorf("files of %v are held", held)
 		}
@@ -305,12 +305,12 @@ func TestPullAccount(t *testing.T) {
 		w.keys.set(nil, errors.New("no voter answers"))
 		w.state.accept(view)
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		if reason := w.state.get("a").Reason; !strings.Contains(reason, "registries.registry.example.com/team.password: no voter answers") {
 			t.Errorf("reason %q", reason)
 		}
 		w.keys.set(key, nil)
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		w.expect("a=Running")
 		if got := w.engine.pulledBy; got == nil || *got != (Account{Username: "deploy", Password: "correct horse"}) {
 			t.Errorf("pulled by %v", got)

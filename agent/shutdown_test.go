@@ -18,7 +18,7 @@ func TestStopAll(t *testing.T) {
 			r.Slot = i + 1
 			w.state.assign(r)
 		}
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		w.engine.set("c has ended", func() { w.engine.dieLocked(w.engine.containers["c-c"], 1) })
 		w.kill()
 
@@ -46,7 +46,7 @@ func TestStopAll(t *testing.T) {
 
 		w.turnedOff = stopped
 		w.start()
-		w.pass(2 * time.Second)
+		w.advance(2 * time.Second)
 		got := ""
 		for _, id := range []string{"a", "b", "c"} {
 			r := w.state.get(id)

@@ -10,13 +10,13 @@ import (
 // converged revision after several failures in a row. This file keeps the leader from starting
 // containers of any other old revision.
 
-// lastWhole maps each deployment to the claim number of the newest revision that the state has
+// convergedClaims maps each deployment to the claim number of the newest revision that the state has
 // shown as converged. The numbers only increase, so a leader that turns malicious cannot lower
 // them.
-type lastWhole map[string]uint64
+type convergedClaims map[string]uint64
 
-// note updates w from the current statuses, and forgets removed deployments.
-func (w lastWhole) note(view *cluster.View, statuses []cluster.DeploymentStatus) {
+// update updates w from the current statuses, and forgets removed deployments.
+func (w convergedClaims) update(view *cluster.View, statuses []cluster.DeploymentStatus) {
 	for name := range w {
 		if view.Deployments[name] == nil {
 			delete(w, name)
@@ -46,7 +46,7 @@ func (in *input) superseded(r cluster.Replica) string {
 		return ""
 	case a.NoReturn != "":
 		why = a.NoReturn
-	case a.Claim < in.lastWhole[r.Deployment]:
+	case a.Claim < in.lastConverged[r.Deployment]:
 		why = "a later one has run whole"
 	default:
 		return ""

@@ -58,12 +58,12 @@ func TestSuperseded(t *testing.T) {
 				w.state.accept(revisions(c.change))
 				for _, n := range c.converged {
 					w.state.converge(signing.Hash{n})
-					w.pass(time.Second)
+					w.advance(time.Second)
 				}
 				r := replica("a", cluster.Assigned)
 				r.Revision, r.SpecHash, r.CreateIndex = signing.Hash{c.revision}, "hash-"+strconv.Itoa(int(c.revision)), c.index
 				w.state.assign(r)
-				w.pass(10 * time.Second)
+				w.advance(10 * time.Second)
 				w.expect("a=" + string(c.want))
 				if len(w.state.blamed) != c.blamed {
 					t.Errorf("the leader is blamed for %+v, want %d", w.state.blamed, c.blamed)
@@ -78,10 +78,10 @@ func TestSuperseded(t *testing.T) {
 func TestSupersededRunsOn(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.assign(assigned("a")...)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.state.accept(revisions(nil))
 		w.state.converge(signing.Hash{4})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.expect("a=Running")
 	})
 }

@@ -13,11 +13,11 @@ import (
 // Only accepted revisions determine which specs run and how many replicas they have. A job without
 // a schedule runs only if a signed tag requests it.
 
-// beyondDeclared finds the new assignments that exceed a service's cluster-wide limit, which is the
+// excessAssignments finds the new assignments that exceed a service's cluster-wide limit, which is the
 // declared replica count plus the surge of an update. wrong is the subset that an honest leader
 // would never make. Assignments that this node has already begun count first, so that a running
 // replica is not rejected because the leader is slow to scale down.
-func (d *differ) beyondDeclared() (excess, wrong map[string]bool) {
+func (d *differ) excessAssignments() (excess, wrong map[string]bool) {
 	if d.view == nil {
 		return nil, nil
 	}
@@ -53,9 +53,9 @@ func (d *differ) rank(r cluster.Replica) int {
 	return 1
 }
 
-// takes reports whether this node may start r now. It rejects r if r will never be allowed to
+// mayStart reports whether this node may start r now. It rejects r if r will never be allowed to
 // start.
-func (d *differ) takes(r cluster.Replica) bool {
+func (d *differ) mayStart(r cluster.Replica) bool {
 	if d.view == nil {
 		return false
 	}
@@ -71,7 +71,7 @@ func (d *differ) takes(r cluster.Replica) bool {
 		return false
 	}
 	if s == nil {
-		d.reject(r, d.unknown(r), r.CreateIndex > d.view.KnownFrom(r.Deployment))
+		d.reject(r, d.unknownSpecReason(r), r.CreateIndex > d.view.KnownFrom(r.Deployment))
 		return false
 	}
 	if superseded != "" {
@@ -80,26 +80,26 @@ func (d *differ) takes(r cluster.Replica) bool {
 	}
 	if run.early {
 		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: run.reason})
-		d.wakeAt(d.now.Add(earlyAgain))
+		d.wakeAt(d.now.Add(earlyRetryDelay))
 		return false
 	}
 	if unasked {
-		d.reject(r, run.reason, run.wrong)
+		d.reject(r, run.reason, run.misbehaviour)
 		return false
 	}
-	since := d.memory[r.ID].waiting
+	since := d.memory[r.ID].waitingSince
 	if since.IsZero() {
 		since = d.now
 	}
-	if due := since.Add(d.rejectAfter); d.now.Before(due) || !d.wrong[r.ID] {
+	if due := since.Add(d.rejectAfter); d.now.Before(due) || !d.illegitimate[r.ID] {
 		d.plan.waiting[r.ID] = since
-		if d.wrong[r.ID] {
+		if d.illegitimate[r.ID] {
 			d.wakeAt(due)
 		}
 		return false
 	}
 	d.reject(r, fmt.Sprintf("more replicas of %s/%s than the accepted revision allows: %s",
-		r.Deployment, r.Service, allowed(d.view.Limits(r.Deployment, r.Service))), true)
+		r.Deployment, r.Service, describeLimits(d.view.Limits(r.Deployment, r.Service))), true)
 	return false
 }
 
@@ -115,23 +115,23 @@ func (d *differ) reject(r cluster.Replica, reason string, wrong bool) {
 	case wrong:
 		o.event = cluster.EventLeaderMisbehaviour
 	}
-	d.decide(r, nil, o)
+	d.setOutcome(r, nil, o)
 }
 
-// unknown returns the reason for rejecting an assignment whose spec or service this node never
+// unknownSpecReason returns the reason for rejecting an assignment whose spec or service this node never
 // accepted.
-func (d *differ) unknown(r cluster.Replica) string {
+func (d *differ) unknownSpecReason(r cluster.Replica) string {
 	for a := d.view.Deployments[r.Deployment]; a != nil; a = a.Previous {
 		if a.Desired == nil || a.Desired.Service(r.Service) == nil {
 			continue
 		}
-		return fmt.Sprintf("this node accepted no such spec: %s of %s/%s at %s", short(r.SpecHash), r.Deployment, r.Service, r.Revision.Short())
+		return fmt.Sprintf("this node accepted no such spec: %s of %s/%s at %s", shortHash(r.SpecHash), r.Deployment, r.Service, r.Revision.Short())
 	}
 	return fmt.Sprintf("no revision that this node accepted has a service %s/%s", r.Deployment, r.Service)
 }
 
-// allowed describes the highest replica counts among a service's limits.
-func allowed(limits []cluster.Limit) string {
+// describeLimits describes the highest replica counts among a service's limits.
+func describeLimits(limits []cluster.Limit) string {
 	var most cluster.Limit
 	for _, l := range limits {
 		most.Replicas, most.Slot, most.Global = max(most.Replicas, l.Replicas), max(most.Slot, l.Slot), l.Global
@@ -143,10 +143,10 @@ func allowed(limits []cluster.Limit) string {
 	return fmt.Sprintf("%d %s, %d in a slot", most.Replicas, where, most.Slot)
 }
 
-// giveUp cancels the starts and traffic drains of replicas that have ended or are no longer
+// cancelObsolete cancels the starts and traffic drains of replicas that have ended or are no longer
 // assigned, because a replacement may already run on another node. A replica that ended because of
 // drift keeps draining alongside its replacement.
-func (d *differ) giveUp(assigned []cluster.Replica) {
+func (d *differ) cancelObsolete(assigned []cluster.Replica) {
 	wanted, drifted := make(map[string]bool, len(assigned)), map[string]bool{}
 	for _, r := range assigned {
 		wanted[r.ID], drifted[r.ID] = !r.Phase.Final(), r.Drift
@@ -157,7 +157,7 @@ func (d *differ) giveUp(assigned []cluster.Replica) {
 	for _, key := range sortedKeys(d.memory) {
 		m := d.memory[key]
 		leaves := drifted[key] || m.outcome != nil && m.outcome.event == cluster.EventDriftCorrected
-		if !wanted[key] && (m.busy == actStart || m.busy == actLeave && !leaves) {
+		if !wanted[key] && (m.busy == actStart || m.busy == actDrain && !leaves) {
 			d.plan.cancel = append(d.plan.cancel, key)
 		}
 	}

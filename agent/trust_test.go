@@ -47,7 +47,7 @@ func TestDiffStartsOnlyWhatIsAccepted(t *testing.T) {
 		{"a claim before it is not judged: it may be what brought the spec", func(s *scene) {
 			s.nextClaim = 99
 			s.assign(unknown(cluster.Assigned))
-			s.remember("a", memory{waiting: noon.Add(-time.Hour)})
+			s.remember("a", memory{waitingSince: noon.Add(-time.Hour)})
 		}, ``},
 		{"what is known starts, whatever is left to be judged", func(s *scene) {
 			s.nextClaim = 1
@@ -96,9 +96,9 @@ func TestDiffStartsOnlyWhatIsAccepted(t *testing.T) {
 	})
 }
 
-// TestDiffBlamesForWhatIsWrong checks that a rejection counts as misbehaviour only if an honest
+// TestDiffReportsOnlyRealMisbehaviour checks that a rejection counts as misbehaviour only if an honest
 // leader could not have made the assignment.
-func TestDiffBlamesForWhatIsWrong(t *testing.T) {
+func TestDiffReportsOnlyRealMisbehaviour(t *testing.T) {
 	checkPlans(t, []diffCase{
 		{"the claim that may have brought it was refused for its time", func(s *scene) {
 			s.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
@@ -183,12 +183,12 @@ func TestDiffBoundsReplicas(t *testing.T) {
 		{"one more waits", func(s *scene) { crowd(s, 3) }, waits},
 		{"and is rejected", func(s *scene) {
 			crowd(s, 3)
-			s.remember("c", memory{waiting: noon.Add(-time.Minute)})
+			s.remember("c", memory{waitingSince: noon.Add(-time.Minute)})
 		}, "start a\nstart b" + tooMany},
 		{"not while a claim before it is not judged", func(s *scene) {
 			crowd(s, 3)
 			s.nextClaim = 103
-			s.remember("c", memory{waiting: noon.Add(-time.Minute)})
+			s.remember("c", memory{waitingSince: noon.Add(-time.Minute)})
 		}, `
 			start a
 			start b`},
@@ -288,7 +288,7 @@ func TestDiffBoundsSlotsAndModes(t *testing.T) {
 			s.view = accepted(rev1, d, nil)
 			crowd(s, 2)
 			s.assigned[1].Slot = 1
-			s.remember("b", memory{waiting: noon.Add(-time.Minute)})
+			s.remember("b", memory{waitingSince: noon.Add(-time.Minute)})
 		}, `
 			start a
 			outcome b Rejected "more replicas of shop/web than the accepted revision allows: 5 on all nodes together, 1 in a slot" event=leader-misbehaviour
@@ -296,7 +296,7 @@ func TestDiffBoundsSlotsAndModes(t *testing.T) {
 		{"more than is declared now, of a time that the node has forgotten: they wait, and nobody is blamed", func(s *scene) {
 			s.view.Deployments["shop"].ClaimIndex = 110
 			crowd(s, 3)
-			s.remember("c", memory{waiting: noon.Add(-time.Hour)})
+			s.remember("c", memory{waitingSince: noon.Add(-time.Hour)})
 		}, `
 			start a
 			start b

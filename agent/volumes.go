@@ -108,7 +108,7 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 // belongsToSlot reports whether the record of an unnamed volume can be true. Otherwise a leader could
 // mount any volume of this node into a container by recording it for that container's slot.
 func (in *input) belongsToSlot(v *cluster.Volume) bool {
-	if !isEngineName(v.Engine) {
+	if !isAnonymousVolume(v.Engine) {
 		return v.Engine == unnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
 	}
 	// Commit 813dd17 let the engine choose the name, so only a container shows the volume's owner.
@@ -153,7 +153,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []Volu
 	if len(report.Volumes) == 0 || a.format < cluster.FormatVolumes {
 		return nil
 	}
-	if err := x.volumesKnown(ctx, report); err != nil {
+	if err := x.reportVolumes(ctx, report); err != nil {
 		return fmt.Errorf("record volume %s: %w", report.Volumes[0].Engine, err)
 	}
 	return x.confirmRestores(ctx, a, restored)
@@ -237,5 +237,5 @@ func (x *executor) mustNotCreate(a *action, v *Volume, record *cluster.Volume) s
 
 // retryLater makes a start wait with a reason, instead of failing.
 func (x *executor) retryLater(reason error) error {
-	return &laterError{at: time.Now().Add(x.cfg.BackoffMin), err: &closedError{reason}}
+	return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: &blockedError{reason}}
 }

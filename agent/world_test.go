@@ -19,27 +19,27 @@ import (
 // world is a one-node test cluster in virtual time. Changes to its optional dependencies take
 // effect at the next start.
 type world struct {
-	t       *testing.T
-	log     *journal
-	engine  *fakeEngine
-	gate    *fakeGate
-	traffic *fakeTraffic
-	state   *fakeState
-	keys    *fakeKeys
-	files   *fakeFiles
-	written *fakeFiles // the last lines of containers
-	saved   *fakeLogFiles
-	mounted *checkout.Directory
-	ready   chan struct{}
-	images  Images              // optional
-	pulled  PulledImages        // optional
-	archive *fakeArchive        // optional
-	copies  *fakeCopies         // optional
-	whole   *fakeCluster        // optional
-	contact *fakeContact        // optional
-	wrap    func(Engine) Engine // optional; wraps the fake engine
-	agent   *Agent              // the most recently started agent
-	coming  func(*cluster.ImageBeat)
+	t            *testing.T
+	log          *journal
+	engine       *fakeEngine
+	gate         *fakeGate
+	traffic      *fakeTraffic
+	state        *fakeState
+	keys         *fakeKeys
+	files        *fakeFiles
+	lastLines    *fakeFiles // the last lines of containers
+	saved        *fakeLogFiles
+	mounted      *checkout.Directory
+	ready        chan struct{}
+	images       Images              // optional
+	pulled       PulledImages        // optional
+	archive      *fakeArchive        // optional
+	copies       *fakeCopies         // optional
+	clusterState *fakeCluster        // optional
+	contact      *fakeContact        // optional
+	wrap         func(Engine) Engine // optional; wraps the fake engine
+	agent        *Agent              // the most recently started agent
+	coming       func(*cluster.ImageBeat)
 	// requested verifies tags. If it is nil, all tags are refused.
 	requested func(*cluster.RunRequest) error
 	// turnedOff is passed to the next agent as Deps.TurnedOff.
@@ -56,7 +56,7 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 		ready := make(chan struct{})
 		close(ready)
 		w := &world{
-			t: t, log: log, engine: newFakeEngine(log), gate: newFakeGate(log), traffic: newFakeTraffic(log), ready: ready, keys: &fakeKeys{}, files: &fakeFiles{held: map[string][]SecretFile{}}, written: &fakeFiles{held: map[string][]SecretFile{}},
+			t: t, log: log, engine: newFakeEngine(log), gate: newFakeGate(log), traffic: newFakeTraffic(log), ready: ready, keys: &fakeKeys{}, files: &fakeFiles{held: map[string][]SecretFile{}}, lastLines: &fakeFiles{held: map[string][]SecretFile{}},
 			mounted: checkout.New(filepath.Join(t.TempDir(), "files")),
 			state: &fakeState{log: log, replicas: map[string]cluster.Replica{},
 				changed: make(chan struct{}), view: accepted(rev1, shop("1", 3), nil),
@@ -83,7 +83,7 @@ func inWorld(t *testing.T, name string, scenario func(w *world)) {
 func (w *world) start() {
 	handle := &fakeHandle{fakeEngine: w.engine, dead: make(chan struct{})}
 	deps := Deps{Engine: handle, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic,
-		Keys: w.keys, SecretFiles: w.files, Files: w.mounted, LastLines: w.written, Images: w.images, Pulled: w.pulled, TurnedOff: w.turnedOff, Ready: w.ready, Log: slog.New(slog.DiscardHandler), Misbehaviour: w.state.blame, Coming: w.coming, Requested: w.requested}
+		Keys: w.keys, SecretFiles: w.files, Files: w.mounted, LastLines: w.lastLines, Images: w.images, Pulled: w.pulled, TurnedOff: w.turnedOff, Ready: w.ready, Log: slog.New(slog.DiscardHandler), Misbehaviour: w.state.blame, Coming: w.coming, Requested: w.requested}
 	if w.saved != nil {
 		deps.SavedLogs = w.saved
 	}
@@ -92,8 +92,8 @@ func (w *world) start() {
 		if w.copies != nil {
 			deps.Copies = w.copies
 		}
-		if w.whole != nil {
-			deps.Cluster = w.whole
+		if w.clusterState != nil {
+			deps.Cluster = w.clusterState
 		}
 	}
 	if w.wrap != nil {
@@ -121,8 +121,8 @@ func (w *world) start() {
 	}
 }
 
-// pass advances virtual time.
-func (w *world) pass(d time.Duration) {
+// advance advances virtual time.
+func (w *world) advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }

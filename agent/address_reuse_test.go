@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// TestClean checks which remains of ended replicas prevent the reuse of their addresses.
+func TestClean(t *testing.T) {
+	lost, unknown := replica("a", cluster.Lost), replica("b", cluster.Running)
+	with := func(status Status, r cluster.Replica) map[string]Container {
+		c := containerOf(r)
+		c.Status = status
+		return map[string]Container{c.ID: c}
+	}
+	for _, tt := range []struct {
+		name     string
+		in       input
+		want     bool
+		assigned []cluster.Replica
+	}{
+		{"nothing", input{}, true, nil},
+		{"what is assigned", input{containers: with(StatusRunning, unknown)}, true, []cluster.Replica{unknown}},
+		{"what was lost", input{containers: with(StatusRunning, lost)}, false, []cluster.Replica{lost}},
+		{"paused", input{containers: with(StatusPaused, lost)}, false, []cluster.Replica{lost}},
+		{"on its way out", input{containers: with(StatusRemoving, lost)}, false, []cluster.Replica{lost}},
+		{"what the state does not know", input{containers: with(StatusRunning, unknown)}, false, []cluster.Replica{lost}},
+		{"what has ended", input{containers: with(StatusExited, lost)}, true, []cluster.Replica{lost}},
+		{"what was never started", input{containers: with(StatusCreated, lost)}, true, []cluster.Replica{lost}},
+		{"a start", input{memory: map[string]memory{"a": {busy: actStart}}}, false, []cluster.Replica{lost}},
+		{"a start of what is assigned", input{memory: map[string]memory{"b": {busy: actStart}}}, true, []cluster.Replica{unknown}},
+		{"a volume on its way out", input{memory: map[string]memory{"volume:v": {busy: actRemoveVolume}}}, true, nil},
+	} {
+		if tt.in.assigned = tt.assigned; tt.in.clean() != tt.want {
+			t.Errorf("%s: clean is %t", tt.name, !tt.want)
+		}
+	}
+}
+
+// TestLoopClean checks that a returning node is clean only after the containers of its lost
+// replicas are gone.
+func TestLoopClean(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.state.assign(assigned("a", "b")...)
+		w.advance(time.Second)
+		if clean := w.agent.Clean(); clean == 0 {
+			t.Error("a node is not clean that runs what it should")
+		}
+		w.kill()
+		r := w.state.get("a")
+		r.Phase = cluster.Lost
+		w.state.assign(r)
+		lost := w.state.Read().Index()
+		w.start()
+		w.advance(time.Millisecond)
+		if clean := w.agent.Clean(); clean != 0 {
+			t.Errorf("clean as of %d while the container stops", clean)
+		}
+		w.advance(30 * time.Second)
+		w.expectContainers("b")
+		if clean := w.agent.Clean(); clean < lost {
+			t.Errorf("clean as of %d, and the loss was at %d", clean, lost)
+		}
+	})
+}

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"errors"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestPipefail runs scripts in every installed shell, and in their rewritten form for a shell
+// without pipefail.
+func TestPipefail(t *testing.T) {
+	run := func(command []string) (string, int) {
+		cmd := exec.Command(command[0], command[1:]...)
+		cmd.Stdin = strings.NewReader("input\n")
+		out, err := cmd.Output()
+		var exit *exec.ExitError
+		if err != nil && !errors.As(err, &exit) {
+			t.Fatal(err)
+		}
+		return string(out), cmd.ProcessState.ExitCode()
+	}
+	for _, test := range []struct {
+		script, out string
+		status      int
+		compound    bool
+	}{
+		{script: "echo rows | cat", out: "rows\n"},
+		{script: "cat | cat", out: "input\n"},
+		{script: "false | cat", status: 1},
+		{script: "no-such-program 2>&1 | cat >/dev/null", status: 127},
+		{script: "exit 3 | exit 4 | cat", status: 4},
+		{script: "true | exit 0 | false", status: 1},
+		{script: "cd / && A='x|y' && echo \"$A\" 'it'\\''s' a\\|b | cat", out: "x|y it's a|b\n"},
+		{script: "false | cat || echo recovered", out: "recovered\n"},
+		{script: "false | cat && echo unreachable", status: 1},
+		{script: "set -e\nfalse |\n  cat\necho unreachable\n", status: 1},
+		{script: "false | cat; true | cat"},
+		{script: "P=$(echo \"a;b\") sh -c 'echo $P; exit 2' | cat", out: "a;b\n", status: 2},
+		{script: "echo \"${UNSET:-a|b}\" ${UNSET:-c;d} `echo e | cat` | cat", out: "a|b c;d e\n"},
+		{script: "(echo part; exit 5) | cat", out: "part\n", status: 5, compound: true},
+		{script: "for i in 1; do false | cat; done", status: 1, compound: true},
+	} {
+		commands := map[string][]string{}
+		for _, shell := range []string{"sh", "dash", "bash", "ash"} {
+			if _, err := exec.LookPath(shell); err == nil {
+				commands[shell] = withPipefail([]string{shell, "-c", test.script})
+			}
+		}
+		rewritten, ok := rewritePipelines(test.script)
+		if ok == test.compound {
+			t.Errorf("%q: rewritten is %t", test.script, ok)
+		} else if ok {
+			commands["rewritten"] = []string{"sh", "-c", rewritten}
+		}
+		for name, command := range commands {
+			if out, status := run(command); out != test.out || status != test.status {
+				t.Errorf("%s: %q: output %q, status %d; want %q, %d", name, test.script, out, status, test.out, test.status)
+			}
+		}
+	}
+	if out, _ := run(withPipefail([]string{"/bin/sh", "-ec", `echo "$1" | cat`, "sh", "argument"})); out != "argument\n" {
+		t.Errorf("positional argument: %q", out)
+	}
+	for _, command := range [][]string{{"psql", "-c", "select 'a' || 'b'"}, {"/bin/sh", "-c", "pg_dump"}, {"sh"}} {
+		if got := withPipefail(command); !slices.Equal(got, command) {
+			t.Errorf("%q became %q", command, got)
+		}
+	}
+}

@@ -1,0 +1,445 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// LabelScratch marks the temporary containers and volumes of a restore. Its value is the node's name.
+const LabelScratch = "sh.jaco.scratch"
+
+const (
+	// scratchStartTimeout is how long a temporary container may take to become ready.
+	scratchStartTimeout = 10 * time.Minute
+	// scratchPollInterval is the time between readiness checks, and scratchPasses is how many must
+	// pass in a row: some databases restart while they set up their files.
+	scratchPollInterval = time.Second
+	scratchPasses       = 3
+	// scratchReadyDelay is how long a container without a healthcheck must run to count as ready.
+	scratchReadyDelay = 10 * time.Second
+	// scratchStopTimeout is the shortest stop grace period after a dump was loaded: the database
+	// must write all of it to disk first.
+	scratchStopTimeout = time.Minute
+	// exitKilled is the exit status of a container that was killed by SIGKILL.
+	exitKilled = 128 + 9
+)
+
+// badBackupError marks an error that shows that a backup is unusable. Any other error of a
+// verification only shows that the verification could not run.
+type badBackupError struct{ error }
+
+func (e badBackupError) Unwrap() error { return e.error }
+
+// isBadBackup reports whether a verification error shows that the backup is unusable.
+func isBadBackup(err error) bool {
+	if errors.Is(err, ErrTargetAway) || errors.Is(err, ErrUnavailable) {
+		return false
+	}
+	return errors.Is(err, ErrBackupDamaged) || errors.As(err, new(badBackupError))
+}
+
+// scratch restores backups, either into a service's new volume or into a temporary volume for
+// verification. Dumps are loaded and checked in a temporary container without a network.
+type scratch struct {
+	*executor
+	archive Archive
+	data    DataEngine
+
+	mu    sync.Mutex      // guards the field below
+	names map[string]bool // the temporary containers in use
+}
+
+// holds reports whether a temporary container of that name is in use, so that its files must stay.
+func (s *scratch) holds(replica string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.names[replica]
+}
+
+func (s *scratch) use(name string) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.names[name] = true
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.names, name)
+	}
+}
+
+// sweep removes the temporary containers and volumes that an earlier process left behind.
+func (s *scratch) sweep(ctx context.Context) {
+	containers, err := call(ctx, s.cfg.CallTimeout, s.engine.Mounted)
+	for _, c := range containers {
+		if c.Labels[LabelScratch] == s.cfg.Node && !s.holds(c.Name) {
+			err = errors.Join(err, s.engine.Destroy(ctx, c.ID))
+		}
+	}
+	volumes, listed := call(ctx, s.cfg.CallTimeout, s.engine.ListVolumes)
+	for _, v := range volumes {
+		if v.Labels[LabelScratch] == s.cfg.Node && !s.holds(v.Name) {
+			err = errors.Join(err, s.engine.RemoveVolume(ctx, v.Name))
+		}
+	}
+	if err = errors.Join(err, listed); err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot remove the temporary data of a backup verification", "error", err)
+	}
+}
+
+// verify restores a backup into a temporary volume, checks it there, and removes the volume.
+func (s *scratch) verify(ctx context.Context, r *backupRun, saved *SavedData) error {
+	name := verifyPrefix + r.name.Deployment + "_" + r.name.Volume
+	remove := func(ctx context.Context) error {
+		return errors.Join(s.engine.Destroy(ctx, name), s.engine.RemoveVolume(ctx, name))
+	}
+	if err := remove(ctx); err != nil {
+		return fmt.Errorf("remove the old temporary volume %s: %w", name, err)
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
+		defer cancel()
+		if err := remove(ctx); err != nil {
+			s.log.Warn("cannot remove the temporary data of a backup verification", "volume", name, "error", err)
+		}
+	}()
+	if err := s.engine.EnsureVolume(ctx, Volume{Name: name, Labels: map[string]string{LabelScratch: s.cfg.Node}}); err != nil {
+		return fmt.Errorf("create the temporary volume %s: %w", name, err)
+	}
+	to := restoration{name: r.name, target: r.target, volume: r.volume, accepted: r.accepted, into: name, container: name, checks: true}
+	return s.restore(ctx, &to, saved)
+}
+
+// restoration describes one restore of a backup into a volume.
+type restoration struct {
+	name      DataName
+	target    *desired.BackupTarget
+	volume    *desired.Volume // as the deployment declares it
+	accepted  *cluster.Accepted
+	into      string // the engine's name of an existing, empty volume
+	container string // the name for the temporary container
+	checks    bool   // whether to verify the restored data
+}
+
+// restore fills a volume from a backup. It fails rather than use the disk's reserve. The caller
+// removes the volume after a failure.
+func (s *scratch) restore(ctx context.Context, r *restoration, saved *SavedData) error {
+	plan := r.volume.Backup
+	if saved.Stream && (plan == nil || plan.Restore == nil) {
+		return fmt.Errorf("the backup of %s is a dump, and x-jaco-backup of the volume has no command that reads it: add verify.restore", r.name)
+	}
+	if err := s.checkSpace(ctx, r.into, saved.Size); err != nil {
+		return err
+	}
+	return s.watchSpace(ctx, r.into, func(ctx context.Context) error {
+		checks := r.checks && plan != nil && plan.Check != nil
+		if !saved.Stream {
+			if err := s.restoreFiles(ctx, r, saved); err != nil || !checks {
+				return err
+			}
+		}
+		return s.withContainer(ctx, r, saved.Stream, func(id string) error {
+			if saved.Stream {
+				if err := s.load(ctx, r, saved, id); err != nil || !checks {
+					return err
+				}
+			}
+			return s.check(ctx, plan.Check, id)
+		})
+	})
+}
+
+func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *SavedData) error {
+	path, err := s.data.VolumePath(ctx, r.into)
+	if err != nil {
+		return err
+	}
+	if err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Directory: path}); err != nil || !r.checks {
+		return err
+	}
+	return s.archive.Compare(ctx, r.target, saved.ID, path)
+}
+
+// check runs verify.check in a container.
+func (s *scratch) check(ctx context.Context, command []string, id string) error {
+	answer := &strings.Builder{}
+	if err := s.runOnBackup(ctx, id, command, nil, &head{Builder: answer, left: maxAnswer}); err != nil {
+		return err
+	}
+	if isFalseResult(answer.String()) {
+		return badBackupError{errorWithOutput(s.log, s.cfg.Node, commandText(command)+" answers with a false value", answer.String())}
+	}
+	return nil
+}
+
+// load feeds a dump to verify.restore in a container.
+func (s *scratch) load(ctx context.Context, r *restoration, saved *SavedData, id string) error {
+	reader, writer := io.Pipe()
+	read := make(chan error, 1)
+	go func() { // ends when the reader is closed
+		err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Stream: writer})
+		writer.CloseWithError(err)
+		read <- err
+	}()
+	err := s.runOnBackup(ctx, id, r.volume.Backup.Restore, reader, nil)
+	reader.CloseWithError(errReadEnough)
+	if lost := <-read; lost != nil && !errors.Is(lost, errReadEnough) {
+		return lost
+	}
+	return err
+}
+
+// errReadEnough stops the download of a dump after the command that loads it has exited.
+var errReadEnough = errors.New("the command stopped reading the dump")
+
+// runOnBackup runs verify.restore or verify.check. A non-zero exit status is a badBackupError.
+func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) error {
+	strict := withPipefail(command)
+	status, stderr, err := s.data.Pipe(ctx, id, strict, in, out)
+	if status == exitBrokenPipe && !slices.Equal(strict, command) {
+		status = 0 // a later command succeeded without reading all its input, as grep -q does
+	}
+	failure := commandError(s.log, s.cfg.Node, command, status, stderr, err)
+	if failure != nil && err == nil {
+		return badBackupError{failure}
+	}
+	return failure
+}
+
+// withContainer starts the volume's service in an isolated temporary container, and calls use when it
+// is ready. If use loads a dump, the container must also stop cleanly, or the data may be incomplete.
+func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump bool, use func(id string) error) error {
+	service := r.accepted.Desired.Service(r.volume.Backup.Service)
+	if service == nil {
+		return fmt.Errorf("service %s, which reads the backup, does not exist", r.volume.Backup.Service)
+	}
+	defer s.use(r.container)()
+	a := action{replica: cluster.Replica{ID: r.container, Deployment: r.name.Deployment, Service: service.Name}, service: service, accepted: r.accepted}
+	img, err := s.prep.image(ctx, ctx, imageKey{service.Container.Image, service.Container.PullPolicy, r.accepted.Revision})
+	if err != nil {
+		return err
+	}
+	spec := s.spec(r, &a, img)
+	if err := s.checkSources(ctx, spec, desired.BindMount); err != nil {
+		return err
+	}
+	if loadsDump {
+		spec.Container.StopGrace = max(spec.Container.StopGrace, scratchStopTimeout)
+	}
+	defer func() {
+		if err := errors.Join(s.secrets.drop(r.container), s.files.drop(r.container)); err != nil {
+			s.log.Error("cannot remove the files of a temporary container", "container", r.container, "error", err)
+		}
+	}()
+	if err := errors.Join(s.secrets.provide(ctx, a, &spec), s.files.provide(a, &spec)); err != nil {
+		return err
+	}
+	if err := s.engine.Destroy(ctx, spec.Name); err != nil { // left by an earlier process
+		return fmt.Errorf("remove container %s: %w", spec.Name, err)
+	}
+	id, err := s.engine.Create(ctx, spec)
+	if err != nil {
+		return fmt.Errorf("create container %s: %w", spec.Name, err)
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.CallTimeout)
+		defer cancel()
+		if err := s.engine.Destroy(ctx, id); err != nil {
+			s.log.Warn("cannot remove a temporary container", "container", spec.Name, "error", err)
+		}
+	}()
+	if err := s.engine.Start(ctx, id); err != nil {
+		return fmt.Errorf("start container %s: %w", spec.Name, err)
+	}
+	if err := s.waitReady(ctx, id); err != nil {
+		if loadsDump {
+			return fmt.Errorf("service %s did not start on an empty volume: %w", service.Name, err)
+		}
+		return badBackupError{fmt.Errorf("service %s did not start on the restored files: %w", service.Name, err)}
+	}
+	if err := use(id); err != nil || !loadsDump {
+		return err
+	}
+	return s.stopCleanly(ctx, id, service.Name, spec.Container.StopGrace)
+}
+
+// stopCleanly stops a container that loaded a dump, and fails if the container had to be killed.
+// A container without a server, as for SQLite, has nothing to flush and often ignores its stop signal.
+func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace time.Duration) error {
+	if inspector, ok := s.data.(Inspector); ok {
+		if idle, _ := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Idle(ctx, id), nil }); idle {
+			return nil
+		}
+	}
+	c, err := call(ctx, s.cfg.CallTimeout+grace, func(ctx context.Context) (Container, error) {
+		if err := s.engine.Stop(ctx, id); err != nil {
+			return Container{}, err
+		}
+		return s.engine.Inspect(ctx, id)
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("stop service %s after loading the dump: %w", service, err)
+	case c.ExitCode == exitKilled && c.OOMKilled:
+		return fmt.Errorf("service %s ran out of memory after loading the dump, so its data may be incomplete: raise its memory limit", service)
+	case c.ExitCode == exitKilled:
+		return fmt.Errorf("service %s was killed %s after its stop signal, so the loaded dump may be incomplete: raise stop_grace_period, or set init: true if the service ignores the signal", service, grace)
+	}
+	return nil
+}
+
+// spec returns the service's container without its network, ports, hooks and other writable mounts.
+func (s *scratch) spec(r *restoration, a *action, img Image) ContainerSpec {
+	spec := containerSpec(s.cluster, a.replica, a.service, a.accepted)
+	spec.Name, spec.Labels = r.container, maskImageLabels(map[string]string{LabelScratch: s.cfg.Node})
+	c := &spec.Container
+	c.Ports, c.Networks, c.PostStart, c.PreStop, c.DNS = nil, nil, nil, nil, nil
+	c.Isolation.Network, c.Isolation.HostPID, c.Isolation.HostIPC, c.Isolation.HostUTS = desired.NoNetwork, false, false, false
+	c.Sysctls = maps.Clone(c.Sysctls)
+	maps.DeleteFunc(c.Sysctls, func(name, _ string) bool { return strings.HasPrefix(name, "net.") })
+	c.Mounts = slices.Clone(c.Mounts)
+	for i := range c.Mounts {
+		switch m := &c.Mounts[i]; {
+		case m.Kind == desired.VolumeMount && m.Volume == r.volume.Name:
+			spec.Volumes[m.Volume] = r.into
+		case m.Kind == desired.VolumeMount:
+			c.Mounts[i] = desired.Mount{Kind: desired.TmpfsMount, Target: m.Target}
+		case m.Kind == desired.BindMount:
+			m.ReadOnly = true
+		}
+	}
+	for _, target := range unnamedTargets(a.service, img) {
+		if !slices.ContainsFunc(c.Mounts, func(m desired.Mount) bool { return m.Target == target }) {
+			c.Mounts = append(c.Mounts, desired.Mount{Kind: desired.TmpfsMount, Target: target})
+		}
+	}
+	return spec
+}
+
+// waitReady waits until a container has finished its first-time initialization and is healthy.
+func (s *scratch) waitReady(ctx context.Context, id string) error {
+	polling, cancel := context.WithTimeout(ctx, scratchStartTimeout)
+	defer cancel()
+	var initializingAt time.Time // when the entrypoint script was last seen running
+	timeout := fmt.Errorf("its healthcheck did not pass within %s", scratchStartTimeout)
+	for passes := 0; ; {
+		c, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (Container, error) { return s.engine.Inspect(ctx, id) })
+		if err != nil {
+			return firstError(context.Cause(ctx), err)
+		}
+		if c.Status != StatusRunning {
+			return errorWithOutput(s.log, s.cfg.Node, fmt.Sprintf("the container exited with status %d", c.ExitCode), s.logTail(ctx, id))
+		}
+		switch {
+		case s.initializing(ctx, id):
+			passes, initializingAt = 0, time.Now()
+		case c.Health == HealthNone:
+			if time.Since(c.StartedAt) >= scratchReadyDelay && time.Since(initializingAt) >= scratchReadyDelay {
+				return nil
+			}
+		default:
+			passed, err := call(ctx, checkTimeout, func(ctx context.Context) (bool, error) { return s.engine.Check(ctx, id) })
+			if passes++; !passed || err != nil {
+				passes = 0
+			}
+			if passes == scratchPasses {
+				return nil
+			}
+		}
+		select {
+		case <-polling.Done():
+			if time.Since(initializingAt) < scratchReadyDelay {
+				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", scratchStartTimeout)
+			}
+			return firstError(context.Cause(ctx), timeout)
+		case <-time.After(scratchPollInterval):
+		}
+	}
+}
+
+// initializing reports whether a container's first-time initialization may still be running.
+func (s *scratch) initializing(ctx context.Context, id string) bool {
+	inspector, ok := s.data.(Inspector)
+	if !ok {
+		return false
+	}
+	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Initializing(ctx, id) })
+	return running || err != nil
+}
+
+func firstError(errs ...error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// logTail returns the last lines of a container's log.
+func (s *scratch) logTail(ctx context.Context, id string) string {
+	const lines = 3
+	var words []string
+	_ = s.engine.Logs(ctx, id, LogOptions{Tail: lines}, func(l LogLine) error { // the log is optional
+		words = append(words, strings.TrimSpace(l.Text))
+		return nil
+	})
+	return strings.Join(words, "; ")
+}
+
+// maxAnswer limits how much of the output of verify.check is read.
+const maxAnswer = 4 << 10
+
+// head is a writer that keeps only the first bytes.
+type head struct {
+	*strings.Builder
+	left int
+}
+
+func (h *head) Write(p []byte) (int, error) {
+	n := min(len(p), h.left)
+	h.left -= n
+	h.Builder.Write(p[:n])
+	return len(p), nil
+}
+
+// isFalseResult reports whether the output of a check ends with a false value. Database clients exit
+// with status 0 whatever a query returns.
+func isFalseResult(answer string) bool {
+	var values []string
+	for line := range strings.Lines(answer) {
+		line = strings.TrimSpace(line)
+		switch {
+		case line == "":
+		case strings.Trim(line, "-+| ") == "": // the separator below the column headers
+			values = values[:0]
+		case strings.HasPrefix(line, "(") && strings.HasSuffix(line, ")"): // "(1 row)"
+		default:
+			values = append(values, strings.ToLower(strings.Trim(line, "| ")))
+		}
+	}
+	return len(values) > 0 && slices.Contains([]string{"f", "false", "no", "0"}, values[len(values)-1])
+}
+
+func commandText(command []string) string { return clip(sanitize(strings.Join(command, " ")), 80) }
+
+// commandError describes the failure of a command, or returns nil if it succeeded.
+func commandError(log *slog.Logger, node string, command []string, status int, stderr string, err error) error {
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", commandText(command), err)
+	case status != 0:
+		return errorWithOutput(log, node, fmt.Sprintf("%s: exit status %d", commandText(command), status), stderr)
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Traffic represents the DNS names and ingress routes, on all nodes, that direct requests to
+// replicas. It is safe for concurrent use.
+type Traffic interface {
+	// Release waits until traffic to a replica has stopped, to the extent that request specifies.
+	// It returns an error if ctx ends before that is confirmed.
+	Release(ctx context.Context, request cluster.ReleaseRequest) error
+}
+
+// releaseTimeout limits the wait for the leader to confirm that no new requests are sent. The
+// leader waits up to cluster.ReleasePatience for each node, and needs some time itself.
+const releaseTimeout = cluster.ReleasePatience + time.Second
+
+// drainPolicy describes how a running replica's traffic is drained before the replica stops.
+type drainPolicy struct {
+	delay      time.Duration // keep serving for this long
+	waitForDNS bool          // also wait while clients may have its address cached from DNS
+}
+
+// drainPolicyOf returns how to drain r's traffic. It returns false if r has no traffic, or if waiting
+// would delay its replacement. See "Stopping" in docs/architecture.md.
+func (d *differ) drainPolicyOf(r cluster.Replica, c *Container) (drainPolicy, bool) {
+	if c.Status != StatusRunning || r.HealthyAt.IsZero() || d.memory[r.ID].drained == c.ID || d.view == nil {
+		return drainPolicy{}, false
+	}
+	spec, _ := specOf(d.view, r)
+	switch {
+	case r.Phase.Final():
+		// The replacement starts now, and may need resources that only one replica can hold.
+		if !r.Drift || spec == nil || cluster.LimitOf(spec).Slot < 2 {
+			return drainPolicy{}, false
+		}
+		// The scheduler's next plan deletes the replica's record, and with it the knowledge of who
+		// resolved its name, so use a fixed delay.
+		return drainPolicy{delay: spec.DrainTime()}, true
+	case !d.wanted(r):
+		return drainPolicy{}, true // there is no replacement, so only wait for requests in flight
+	case !d.covered[r.ID]:
+		return drainPolicy{}, false // the replacement is waiting for this replica to stop
+	}
+	if spec != nil && spec.Drain != nil {
+		return drainPolicy{delay: *spec.Drain}, true
+	}
+	return drainPolicy{waitForDNS: true}, true
+}
+
+// wanted reports whether the accepted revision declares any replicas of r's service.
+func (d *differ) wanted(r cluster.Replica) bool {
+	a := d.view.Deployments[r.Deployment]
+	if a == nil || a.Desired == nil {
+		return false
+	}
+	s := a.Desired.Service(r.Service)
+	return s != nil && (s.Mode == desired.Global || s.Replicas > 0)
+}
+
+// planRemoval plans the next step in removing a replica's container: draining its traffic if needed,
+// and then the removal.
+func (d *differ) planRemoval(r cluster.Replica, c *Container, why string) {
+	if how, ok := d.drainPolicyOf(r, c); ok {
+		d.addAction(action{kind: actDrain, key: r.ID, replica: r, container: c, drain: how, why: why})
+		return
+	}
+	d.addAction(action{kind: actRemove, key: r.ID, container: c, view: d.view, why: why})
+}
+
+// covered reports, for each replica that must stop, whether another replica of its service is
+// serving.
+func covered(s Snapshot, assigned []cluster.Replica) map[string]bool {
+	out := map[string]bool{}
+	for i := range assigned {
+		r := &assigned[i]
+		if !r.Stop || r.Phase.Final() {
+			continue
+		}
+		out[r.ID] = slices.ContainsFunc(s.ReplicasOf(r.Deployment), func(o cluster.Replica) bool {
+			return o.Service == r.Service && o.ID != r.ID && !o.Stop && o.Serving(nil)
+		})
+	}
+	return out
+}
+
+// drain drains a replica's traffic, and returns when the replica may be stopped. It takes bounded
+// time, however the leader behaves.
+func (x *executor) drain(ctx context.Context, a action) (d actionResult) {
+	request := cluster.ReleaseRequest{Index: a.replica.LeftAt()}
+	err := x.release(ctx, releaseTimeout, request)
+	delay := a.drain.delay
+	if err != nil {
+		d.unconfirmed = fmt.Sprintf("the leader did not say within %s that nothing is sent to it any more: %v", releaseTimeout, err)
+		delay = max(delay, desired.DefaultDrain)
+	}
+	pause(ctx, delay)
+	if err == nil {
+		// Connections that outlast this wait are left to the stop signal.
+		request.Replica, request.Named = a.replica.ID, a.drain.waitForDNS
+		_ = x.release(ctx, desired.DefaultDrain+a.container.StopGrace, request)
+	}
+	d.err = ctx.Err()
+	return d
+}
+
+func (x *executor) release(ctx context.Context, limit time.Duration, request cluster.ReleaseRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return x.traffic.Release(ctx, request) //nolint:wrapcheck // the caller adds context
+}

@@ -1,0 +1,113 @@
+package agent
+
+import (
+	"syscall"
+	"time"
+)
+
+// clockSlack is the largest time difference for which the wall clock is trusted to order two
+// timestamps. A larger difference may mean that the clock was set back.
+const clockSlack = 10 * time.Second
+
+// onEvent records an engine event, and requests an inspection of its container if needed.
+func (l *loop) onEvent(e Event) {
+	if e.Volume != "" { // for new volumes, the watcher sends a listing
+		if e.Action == ActionDestroy {
+			delete(l.volumes, e.Volume)
+			l.disk.gone[e.Volume] = time.Now()
+		}
+		return
+	}
+	switch e.Action {
+	case ActionConnect, ActionDisconnect:
+		known, ok := l.containers[e.Container]
+		if !ok {
+			return
+		}
+		e.Replica = known.Labels[LabelReplica]
+		if !l.memory[e.Replica].events.diedAt.IsZero() {
+			return // an exited container is always disconnected from its networks
+		}
+	default:
+	}
+	if e.Replica != "" {
+		l.update(e.Replica, func(m *memory) { m.recordEvent(e) })
+	}
+	switch e.Action {
+	case ActionDestroy:
+		l.markRemoved(e.Container, time.Now())
+		return
+	case ActionKill, ActionStop, ActionOOM:
+		return // any effect on the container produces another event
+	default:
+	}
+	known, ok := l.containers[e.Container]
+	if e.Replica != "" && l.memory[e.Replica].busy != "" {
+		if ok && e.Action == ActionDie { // record the exit now, in case the removal fails
+			known.Status, known.ExitCode = StatusExited, e.ExitCode
+			l.containers[e.Container] = known
+		}
+		l.update(e.Replica, func(m *memory) {
+			if e.Time.After(m.events.missedAt) {
+				m.events.missedAt = e.Time
+			}
+		})
+		return // the action inspects the container itself; onActionResult catches missed events
+	}
+	if since := known.at.Sub(e.Time); ok && since > 0 && since < clockSlack {
+		return // the container was inspected after the event
+	}
+	l.inspect.request(e.Container)
+}
+
+// recordEvent records an event of a replica's container. Events that the agent's own actions cause
+// do not count as drift.
+func (m *memory) recordEvent(e Event) {
+	m.events.container = e.Container
+	m.events.dieReceived = m.events.dieReceived || e.Action == ActionDie
+	if m.busy == actRemove {
+		if e.Action == ActionDie {
+			m.events.exitCode = e.ExitCode
+		}
+		return
+	}
+	switch e.Action {
+	case ActionKill:
+		m.events.anySignal = e.Time
+		if isTerminating(e.Signal) {
+			m.events.terminatingSignal = e.Time
+		}
+	case ActionOOM:
+		m.events.oom = true
+	case ActionStop:
+		m.events.stopped = true
+	default:
+	}
+	if m.busy == actStart {
+		return // a failed start also produces a die event
+	}
+	switch e.Action {
+	case ActionDie:
+		m.events.diedAt, m.events.exitCode = e.Time, e.ExitCode
+	case ActionPause:
+		if m.frozen || m.busy == actRecheck || e.Time.Before(m.ignorePauseUntil) {
+			return
+		}
+		m.events.drift = "the container was paused by hand"
+	case ActionRename:
+		m.events.drift = "the container was renamed by hand"
+	case ActionUpdate:
+		m.events.drift = "the container's settings were changed by hand"
+	default:
+	}
+}
+
+// isTerminating reports whether a signal is commonly used to terminate a process.
+func isTerminating(signal int) bool {
+	switch syscall.Signal(signal) {
+	case syscall.SIGTERM, syscall.SIGKILL, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGABRT:
+		return true
+	default:
+		return false
+	}
+}

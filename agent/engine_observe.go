@@ -1,0 +1,140 @@
+package agent
+
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// observation is a container, with the time at which its inspection or listing began.
+type observation struct {
+	Container
+	at time.Time
+}
+
+// onListed replaces the known containers and volumes with a full listing. It keeps observations
+// that are newer than the listing.
+func (l *loop) onListed(m engineListed) {
+	old := l.containers
+	l.containers = make(map[string]observation, len(m.containers))
+	for _, c := range m.containers {
+		if gone, ok := l.gone[c.ID]; ok && !gone.Before(m.at) {
+			continue
+		}
+		l.containers[c.ID] = observation{Container: c, at: m.at}
+	}
+	for id, o := range old {
+		if o.at.After(m.at) {
+			l.containers[id] = o
+		}
+	}
+	for _, o := range l.containers {
+		if o.Status == StatusRunning && o.Health != HealthNone && o.Labels[LabelReplica] != "" {
+			l.update(o.Labels[LabelReplica], func(m *memory) { m.healthDue = o.HealthDue })
+		}
+	}
+	for id := range l.endedByShutdown {
+		if c, there := l.containers[id]; !there || !c.Status.ended() {
+			delete(l.endedByShutdown, id)
+		}
+	}
+	l.gone = map[string]time.Time{}
+	l.trackAnonymousVolumes()
+	l.onVolumes(m.volumes, m.at)
+	for _, o := range l.containers {
+		l.disk.observeContainer(&o.Container)
+		if o.Status == StatusRemoving {
+			l.inspect.request(o.ID)
+		}
+	}
+	for key, mem := range l.memory {
+		if mem.busy == "" { // retry now, because the failure may have been the engine's outage
+			mem.retryAt, mem.lastError, mem.uninspected = time.Time{}, "", ""
+			l.memory[key] = mem
+		}
+	}
+	l.observed = true
+	l.info = m.info
+	if !l.wasLost {
+		l.reports.nodeState(l.nodeStatus())
+		return
+	}
+	l.wasLost = false
+	l.Log.Info("the engine answers again", "version", m.info.Version)
+	l.reports.nodeState(l.nodeStatus(), cluster.Event{Type: cluster.EventEngineBack, Node: l.cfg.Node,
+		Message: "engine " + m.info.Version + " answers again"})
+}
+
+// onEngineLost suspends reconciliation until the engine is reachable again.
+func (l *loop) onEngineLost(err error) {
+	l.observed = false
+	for key, m := range l.memory {
+		// Without live-restore, an engine that shuts down sends the same events as a manual stop.
+		// They must not be reported as drift.
+		m.events.terminatingSignal, m.events.anySignal, m.events.stopped = time.Time{}, time.Time{}, false
+		l.memory[key] = m
+	}
+	for id, c := range l.containers {
+		// A container that crashes during the outage cannot be distinguished from those that the
+		// engine stopped.
+		if !l.info.LiveRestore && c.Status == StatusRunning {
+			l.endedByShutdown[id] = true
+		}
+	}
+	if l.wasLost {
+		return
+	}
+	l.wasLost = true
+	l.Log.Error("the engine does not answer", "error", err)
+	reason := clip(sanitize("the engine does not answer: "+err.Error()), 512)
+	l.reports.nodeState(NodeStatus{Reason: reason, Info: l.info},
+		cluster.Event{Type: cluster.EventEngineLost, Node: l.cfg.Node, Message: reason})
+}
+
+// onInspected applies the result of an inspection, unless a newer observation exists.
+func (l *loop) onInspected(m inspected) {
+	for key, mem := range l.memory {
+		if mem.uninspected == m.id { // even if the result is outdated
+			mem.uninspected = ""
+			l.memory[key] = mem
+		}
+	}
+	if l.containers[m.id].at.After(m.at) {
+		return
+	}
+	if gone, ok := l.gone[m.id]; ok && !gone.Before(m.at) {
+		return
+	}
+	if m.container == nil {
+		l.markRemoved(m.id, m.at)
+		return
+	}
+	if m.container.Labels[LabelCluster] == l.cfg.Cluster && l.resolveNameConflict(m) {
+		l.disk.observeContainer(m.container)
+		l.containers[m.container.ID] = observation{Container: *m.container, at: m.at}
+	}
+}
+
+// resolveNameConflict resolves name collisions between an inspected container and the known
+// containers. Names are unique in an engine, so the older observation is outdated, for example
+// because a start replaced a leftover container. The destroy event may arrive much later, and until
+// then the two containers could be confused. resolveNameConflict drops an older container, and
+// returns false if m is the older observation.
+func (l *loop) resolveNameConflict(m inspected) bool {
+	for id, other := range l.containers {
+		if id == m.container.ID || other.Name != m.container.Name {
+			continue
+		}
+		if other.at.After(m.at) {
+			return false
+		}
+		delete(l.containers, id)
+		l.inspect.request(id) // it may only have been renamed
+	}
+	return true
+}
+
+func (l *loop) markRemoved(id string, at time.Time) {
+	delete(l.containers, id)
+	l.gone[id] = at
+}

@@ -1,0 +1,253 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// The bounds of the backoff between attempts to reconnect to the engine.
+const (
+	reconnectMin = 100 * time.Millisecond
+	reconnectMax = 2 * time.Second
+)
+
+// watcher keeps the engine's event stream open and forwards its events to the loop. Each time the
+// stream opens, it lists all containers and volumes once.
+type watcher struct {
+	engine Engine
+	in     *inbox
+	cfg    Config
+}
+
+func (w *watcher) run(ctx context.Context) error {
+	wait := time.Duration(0)
+	for ctx.Err() == nil {
+		began := time.Now()
+		opened, err := w.session(ctx)
+		// Reopen a broken stream immediately. The engine counts as lost only if that fails.
+		switch {
+		case ctx.Err() != nil:
+		case opened && time.Since(began) > time.Second:
+			wait = 0
+		case opened:
+			wait = reconnectMin
+		default:
+			w.in.put(engineLost{err})
+			wait = min(max(2*wait, reconnectMin), reconnectMax)
+		}
+		pause(ctx, wait)
+	}
+	return nil
+}
+
+// session opens the event stream, sends a full listing, and forwards events until the stream ends.
+// It returns true if it got as far as forwarding events.
+func (w *watcher) session(ctx context.Context) (bool, error) {
+	var relisting sync.WaitGroup
+	defer relisting.Wait() // runs after cancel, which ends relist
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	info, err := call(ctx, w.cfg.CallTimeout, w.engine.Info)
+	if err != nil {
+		return false, fmt.Errorf("ask the engine: %w", err)
+	}
+	events, failed := w.engine.Events(ctx)
+	select {
+	case err := <-failed:
+		return false, fmt.Errorf("open the engine's event stream: %w", err)
+	default:
+	}
+	at := time.Now()
+	containers, err := call(ctx, w.cfg.CallTimeout, w.engine.List)
+	if err != nil {
+		return false, fmt.Errorf("list containers: %w", err)
+	}
+	volumes, err := call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes)
+	if err != nil {
+		return false, fmt.Errorf("list volumes: %w", err)
+	}
+	w.in.put(engineListed{at: at, info: info, containers: containers, volumes: volumes})
+	created := make(chan struct{}, 1)
+	relisting.Go(func() { w.relist(ctx, created) })
+	for {
+		select {
+		case e := <-events:
+			w.in.put(engineEvent{e})
+			if e.Volume != "" && (e.Action == ActionCreate || e.Action == ActionUnmount) {
+				poke(created)
+			}
+		case err := <-failed:
+			return true, fmt.Errorf("engine's event stream: %w", err)
+		case <-ctx.Done():
+			return true, ctx.Err()
+		}
+	}
+}
+
+// relist lists the volumes again after one was created, or was unmounted and so may no longer be
+// empty. An event contains only the volume's name. relist has its own goroutine, because a volume
+// plugin may hang. After a failure, the next event or session lists again.
+func (w *watcher) relist(ctx context.Context, created <-chan struct{}) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-created:
+		}
+		at := time.Now()
+		if volumes, err := call(ctx, w.cfg.CallTimeout, w.engine.ListVolumes); err == nil {
+			w.in.put(volumesListed{at: at, volumes: volumes})
+		}
+	}
+}
+
+// Inspections run concurrently and with a timeout, because the engine can hang forever on one
+// container, and that must not block the others.
+const (
+	inspectors     = 4
+	inspectTimeout = 10 * time.Second
+	// checkTimeout limits a healthcheck that the agent runs itself.
+	checkTimeout = 5 * time.Second
+	// The backoff after an inspection times out. It starts short, because the whole engine may have
+	// been busy, and then doubles.
+	inspectBackoffMin = 5 * time.Second
+	inspectBackoffMax = time.Minute
+)
+
+// inspector inspects the containers that events refer to. It is independent of the executor, so
+// that drift is detected even while all workers are busy.
+type inspector struct {
+	engine Engine
+	in     *inbox
+	wake   chan struct{}
+
+	mu       sync.Mutex // guards the fields below
+	wanted   map[string]bool
+	busy     map[string]bool
+	timeouts map[string]int // consecutive timeouts, by container ID
+}
+
+func newInspector(e Engine, in *inbox) *inspector {
+	return &inspector{engine: e, in: in, wake: make(chan struct{}, inspectors),
+		wanted: map[string]bool{}, busy: map[string]bool{}, timeouts: map[string]int{}}
+}
+
+// request requests an inspection that begins after this call.
+func (i *inspector) request(id string) {
+	i.mu.Lock()
+	i.wanted[id] = true
+	i.mu.Unlock()
+	poke(i.wake)
+}
+
+// next dequeues a container that is not currently being inspected.
+func (i *inspector) next() (string, bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for id := range i.wanted {
+		if !i.busy[id] {
+			delete(i.wanted, id)
+			i.busy[id] = true
+			return id, true
+		}
+	}
+	return "", false
+}
+
+// release ends an inspection, and wakes a worker in case the container was queued again.
+func (i *inspector) release(id string) {
+	i.mu.Lock()
+	delete(i.busy, id)
+	i.mu.Unlock()
+	poke(i.wake)
+}
+
+func (i *inspector) run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for range inspectors {
+		g.Go(func() error {
+			for {
+				select {
+				case <-ctx.Done():
+					return nil
+				case <-i.wake:
+				}
+				for id, ok := i.next(); ok; id, ok = i.next() {
+					wait := i.inspect(ctx, id)
+					if wait > 0 {
+						g.Go(func() error {
+							if pause(ctx, wait) {
+								i.request(id)
+							}
+							return nil
+						})
+					}
+					i.release(id)
+				}
+			}
+		})
+	}
+	return g.Wait()
+}
+
+// inspect inspects one container and sends the result to the loop. It returns the delay before a
+// retry, or 0 if none is needed.
+func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
+	at := time.Now()
+	c, err := call(ctx, inspectTimeout, func(ctx context.Context) (Container, error) { return i.engine.Inspect(ctx, id) })
+	late := i.countTimeouts(id, errors.Is(err, context.DeadlineExceeded))
+	switch {
+	case err == nil:
+		i.in.put(inspected{id: id, at: at, container: &c})
+		if c.Status == StatusRemoving { // the removal may fail without an event
+			return reconnectMax
+		}
+	case errors.Is(err, ErrNotFound):
+		i.in.put(inspected{id: id, at: at})
+	case ctx.Err() != nil:
+	case errors.Is(err, context.DeadlineExceeded):
+		return min(inspectBackoffMin<<min(late-1, 10), inspectBackoffMax)
+	default: // a single connection can break while the event stream stays open
+		return reconnectMax
+	}
+	return 0
+}
+
+// countTimeouts updates and returns the number of consecutive timeouts for a container.
+func (i *inspector) countTimeouts(id string, late bool) int {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if !late {
+		delete(i.timeouts, id)
+		return 0
+	}
+	i.timeouts[id]++
+	return i.timeouts[id]
+}
+
+// call calls f with a timeout.
+func call[T any](ctx context.Context, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return f(ctx)
+}
+
+// pause sleeps for d. It returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return ctx.Err() == nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
+}

@@ -1,0 +1,92 @@
+package agent
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// maxReasonBytes limits the length of a reason, because every node stores it. maxHealthOutputBytes
+// limits the retained output of a failed healthcheck.
+const (
+	maxReasonBytes       = 2 << 10
+	maxHealthOutputBytes = 4 << 10
+)
+
+// An exit is attributed to any signal that was sent up to signalWindow before it. For a terminating
+// signal, the window is the container's grace period plus terminateSlack.
+const (
+	signalWindow   = time.Second
+	terminateSlack = 5 * time.Second
+)
+
+// exitOutcome determines why a replica's container exited. It distinguishes a crash from a manual stop
+// by the preceding engine events, because a crash produces no signal event. byShutdown is true if the
+// container ended because the engine or the machine shut down.
+func exitOutcome(c Container, seen eventSummary, byShutdown bool) outcome {
+	code := c.ExitCode
+	if code == 0 {
+		code = seen.exitCode
+	}
+	o := outcome{phase: cluster.Failed, exitCode: code}
+	died := seen.diedAt
+	signalled := !died.IsZero() &&
+		(within(seen.anySignal, died, signalWindow) || within(seen.terminatingSignal, died, c.StopGrace+terminateSlack))
+	switch {
+	case c.OOMKilled || seen.oom:
+		o.reason = fmt.Sprintf("out of memory, exited with code %d", code)
+	case seen.drift != "":
+		o.reason, o.event = seen.drift, cluster.EventDriftCorrected
+	case seen.fenced:
+		o.reason, o.blameless = "stopped, as this node had lost the cluster and its data may begin on another one", true
+	case byShutdown:
+		o.reason = fmt.Sprintf("ended with the engine or the machine, exited with code %d", code)
+	case seen.stopped || signalled:
+		o.reason, o.event = fmt.Sprintf("the container was stopped by hand, exited with code %d", code), cluster.EventDriftCorrected
+	case c.Error != "":
+		o.reason = "cannot start: " + c.Error
+	default:
+		o.reason = fmt.Sprintf("exited with code %d", code)
+	}
+	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
+		// The process did not finish its work, so an on-failure restart policy must not treat it as
+		// a success. 137 is the exit code after SIGKILL.
+		o.exitCode = 137
+	}
+	o.reason = clip(sanitize(o.reason), maxReasonBytes)
+	return o
+}
+
+// within reports whether end came at most window after signal.
+func within(signal, end time.Time, window time.Duration) bool {
+	return !signal.IsZero() && !end.Before(signal) && end.Sub(signal) <= window
+}
+
+// sanitize makes container output safe to print on one terminal line. The result is valid UTF-8
+// without control characters.
+func sanitize(line string) string {
+	line = strings.ToValidUTF8(strings.TrimRight(line, "\r\n"), "�")
+	return strings.Map(func(r rune) rune {
+		if r == '\t' || r == '\n' {
+			return ' '
+		}
+		if r < 0x20 || r >= 0x7f && r < 0xa0 {
+			return -1
+		}
+		return r
+	}, line)
+}
+
+// clip truncates s to at most n bytes, at a rune boundary.
+func clip(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	for n > 0 && !utf8.RuneStart(s[n]) {
+		n--
+	}
+	return s[:n]
+}

@@ -1,0 +1,326 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// Images manages an engine's images and reports its disk usage.
+type Images interface {
+	// Images lists all images of the engine.
+	Images(ctx context.Context) ([]StoredImage, error)
+	// RemoveImage removes a tag, and the image along with its last tag. An untagged image is
+	// removed by ID. A missing image is not an error. It returns ErrConflict if a container uses
+	// the image.
+	RemoveImage(ctx context.Context, nameOrID string) error
+	// Disk returns the usage of the fullest disk that the engine writes to. It returns ErrNotFound
+	// if the engine's storage is not on this machine.
+	Disk(ctx context.Context) (Disk, error)
+}
+
+// StoredImage is an image in the engine's local store.
+type StoredImage struct {
+	ID   string
+	Tags []string // such as "web:1"
+	Used bool     // some container, running or not, uses the image
+}
+
+// Disk describes the usage of a file system.
+type Disk struct {
+	Path string  // a directory on the file system
+	Used float64 // the used fraction, from 0 to 1
+}
+
+// PulledImage is an image that the agent pulled and that the engine did not have before.
+type PulledImage struct {
+	ID   string   `json:"id"`
+	Tags []string `json:"tags,omitempty"` // the tags that the agent's pulls added
+	// Unneeded is when accepted revisions stopped needing the image. It is zero while any does.
+	Unneeded time.Time `json:"unneeded,omitzero"`
+}
+
+// PulledImages persists the list of pulled images across restarts.
+type PulledImages interface {
+	Load() ([]PulledImage, error)
+	Save([]PulledImage) error
+}
+
+// Disk usage is polled every diskPollInterval, because there is no event for it. The node's status
+// reports a full disk from diskFull until the usage falls below diskRecovered.
+const (
+	diskPollInterval = time.Minute
+	diskFull         = 0.90
+	diskRecovered    = 0.85
+)
+
+// imageKeeper garbage-collects the images that this agent pulled and that no accepted revision
+// needs. It removes them after Config.KeepImages, or immediately while the disk is full. It keeps
+// images that existed before the pull, have other tags, or are used by a container.
+type imageKeeper struct {
+	*Agent
+	put    func(message)
+	pulled chan struct{} // signalled after a new image is recorded
+
+	mu    sync.Mutex // guards known, and serializes calls to Save
+	known map[string]PulledImage
+	full  bool // the disk is full; used only by run
+}
+
+// newImageKeeper returns nil if Deps.Images or Deps.Pulled is nil.
+func newImageKeeper(a *Agent, put func(message)) *imageKeeper {
+	if a.Images == nil || a.Pulled == nil {
+		return nil
+	}
+	k := &imageKeeper{Agent: a, put: put, pulled: make(chan struct{}, 1), known: map[string]PulledImage{}}
+	list, err := a.Pulled.Load()
+	if err != nil {
+		a.Log.Error("images that were pulled before stay: it is not known which", "error", err)
+	}
+	for _, p := range list {
+		k.known[p.ID] = p
+	}
+	return k
+}
+
+// pull pulls an image, and records it for garbage collection if it is new.
+func (k *imageKeeper) pull(ctx context.Context, reference string, account *Account) error {
+	before, unknown := k.list(ctx)
+	if err := k.Engine.Pull(ctx, reference, account); err != nil {
+		return err
+	}
+	if unknown == nil {
+		unknown = k.recordPull(ctx, reference, before)
+	}
+	if unknown != nil {
+		k.Log.Warn("an image will stay for ever: it is not known whether it was there before", "image", reference, "error", unknown)
+	}
+	return nil
+}
+
+// recordPull records the image that was just pulled for reference, unless it existed before the pull and
+// came from elsewhere.
+func (k *imageKeeper) recordPull(ctx context.Context, reference string, before map[string]StoredImage) error {
+	image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (Image, error) { return k.Engine.Image(ctx, reference) })
+	if err != nil {
+		return fmt.Errorf("look for the image: %w", err)
+	}
+	now, err := k.list(ctx)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p, ours := k.known[image.ID]
+	if _, was := before[image.ID]; was && !ours {
+		return nil
+	}
+	p.ID, p.Unneeded = image.ID, time.Time{}
+	for _, tag := range now[image.ID].Tags {
+		if !slices.Contains(before[image.ID].Tags, tag) && !slices.Contains(p.Tags, tag) {
+			p.Tags = append(p.Tags, tag)
+		}
+	}
+	k.known[image.ID] = p
+	poke(k.pulled)
+	return k.saveLocked()
+}
+
+// list returns the engine's images by ID.
+func (k *imageKeeper) list(ctx context.Context) (map[string]StoredImage, error) {
+	list, err := call(ctx, k.cfg.CallTimeout, k.Images.Images)
+	if err != nil {
+		return nil, fmt.Errorf("list images: %w", err)
+	}
+	out := make(map[string]StoredImage, len(list))
+	for _, image := range list {
+		out[image.ID] = image
+	}
+	return out, nil
+}
+
+func (k *imageKeeper) saveLocked() error {
+	list := make([]PulledImage, 0, len(k.known))
+	for _, id := range sortedKeys(k.known) {
+		list = append(list, k.known[id])
+	}
+	if err := k.Pulled.Save(list); err != nil {
+		return fmt.Errorf("note which images were pulled: %w", err)
+	}
+	return nil
+}
+
+// run removes expired images and polls the disk usage until ctx ends.
+func (k *imageKeeper) run(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-k.Ready:
+	}
+	var due time.Time // when to collect next; zero means now
+	for {
+		views := k.Views.Changed()
+		if k.checkDisk(ctx) || !time.Now().Before(due) {
+			var err error
+			if due, err = k.collect(ctx); err != nil && ctx.Err() == nil {
+				k.Log.Warn("images that nothing needs stay for now", "error", err)
+			}
+		}
+		timer := time.NewTimer(diskPollInterval)
+		select {
+		case <-ctx.Done():
+		case <-views:
+			due = time.Time{}
+		case <-k.pulled:
+			due = time.Time{}
+		case <-timer.C:
+		}
+		timer.Stop()
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// checkDisk reports whether the disk is full, and notifies the loop when that changes.
+func (k *imageKeeper) checkDisk(ctx context.Context) (full bool) {
+	disk, err := call(ctx, k.cfg.CallTimeout, k.Images.Disk)
+	if err != nil {
+		return k.full // keep the last known state
+	}
+	limit := diskFull
+	if k.full {
+		limit = diskRecovered
+	}
+	if full = disk.Used >= limit; full == k.full {
+		return full
+	}
+	k.full = full
+	m := diskPressure{}
+	if full {
+		// The message omits the actual usage, because every change of the text costs a raft log
+		// entry.
+		m.reason = fmt.Sprintf("the disk with %s is more than %.0f %% full: docker system df shows what of it is the engine's, "+
+			"and docker image prune --all removes the images that no container has", disk.Path, 100*diskFull)
+	}
+	k.put(m)
+	return full
+}
+
+// collect removes the expired images, and returns when it should run next.
+func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
+	later := time.Now().Add(k.cfg.KeepImages)
+	view := k.Views.View()
+	k.mu.Lock()
+	none := len(k.known) == 0
+	k.mu.Unlock()
+	if none || view == nil {
+		return later, nil
+	}
+	needed, err := k.needed(ctx, view)
+	if err != nil {
+		return time.Now(), err
+	}
+	stored, err := k.list(ctx)
+	if err != nil {
+		return time.Now(), err
+	}
+	keep := k.cfg.KeepImages
+	if k.full {
+		keep = 0
+	}
+	k.mu.Lock()
+	before := maps.Clone(k.known)
+	remove := expire(k.known, stored, needed, time.Now(), keep)
+	k.mu.Unlock()
+	var errs []error
+	for _, image := range remove { // without the lock, which a pull needs before its replica can start
+		errs = append(errs, k.remove(ctx, image))
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, p := range k.known {
+		if at := p.Unneeded.Add(keep); !p.Unneeded.IsZero() && at.After(time.Now()) && at.Before(later) {
+			later = at
+		}
+	}
+	if !maps.EqualFunc(before, k.known, func(a, b PulledImage) bool { return a.Unneeded.Equal(b.Unneeded) }) {
+		errs = append(errs, k.saveLocked())
+	}
+	return later, errors.Join(errs...)
+}
+
+// needed returns the IDs of the images that the current and previous revision of each deployment
+// use.
+func (k *imageKeeper) needed(ctx context.Context, view *cluster.View) (map[string]bool, error) {
+	references, out := map[string]bool{}, map[string]bool{}
+	for _, first := range view.Deployments {
+		for a, n := first, 0; a != nil && n < 2; a, n = a.Previous, n+1 {
+			if a.Desired == nil {
+				continue
+			}
+			for i := range a.Desired.Services {
+				references[a.Desired.Services[i].Container.Image] = true
+			}
+		}
+	}
+	for reference := range references {
+		image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (Image, error) { return k.Engine.Image(ctx, reference) })
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, fmt.Errorf("look for image %s: %w", reference, err)
+		}
+		out[image.ID] = true
+	}
+	return out, nil
+}
+
+// expire updates known and returns the images to remove. It records when each image became
+// unneeded, and forgets images that have disappeared or gained a tag from elsewhere.
+func expire(known map[string]PulledImage, stored map[string]StoredImage, needed map[string]bool, now time.Time, keep time.Duration) (remove []StoredImage) {
+	for _, id := range sortedKeys(known) {
+		p := known[id]
+		image, there := stored[id]
+		named := slices.ContainsFunc(image.Tags, func(tag string) bool { return !slices.Contains(p.Tags, tag) })
+		if !there || named {
+			delete(known, id)
+			continue
+		}
+		switch {
+		case needed[id]:
+			p.Unneeded = time.Time{}
+		case p.Unneeded.IsZero():
+			p.Unneeded = now
+		}
+		known[id] = p
+		if !needed[id] && !image.Used && now.Sub(p.Unneeded) >= keep {
+			remove = append(remove, image)
+		}
+	}
+	return remove
+}
+
+// remove removes an image with all its tags. The engine refuses if a container has started to use
+// the image.
+func (k *imageKeeper) remove(ctx context.Context, image StoredImage) error {
+	names := image.Tags
+	if len(names) == 0 {
+		names = []string{image.ID}
+	}
+	for _, name := range names {
+		_, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, k.Images.RemoveImage(ctx, name) })
+		if err != nil {
+			return fmt.Errorf("remove image %s: %w", name, err)
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.known, image.ID)
+	k.Log.Info("an image was removed that nothing needs any more", "image", image.ID, "names", image.Tags)
+	return nil
+}

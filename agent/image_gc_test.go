@@ -1,0 +1,207 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// fakeImages implements Images for a fakeEngine.
+type fakeImages struct {
+	engine *fakeEngine
+	disk   float64 // the used fraction; guarded by engine.mu
+}
+
+func (f *fakeImages) Images(context.Context) ([]StoredImage, error) {
+	f.engine.mu.Lock()
+	defer f.engine.mu.Unlock()
+	byID := map[string]StoredImage{}
+	for _, tag := range slices.Sorted(maps.Keys(f.engine.images)) {
+		id := f.engine.images[tag].ID
+		image := byID[id]
+		image.ID, image.Tags = id, append(image.Tags, tag)
+		byID[id] = image
+	}
+	for _, c := range f.engine.containers {
+		if image, there := byID[c.ImageID]; there {
+			image.Used = true
+			byID[c.ImageID] = image
+		}
+	}
+	return slices.Collect(maps.Values(byID)), nil
+}
+
+func (f *fakeImages) RemoveImage(_ context.Context, name string) error {
+	f.engine.mu.Lock()
+	defer f.engine.mu.Unlock()
+	for _, c := range f.engine.containers {
+		if c.ImageID == f.engine.images[name].ID {
+			return fmt.Errorf("%s has it: %w", c.Name, ErrConflict)
+		}
+	}
+	delete(f.engine.images, name)
+	return nil
+}
+
+func (f *fakeImages) Disk(context.Context) (Disk, error) {
+	f.engine.mu.Lock()
+	defer f.engine.mu.Unlock()
+	return Disk{Path: "/var/lib/docker", Used: f.disk}, nil
+}
+
+// fakePulled implements PulledImages in memory, across agent restarts.
+type fakePulled struct {
+	mu   sync.Mutex // guards the field below
+	list []PulledImage
+}
+
+func (f *fakePulled) Load() ([]PulledImage, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.list), nil
+}
+
+func (f *fakePulled) Save(list []PulledImage) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.list = slices.Clone(list)
+	return nil
+}
+
+// keepsImages restarts the agent with image garbage collection enabled.
+func (w *world) keepsImages() *fakeImages {
+	images := &fakeImages{engine: w.engine}
+	w.images, w.pulled = images, &fakePulled{}
+	w.kill()
+	w.start()
+	return images
+}
+
+// deploy rolls out version n of shop, and removes the replica of version n-1.
+func (w *world) deploy(n int) {
+	id := func(n int) string { return fmt.Sprint("r", n) }
+	var before *cluster.Accepted
+	if n > 2 {
+		before = accepted(signing.Hash{byte(n - 1)}, shop(fmt.Sprint(n-1), 1), nil).Deployments["shop"]
+	}
+	w.state.accept(accepted(signing.Hash{byte(n)}, shop(fmt.Sprint(n), 1), before))
+	r := replica(id(n), cluster.Assigned)
+	r.Revision, r.SpecHash = signing.Hash{byte(n)}, fmt.Sprint("hash-", n)
+	w.state.assign(r)
+	w.advance(10 * time.Second)
+	if n > 2 {
+		w.state.stop(id(n - 1))
+		w.advance(10 * time.Second)
+		w.state.drop(id(n - 1))
+	}
+	w.advance(10 * time.Second)
+}
+
+func (w *world) tags() string {
+	w.engine.mu.Lock()
+	defer w.engine.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Keys(w.engine.images)), " ")
+}
+
+// TestImageGarbageCollection checks that garbage collection keeps the images of the last two
+// revisions, images that the agent did not pull, and images that are used or tagged elsewhere. It
+// also restarts the agent in between.
+func TestImageGarbageCollection(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.keepsImages()
+		for n := 2; n <= 6; n++ {
+			w.deploy(n)
+		}
+		w.engine.set("somebody uses web:2 and names web:3", func() {
+			w.engine.containers["other"] = &fakeContainer{Container: Container{ID: "other", Name: "other", Status: StatusExited, ImageID: "sha256:web:2"}}
+			w.engine.images["mine:3"] = w.engine.images["web:3"]
+		})
+		if got, want := w.tags(), "mine:3 web:1 web:2 web:3 web:4 web:5 web:6"; got != want {
+			t.Errorf("at first there are %s, want %s", got, want)
+		}
+		w.advance(30 * time.Minute)
+		w.kill()
+		w.start()
+		w.advance(32 * time.Minute)
+		if got, want := w.tags(), "mine:3 web:1 web:2 web:3 web:5 web:6"; got != want {
+			t.Errorf("after an hour there are %s, want %s", got, want)
+		}
+		w.engine.set("the container goes", func() { delete(w.engine.containers, "other") })
+		w.state.accept(&cluster.View{})
+		w.state.stop("r6")
+		w.advance(10 * time.Second)
+		w.state.drop("r6")
+		w.advance(2*time.Hour + time.Minute)
+		if got, want := w.tags(), "mine:3 web:1 web:3"; got != want {
+			t.Errorf("after the deployment went there are %s, want %s", got, want)
+		}
+	})
+}
+
+// TestDiskFull checks that a full disk is reported once, with a remedy, and that unneeded images
+// are then removed immediately.
+func TestDiskFull(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		images := w.keepsImages()
+		for n := 2; n <= 5; n++ {
+			w.deploy(n)
+		}
+		for _, used := range []float64{0.89, 0.91, 0.97, 0.88, 0.84} {
+			w.engine.set(fmt.Sprintf("the disk is at %.2f", used), func() { images.disk = used })
+			w.advance(2 * time.Minute)
+		}
+		if got, want := w.tags(), "web:1 web:4 web:5"; got != want {
+			t.Errorf("there are %s, want %s", got, want)
+		}
+		var told []string
+		_, after, _ := strings.Cut(w.log.String(), "the disk is at")
+		for line := range strings.Lines(after) {
+			if _, state, found := strings.Cut(line, "node "); found {
+				told = append(told, strings.TrimSpace(state))
+			}
+		}
+		want := []string{
+			`ready=true "the disk with /var/lib/docker is more than 90 % full: docker system df shows what of it is the engine's, and docker image prune --all removes the images that no container has"`,
+			`ready=true ""`,
+		}
+		if diff := cmp.Diff(want, told); diff != "" {
+			t.Error(diff)
+		}
+	})
+}
+
+// TestExistingImageIsKept checks that an image that already existed is never removed, even after
+// pull_policy: always pulled it again.
+func TestExistingImageIsKept(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.keepsImages()
+		w.engine.set("somebody pulled it", func() { w.engine.images["web:1"] = Image{ID: "sha256:web:1"} })
+		view := accepted(rev1, shop("1", 1), nil)
+		view.Deployments["shop"].Desired.Services[0].Container.PullPolicy = desired.PullAlways
+		w.state.accept(view)
+		w.state.assign(assigned("a")...)
+		w.advance(10 * time.Second)
+		if !strings.Contains(w.log.String(), "pull web:1") {
+			t.Fatalf("nothing was pulled:\n%s", w.log.String())
+		}
+		w.state.accept(&cluster.View{})
+		w.state.stop("a")
+		w.advance(10 * time.Second)
+		w.state.drop("a")
+		w.advance(3 * time.Hour)
+		if got := w.tags(); got != "web:1" {
+			t.Errorf("there are %q", got)
+		}
+	})
+}

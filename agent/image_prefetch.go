@@ -1,0 +1,168 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// prefetcher tracks image prefetches. The agent pulls the images for upcoming updates and
+// incoming replicas while the current replicas still run, and the leader does not stop a replica
+// until the image of its replacement is present.
+type prefetcher struct {
+	wanted   map[imageKey]*prefetch
+	lastBeat *cluster.ImageBeat
+}
+
+type prefetch struct {
+	cancel    context.CancelFunc // cancels the prefetch
+	present   bool
+	lastError string
+	unknown   bool // the registry does not have the image
+}
+
+// recordResult records the result of a pull attempt.
+func (c *prefetch) recordResult(err error) {
+	c.present, c.lastError, c.unknown = err == nil, "", false
+	if err != nil {
+		var final *finalError
+		var unknown *unknownImageError
+		c.lastError = clip(sanitize(err.Error()), maxReasonBytes)
+		c.unknown = errors.As(err, &final) && errors.As(err, &unknown)
+	}
+}
+
+// prefetchResult carries the result of a prefetch attempt to the loop.
+type prefetchResult struct {
+	image *prefetch
+	err   error
+}
+
+func (prefetchResult) message() {}
+
+// imagesToPrefetch returns the images to prefetch: those of the specs in force that this node's
+// replicas do not run yet. The value is true if the image is for a replica that is moving here from
+// another node.
+func (in *input) imagesToPrefetch() map[imageKey]bool {
+	wanted := map[imageKey]bool{}
+	var inForce *cluster.View
+	if len(in.arriving) > 0 {
+		inForce = in.view.InForce(in.deployments)
+	}
+	for _, r := range in.assigned {
+		if r.Phase.Final() || r.Stop || nextSpec(in.view, &r) == nil {
+			continue
+		}
+		if running, _ := in.view.Spec(r.Deployment, r.Service, r.SpecHash); running == nil {
+			continue // this node has not accepted the replica's spec
+		}
+		if inForce == nil {
+			inForce = in.view.InForce(in.deployments)
+		}
+		if s := nextSpec(inForce, &r); s != nil {
+			wanted[imageKey{s.Container.Image, s.Container.PullPolicy, inForce.Deployments[r.Deployment].RevisionOf(r.Service)}] = false
+		}
+	}
+	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
+		if inForce == nil {
+			inForce = in.view.InForce(in.deployments)
+		}
+		maps.Copy(wanted, in.imagesOfIncomingVolumes(inForce))
+	}
+	for _, service := range in.arriving {
+		if a := inForce.Deployments[service.Deployment]; a != nil && a.Desired != nil {
+			if s := a.Desired.Service(service.Name); s != nil && s.SpecHash == service.Rollout.SpecHash {
+				wanted[imageKey{s.Container.Image, s.Container.PullPolicy, a.RevisionOf(service.Name)}] = true
+			}
+		}
+	}
+	return wanted
+}
+
+// nextSpec returns the spec that will replace r's spec. It returns nil if the spec is unchanged or
+// the service was removed.
+func nextSpec(view *cluster.View, r *cluster.Replica) *desired.Service {
+	a := view.Deployments[r.Deployment]
+	if a == nil || a.Desired == nil {
+		return nil
+	}
+	if s := a.Desired.Service(r.Service); s != nil && s.SpecHash != r.SpecHash {
+		return s
+	}
+	return nil
+}
+
+// updatePrefetches starts and cancels prefetches, and passes status changes to Deps.Coming.
+func (l *loop) updatePrefetches(ctx context.Context, in *input) {
+	if in.view == nil || l.Coming == nil {
+		return
+	}
+	wanted := in.imagesToPrefetch()
+	for key, image := range l.prefetches.wanted {
+		if _, still := wanted[key]; !still {
+			image.cancel()
+			delete(l.prefetches.wanted, key)
+		}
+	}
+	for key := range wanted {
+		if l.prefetches.wanted[key] == nil {
+			waiting, end := context.WithCancel(ctx)
+			image := &prefetch{cancel: end}
+			l.prefetches.wanted[key] = image
+			l.exec.wg.Go(func() { l.exec.prefetchImage(waiting, ctx, key, image) })
+		}
+	}
+	beat := &cluster.ImageBeat{Claim: in.view.Claim, Accepted: max(in.view.ClaimIndex, cluster.AcceptedNone)}
+	for key, image := range l.prefetches.wanted {
+		if image.present && wanted[key] {
+			beat.Here = append(beat.Here, key.reference)
+		}
+		if !image.present {
+			if beat.Missing == nil {
+				beat.Missing = map[string]string{}
+			}
+			beat.Missing[key.reference] = image.lastError
+			if image.unknown {
+				beat.Unknown = append(beat.Unknown, key.reference)
+			}
+		}
+	}
+	slices.Sort(beat.Unknown)
+	slices.Sort(beat.Here)
+	if !beat.Same(l.prefetches.lastBeat) {
+		l.prefetches.lastBeat = beat
+		l.Coming(beat)
+	}
+}
+
+// prefetchImage retries a pull until it succeeds or ctx ends, and sends each result to the loop. A
+// pull in progress outlives ctx, because the new replica may be waiting for it. It is cancelled
+// only when run ends.
+func (x *executor) prefetchImage(ctx, run context.Context, key imageKey, image *prefetch) {
+	for {
+		_, err := x.prep.image(ctx, run, key)
+		if ctx.Err() != nil {
+			return
+		}
+		x.put(prefetchResult{image, err})
+		if err == nil {
+			return
+		}
+		wait := x.cfg.BackoffMax
+		if later := (*retryAfterError)(nil); errors.As(err, &later) {
+			wait = time.Until(later.at)
+		} else if errors.Is(err, ErrUnavailable) {
+			wait = x.cfg.BackoffMin
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+	}
+}

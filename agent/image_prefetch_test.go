@@ -1,0 +1,125 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// TestPrefetchForUpdate checks that the next image is prefetched while the old replica runs, that
+// failures are reported to the leader, and that the new replica does not pull again.
+func TestPrefetchForUpdate(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.kill()
+		var said []cluster.ImageBeat
+		w.coming = func(beat *cluster.ImageBeat) { said = append(said, *beat) }
+		w.start()
+		w.state.assign(assigned("a")...)
+		w.advance(time.Second)
+
+		w.engine.set("the registry fails once", func() { w.engine.faults["pull"] = []error{errors.New("manifest unknown")} })
+		next := accepted(rev2, shop("2", 3), w.state.view.Deployments["shop"])
+		next.Claim, next.ClaimIndex = 2, 7
+		w.state.accept(next)
+		w.advance(time.Minute)
+		w.expect("a=Running")
+		const none = cluster.AcceptedNone
+		want := []cluster.ImageBeat{
+			{Accepted: none}, {Claim: 2, Accepted: 7, Missing: map[string]string{"web:2": ""}},
+			{Claim: 2, Accepted: 7, Missing: map[string]string{"web:2": "pull web:2: manifest unknown"}}, {Claim: 2, Accepted: 7},
+		}
+		if diff := cmp.Diff(want, said); diff != "" {
+			t.Errorf("the leader heard (-want +got):\n%s\n%s", diff, w.log)
+		}
+
+		w.state.stop("a")
+		follower := assigned("a", "b")[1]
+		follower.SpecHash = "hash-2"
+		w.state.assign(follower)
+		w.advance(time.Minute)
+		w.expect("a=Stopped b=Running")
+		if n := w.log.count("pull web:2"); n != 2 {
+			t.Errorf("it was pulled %d times:\n%s", n, w.log)
+		}
+	})
+}
+
+// TestPrefetchForMove checks that the image of an incoming replica is prefetched, and then reported
+// as present.
+func TestPrefetchForMove(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.kill()
+		var said []cluster.ImageBeat
+		w.coming = func(beat *cluster.ImageBeat) { said = append(said, *beat) }
+		w.start()
+		w.advance(time.Second)
+		arrive := func(services ...cluster.Service) {
+			w.state.mu.Lock()
+			defer w.state.mu.Unlock()
+			w.state.arriving = services
+			w.state.changedLocked()
+		}
+		arrive(cluster.Service{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: "hash-1"}},
+			cluster.Service{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: "unsigned"}},
+			cluster.Service{Deployment: "other", Name: "web"})
+		w.advance(time.Minute)
+		arrive()
+		w.advance(time.Second)
+		claim := w.state.view.Claim
+		want := []cluster.ImageBeat{{}, {Missing: map[string]string{"web:1": ""}}, {Here: []string{"web:1"}}, {}}
+		for i := range want {
+			want[i].Claim, want[i].Accepted = claim, cluster.AcceptedNone
+		}
+		if diff := cmp.Diff(want, said); diff != "" {
+			t.Errorf("the leader heard (-want +got):\n%s\n%s", diff, w.log)
+		}
+	})
+}
+
+// TestUnknownImage checks that after a few "not found" responses, an image is reported as unknown
+// and its replica fails. An unreachable registry is retried forever.
+func TestUnknownImage(t *testing.T) {
+	for name, test := range map[string]struct {
+		answer  error
+		unknown []string
+		phase   string
+	}{
+		"unknown": {fmt.Errorf("manifest unknown: %w", ErrNotFound), []string{"web:2"}, "Failed"},
+		"silent":  {errors.New("i/o timeout"), nil, "Preparing"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, "", func(w *world) {
+				w.kill()
+				var said []cluster.ImageBeat
+				w.coming = func(beat *cluster.ImageBeat) { said = append(said, *beat) }
+				w.start()
+				w.state.assign(assigned("a")...)
+				w.advance(time.Second)
+				w.engine.set("the registry: "+name, func() { w.engine.faults["pull"] = slices.Repeat([]error{test.answer}, 100) })
+				w.state.accept(accepted(rev2, shop("2", 3), w.state.view.Deployments["shop"]))
+				w.advance(time.Minute)
+				first := slices.IndexFunc(said, func(b cluster.ImageBeat) bool { return b.Missing["web:2"] != "" })
+				if first < 0 || said[first].Unknown != nil || !slices.Equal(said[len(said)-1].Unknown, test.unknown) {
+					t.Errorf("the leader heard %+v", said)
+				}
+				follower := assigned("a", "b")[1]
+				follower.SpecHash = "hash-2"
+				w.state.assign(follower)
+				w.advance(10 * time.Second)
+				w.expect("a=Running b=" + test.phase)
+
+				w.engine.set("the registry has it", func() { w.engine.faults["pull"] = nil })
+				w.advance(2 * time.Minute)
+				if last := said[len(said)-1]; last.Missing != nil || last.Unknown != nil {
+					t.Errorf("once it is there the leader heard %+v", last)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,202 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+const (
+	// maxImages limits the number of cached pull results.
+	maxImages = 256
+	// maxPulls is the number of attempts after which "image not found" is final. An image that was
+	// just pushed may take a moment to appear in the registry.
+	maxPulls = 3
+)
+
+// retryAfterError is an error that must not be retried before the time at.
+type retryAfterError struct {
+	at     time.Time
+	writer string // ID of this cluster's container that must end first, or ""
+	err    error
+}
+
+func (e *retryAfterError) Error() string { return e.err.Error() }
+func (e *retryAfterError) Unwrap() error { return e.err }
+
+// finalError is an error that a retry cannot fix. It fails the replica.
+type finalError struct{ err error }
+
+func (e *finalError) Error() string { return e.err.Error() }
+func (e *finalError) Unwrap() error { return e.err }
+
+// unknownImageError means that the registry does not have an image. Unlike an unreachable registry,
+// this is retried only a few times.
+type unknownImageError struct{ err error }
+
+func (e *unknownImageError) Error() string { return e.err.Error() }
+func (e *unknownImageError) Unwrap() error { return e.err }
+
+// preparer pulls images. Concurrent requests for the same image share one pull.
+type preparer struct {
+	engine Engine
+	// account returns the registry credentials for an image.
+	account func(ctx context.Context, reference string) (*Account, error)
+	pull    func(ctx context.Context, reference string, account *Account) error // nil means Engine.Pull
+	cfg     Config
+	wg      sync.WaitGroup // pulls in progress
+
+	mu     sync.Mutex // guards the field below
+	images map[imageKey]*imageJob
+}
+
+// imageKey identifies an image for one revision. With pull policy "always", the image is pulled
+// once per revision, so that the revision's replicas run the same image and a restart does not
+// depend on the registry.
+type imageKey struct {
+	reference string
+	policy    desired.PullPolicy
+	revision  signing.Hash
+}
+
+// imageJob is one attempt to obtain an image. image and err are valid once done is closed.
+type imageJob struct {
+	done    chan struct{}
+	err     error
+	image   Image
+	tries   int
+	retryAt time.Time
+}
+
+func newPreparer(e Engine, cfg Config, account func(context.Context, string) (*Account, error)) *preparer {
+	return &preparer{engine: e, account: account, cfg: cfg, images: map[imageKey]*imageJob{}}
+}
+
+// image returns a local image, pulling it if needed. A *finalError fails the replica, and a
+// *retryAfterError gives the time for a retry. If ctx ends, the pull continues for the next caller until
+// run ends.
+func (p *preparer) image(ctx, run context.Context, key imageKey) (Image, error) {
+	j := p.imageJob(run, key)
+	select {
+	case <-ctx.Done():
+		return Image{}, ctx.Err()
+	case <-j.done:
+		return j.image, j.err
+	}
+}
+
+// imageJob returns the existing job for key if it is running, has succeeded, or is in backoff.
+// Otherwise it starts a new job.
+func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old := p.images[key]
+	if old != nil {
+		select {
+		case <-old.done:
+			if old.err == nil || time.Now().Before(old.retryAt) {
+				return old
+			}
+		default:
+			return old
+		}
+	}
+	j := &imageJob{done: make(chan struct{}), tries: 1}
+	if old != nil {
+		j.tries = old.tries + 1
+	}
+	p.forgetOldLocked()
+	p.images[key] = j
+	p.wg.Add(1)
+	go func() {
+		defer p.wg.Done()
+		defer close(j.done)
+		j.image, j.err = p.fetch(run, key)
+		var final *finalError
+		if unknown := (*unknownImageError)(nil); j.tries >= maxPulls && errors.As(j.err, &unknown) {
+			j.err = &finalError{j.err}
+		}
+		// An unreachable engine gets no backoff, so that the pull is retried as soon as the engine
+		// is back.
+		if j.err != nil && !errors.As(j.err, &final) && !errors.Is(j.err, ErrUnavailable) {
+			j.retryAt = time.Now().Add(p.cfg.backoff(j.tries))
+			j.err = &retryAfterError{at: j.retryAt, err: j.err}
+		}
+	}()
+	return j
+}
+
+// forgetOldLocked drops all finished jobs if the cache is full.
+func (p *preparer) forgetOldLocked() {
+	if len(p.images) < maxImages {
+		return
+	}
+	for k, j := range p.images {
+		select {
+		case <-j.done:
+			delete(p.images, k)
+		default:
+		}
+	}
+}
+
+// fetch looks up or pulls an image, according to its pull policy.
+func (p *preparer) fetch(ctx context.Context, key imageKey) (Image, error) {
+	if key.policy != desired.PullAlways {
+		img, err := p.lookup(ctx, key.reference)
+		if err == nil || !errors.Is(err, ErrNotFound) {
+			return img, err
+		}
+		if key.policy == desired.PullNever {
+			return Image{}, &finalError{fmt.Errorf("image %s is not on this node and its pull_policy is never", key.reference)}
+		}
+	}
+	pullCtx, cancel := context.WithTimeout(ctx, p.cfg.PullTimeout)
+	defer cancel()
+	account, err := p.account(pullCtx, key.reference)
+	if err != nil {
+		return Image{}, fmt.Errorf("pull %s: %w", key.reference, err)
+	}
+	pull := p.pull
+	if pull == nil {
+		pull = p.engine.Pull
+	}
+	if err := pull(pullCtx, key.reference, account); err != nil {
+		if errors.Is(err, ErrNotFound) {
+			err = &unknownImageError{err}
+		}
+		return Image{}, fmt.Errorf("pull %s: %w", key.reference, err)
+	}
+	return p.lookup(ctx, key.reference)
+}
+
+func (p *preparer) lookup(ctx context.Context, reference string) (Image, error) {
+	img, err := call(ctx, p.cfg.CallTimeout, func(ctx context.Context) (Image, error) { return p.engine.Image(ctx, reference) })
+	if err != nil {
+		return Image{}, fmt.Errorf("look for image %s: %w", reference, err)
+	}
+	return img, nil
+}
+
+// forgetImage drops a cached result, so that the next start resolves the image again.
+func (p *preparer) forgetImage(key imageKey) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.images, key)
+}
+
+// backoff is the time to wait after the given number of failed attempts.
+func (c Config) backoff(tries int) time.Duration {
+	d := c.BackoffMin
+	for range min(tries, 32) - 1 {
+		if d *= 2; d >= c.BackoffMax {
+			return c.BackoffMax
+		}
+	}
+	return d
+}

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// TestUnrequestedRunsAreRejected checks guarantee G1 for job runs. Whatever the leader assigns, a job
+// without a schedule runs only for a tag that this node has verified.
+func TestUnrequestedRunsAreRejected(t *testing.T) {
+	good, bad, other, early := cluster.RunID{1}, cluster.RunID{2}, cluster.RunID{3}, cluster.RunID{4}
+	snapshot := fakeSnapshot{requests: map[cluster.RunID]cluster.RunRequest{
+		good: {Deployment: "shop", Job: "web", Signer: "alice"}, bad: {Deployment: "shop", Job: "web", Signer: "mallory", Tag: "run/shop/web/1"},
+		other: {Deployment: "shop", Job: "db", Signer: "alice"}, early: {Deployment: "shop", Job: "web", Signer: "bob"},
+	}}
+	agent := &Agent{Deps: Deps{Requested: func(q *cluster.RunRequest) error {
+		if q.Signer == "bob" {
+			return fmt.Errorf("%w: it is from tomorrow", ErrTooEarly)
+		}
+		if q.Signer != "alice" {
+			return errors.New("nobody knows mallory")
+		}
+		return nil
+	}}}
+	const later = "later"
+	for _, tt := range []struct {
+		what      string
+		request   cluster.RunID
+		scheduled bool
+		want      string // the outcome's prefix, or "" if the run starts
+	}{
+		{"asked for", good, false, ""},
+		{"by its schedule", cluster.RunID{}, true, ""},
+		{"asked for beside its schedule", good, true, ""},
+		{"neither", cluster.RunID{}, false, `"the job has no schedule, and nobody asked for this run" event=leader-misbehaviour`},
+		{"no such request", cluster.RunID{9}, false, `"no tag asks for this run" event=leader-misbehaviour`},
+		{"a request for another job", other, true, `"no tag asks for this run" event=leader-misbehaviour`},
+		{"a tag of tomorrow", early, false, later},
+		{"a tag that this node does not take", bad, true, `"this node does not take the tag run/shop/web/1: nobody knows mallory" event=` + "\n"},
+	} {
+		t.Run(tt.what, func(t *testing.T) {
+			s := newScene()
+			d := shop("1", 1)
+			d.Services[0].Job, d.Services[0].OnDemand = true, true
+			if tt.scheduled {
+				d.Services[0].Schedules = []desired.Schedule{{Cron: "0 0 * * *"}}
+			}
+			s.view = accepted(rev1, d, nil)
+			r := replica("a", cluster.Assigned)
+			r.Request = tt.request
+			s.assign(r)
+			l := &loop{Agent: agent, memory: s.memory}
+			s.refused = l.refusedRuns(snapshot, &s.input, nil)
+			got := diff(&s.input).String()
+			if tt.want == later {
+				if strings.Contains(got, "start a") || strings.Contains(got, "outcome a") || !strings.Contains(got, "it is from tomorrow") {
+					t.Errorf("plan\n%s\nwant it to wait", got)
+				}
+				return
+			}
+			if tt.want == "" && !strings.Contains(got, "start a") || tt.want != "" && (strings.Contains(got, "start a") || !strings.Contains(got, "outcome a Rejected "+tt.want)) {
+				t.Errorf("plan\n%s\nwant %s", got, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,37 @@
+package agent
+
+import (
+	"fmt"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// With network_mode: service:NAME, a container joins the network namespace of one specific
+// container. If that container exits, the engine leaves the joined container running without a
+// network, so the agent ends its replica.
+
+// networkOwner returns the ID of the local container whose network a replica of s must join, or "" if
+// the replica has its own network. If no such container is running, why explains that.
+func (d *differ) networkOwner(r cluster.Replica, s *desired.Service) (id, why string) {
+	owner := s.Container.Isolation.Network.Service()
+	if owner == "" {
+		return "", ""
+	}
+	for _, other := range d.assigned {
+		if c := d.own[other.ID]; other.Deployment == r.Deployment && other.Service == owner && !other.Stop && c != nil && c.Status == StatusRunning {
+			return c.ID, ""
+		}
+	}
+	return "", fmt.Sprintf("waits for a container of %s on this node, whose network it has", owner)
+}
+
+// lostSharedNetwork returns a reason if c joined the network of a container that is no longer
+// running, or "" otherwise.
+func (d *differ) lostSharedNetwork(c *Container) string {
+	id := c.Labels[LabelJoins]
+	if owner := d.containers[id]; id == "" || owner.Status == StatusRunning || owner.Status == StatusPaused {
+		return ""
+	}
+	return "the container ended whose network it had"
+}

@@ -1,0 +1,66 @@
+package agent
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// maxStartHold is the longest time that a start holds the start semaphore. A start normally takes a
+// third of a second. A slower start is waiting for something, and does not load the engine's CPU.
+const maxStartHold = 3 * time.Second
+
+// withSemaphore acquires the semaphore slots and runs f. It releases the semaphore when f returns or, if
+// hold is positive, after hold at the latest.
+func withSemaphore(ctx context.Context, slots chan struct{}, hold time.Duration, f func() error) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case slots <- struct{}{}:
+	}
+	release := sync.OnceFunc(func() { <-slots })
+	defer release()
+	if hold > 0 {
+		defer time.AfterFunc(hold, release).Stop()
+	}
+	return f()
+}
+
+// deploymentLimiter limits concurrency separately for each deployment, so that a blocked deployment
+// does not delay the others.
+type deploymentLimiter struct {
+	size int // the limit per deployment
+
+	mu   sync.Mutex // guards the field below
+	open map[string]*deploymentSemaphore
+}
+
+// deploymentSemaphore is the semaphore of one deployment.
+type deploymentSemaphore struct {
+	slots chan struct{}
+	users int // holders and waiters; guarded by shares.mu
+}
+
+func newDeploymentLimiter(size int) *deploymentLimiter {
+	return &deploymentLimiter{size: size, open: map[string]*deploymentSemaphore{}}
+}
+
+// do runs f while holding the deployment's semaphore.
+func (s *deploymentLimiter) do(ctx context.Context, deployment string, f func() error) error {
+	s.mu.Lock()
+	own := s.open[deployment]
+	if own == nil {
+		own = &deploymentSemaphore{slots: make(chan struct{}, s.size)}
+		s.open[deployment] = own
+	}
+	own.users++
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if own.users--; own.users == 0 {
+			delete(s.open, deployment)
+		}
+	}()
+	return withSemaphore(ctx, own.slots, 0, f)
+}

@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TestStateFromABackup restores a state that lacks the running revision. The agent must not stop or
+// start anything until the state has caught up.
+func TestStateFromABackup(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.state.assign(assigned("a")...)
+		w.advance(time.Second)
+		w.expect("a=Running")
+		w.kill()
+		w.state.mu.Lock()
+		later := maps.Clone(w.state.replicas)
+		w.state.replicas, w.state.forgotten = map[string]cluster.Replica{}, map[signing.Hash]bool{rev1: true}
+		w.state.mu.Unlock()
+		w.start()
+		w.state.assign(assigned("b")...)
+		w.advance(time.Hour)
+		w.expect("b=Assigned")
+		if n := w.log.count("engine  remove") + w.log.count("engine  stop"); n != 0 {
+			t.Errorf("it ended what it did not know:\n%s", w.log)
+		}
+		if w.log.count("node ready=false") != 1 {
+			t.Errorf("it does not say why:\n%s", w.log)
+		}
+		w.state.mu.Lock()
+		w.state.forgotten = nil
+		w.state.mu.Unlock()
+		w.state.assign(later["a"])
+		w.advance(time.Second)
+		w.expect("a=Running b=Running")
+	})
+}

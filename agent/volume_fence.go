@@ -1,0 +1,243 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Contact tracks whether this node's heartbeats reach the leader. It is safe for concurrent use.
+type Contact interface {
+	// Watch persists the list of volumes to fence, and Watched returns it. The list must survive a
+	// restart, because a new process has neither a current state nor a view until it finds a
+	// leader. While the list is empty, the agent does not query the contact.
+	Watch(volumes []string) error
+	Watched() []string
+	// Silence returns the time since this node sent the last heartbeat that was accepted by a
+	// leader with a quorum. It uses a monotonic clock that keeps running while the machine is
+	// suspended.
+	Silence() time.Duration
+	// Current reports whether this node has contact, and has caught up with everything that the
+	// cluster decided in its absence.
+	Current() bool
+	// Changed returns a channel that is closed at the next accepted heartbeat, or when Silence may
+	// have advanced further than a timer would show.
+	Changed() <-chan struct{}
+}
+
+// fenceCheckInterval is how often a fenced node checks again for writers.
+const fenceCheckInterval = 5 * time.Second
+
+// fence stops the containers that write to volumes with failover when this node loses contact with
+// the cluster, because the cluster may then restore those volumes on another node. A nil fence
+// blocks nothing.
+type fence struct {
+	*Agent
+	put func(message)
+	wg  sync.WaitGroup
+
+	mu        sync.Mutex // guards the fields below
+	volumes   []string   // the volumes to fence, sorted
+	persisted bool       // volumes has been persisted
+	lost      bool       // contact is lost, so writers must be stopped
+	mayStart  bool       // contact is current, so writers may start
+	reporting bool       // a fencing report is in flight
+}
+
+// newFence returns nil if Deps.Contact is nil.
+func newFence(a *Agent, put func(message)) *fence {
+	if a.Contact == nil {
+		return nil
+	}
+	return &fence{Agent: a, put: put, volumes: a.Contact.Watched()}
+}
+
+// run returns when ctx ends. It does not wait for Deps.Ready, because a node that restarts without
+// contact must still fence.
+func (f *fence) run(ctx context.Context) error {
+	defer f.wg.Wait()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		state, views, contact := f.State.Changed(), f.Views.Changed(), f.Contact.Changed()
+		var wake <-chan time.Time
+		if wait := f.check(ctx); wait > 0 {
+			timer.Reset(wait)
+			wake = timer.C
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-state:
+		case <-views:
+		case <-contact:
+		case <-wake:
+		}
+	}
+}
+
+// check updates the fence's state, and stops writers if contact is lost. It returns the delay until
+// the next check, or 0 if no timer is needed.
+func (f *fence) check(ctx context.Context) time.Duration {
+	if err := f.updateVolumes(); err != nil { // the volumes are still fenced, but that is not reported to the cluster
+		f.Log.Error("the volumes that hang on the contact to the cluster are not noted", "error", err)
+	}
+	f.mu.Lock()
+	volumes, was := f.volumes, f.lost
+	if len(volumes) == 0 {
+		f.lost, f.mayStart = false, false
+	}
+	f.mu.Unlock()
+	if len(volumes) == 0 {
+		return 0
+	}
+	silence, current := f.Contact.Silence(), f.Contact.Current()
+	f.mu.Lock()
+	switch {
+	case silence >= desired.FenceAfter:
+		f.lost, f.mayStart = true, false
+	case current:
+		f.lost, f.mayStart = false, true
+	}
+	lost := f.lost
+	f.mu.Unlock()
+	switch {
+	case !lost:
+		f.reportFencing(ctx)
+		return desired.FenceAfter - silence
+	case !was:
+		f.Log.Warn("this node has lost the cluster: what writes to volumes that may begin elsewhere is stopped", "volumes", volumes, "silence", silence)
+	}
+	f.stopWriters(ctx, volumes)
+	return fenceCheckInterval
+}
+
+// updateVolumes updates and persists the list of volumes to fence. The list contains the volumes with
+// failover enabled, and those that the cluster still records as fenced.
+func (f *fence) updateVolumes() error {
+	view := f.Views.View()
+	if view == nil || !isClosed(f.Ready) {
+		return nil
+	}
+	snapshot := f.State.Read()
+	elsewhere := failoverVolumes(view, snapshot)
+	var volumes []string
+	for _, v := range snapshot.VolumesOnNode(f.cfg.Node) {
+		if v.Fenced || elsewhere[v.Engine] && v.State != cluster.VolumeSuperseded {
+			volumes = append(volumes, v.Engine)
+		}
+	}
+	slices.Sort(volumes)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if slices.Equal(volumes, f.volumes) && (f.persisted || len(volumes) == 0) {
+		return nil
+	}
+	err := f.Contact.Watch(volumes)
+	f.volumes, f.persisted = volumes, err == nil
+	return err
+}
+
+// failoverVolumes returns the set of volumes with failover enabled. It is empty until the log format
+// supports fencing reports.
+func failoverVolumes(view *cluster.View, snapshot Snapshot) map[string]bool {
+	if snapshot.Format() < cluster.FormatFailover {
+		return nil
+	}
+	return view.FailsOver()
+}
+
+// reportFencing reports to the cluster which volumes this node fences, if the state differs. The node
+// starts fencing a volume before it reports that, and stops only after the state no longer lists
+// the volume as fenced.
+func (f *fence) reportFencing(ctx context.Context) {
+	snapshot, view := f.State.Read(), f.Views.View()
+	if view == nil || !isClosed(f.Ready) || snapshot.Format() < cluster.FormatFailover {
+		return
+	}
+	elsewhere, news := view.FailsOver(), false
+	r := &cluster.ReportFencing{Node: f.cfg.Node}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, v := range snapshot.VolumesOnNode(f.cfg.Node) {
+		keeps := elsewhere[v.Engine] && v.State != cluster.VolumeSuperseded && slices.Contains(f.volumes, v.Engine)
+		if news = news || keeps != v.Fenced; keeps {
+			r.Volumes = append(r.Volumes, v.Engine)
+		}
+	}
+	if !news || f.reporting || !f.persisted {
+		return
+	}
+	f.reporting = true
+	f.wg.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout)
+		defer cancel()
+		if err := f.Reporter.Fencing(ctx, r); err != nil {
+			f.Log.Warn("the cluster was not told what this node does without it", "error", err)
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.reporting = false // the next state change or heartbeat triggers a retry if needed
+	})
+}
+
+// stopWriters stops the replicas that can write to the volumes, and logs any failures.
+func (f *fence) stopWriters(ctx context.Context, volumes []string) {
+	all, err := call(ctx, f.cfg.CallTimeout, f.Engine.Mounted)
+	if err != nil {
+		f.Log.Error("not known who writes to volumes that may begin elsewhere", "error", err)
+		return
+	}
+	var stops sync.WaitGroup
+	for _, c := range all {
+		if c.Labels[LabelCluster] != f.cfg.Cluster || c.Status != StatusRunning && c.Status != StatusPaused || !slices.ContainsFunc(volumes, c.writesTo) {
+			continue
+		}
+		f.put(replicaFenced{replica: c.Labels[LabelReplica]})
+		stops.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout+c.StopGrace)
+			defer cancel()
+			if err := f.Engine.Stop(ctx, c.ID); err != nil && !errors.Is(err, ErrNotFound) {
+				f.Log.Error("a container writes on though this node has lost the cluster", "container", c.Name, "error", err)
+			}
+		})
+	}
+	stops.Wait()
+}
+
+// blockReason returns why the fence forbids starting a writer on the volumes, or "" if it does not.
+func (f *fence) blockReason(volumes []string) string {
+	if f == nil {
+		return ""
+	}
+	elsewhere := failoverVolumes(f.Views.View(), f.State.Read())
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, v := range volumes {
+		if !f.mayStart && (elsewhere[v] || slices.Contains(f.volumes, v)) {
+			return fmt.Sprintf("volume %s may begin on another node while this one has no contact to the cluster", v)
+		}
+	}
+	return ""
+}
+
+// replicaFenced notifies the loop that the fence is stopping a replica's container.
+type replicaFenced struct{ replica string }
+
+func (replicaFenced) message() {}
+
+// isClosed reports whether c is closed.
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"maps"
+	"strconv"
+	"time"
+)
+
+// volumeMemory holds the loop's local knowledge of volumes, which is not in the replicated state.
+type volumeMemory struct {
+	sizes sizeMemory
+	// made records when this agent created or found each volume. A listing that began earlier may
+	// lack the volume.
+	made map[string]time.Time
+	// gone records when each volume was removed. A listing that began earlier may still contain the
+	// volume.
+	gone map[string]time.Time
+	// unnamed holds the names of anonymous volumes by slot and mount path. Earlier releases let the
+	// engine create such volumes, and the slot's next container reuses them.
+	unnamed       map[slotKey]map[string]string
+	unnamedSource map[slotKey]Container // the container that each entry of unnamed came from
+}
+
+// observeContainer schedules measurements for the volumes of a container that was just inspected.
+func (d *volumeMemory) observeContainer(c *Container) {
+	for _, m := range c.Mounts {
+		if m.Volume == "" {
+			continue
+		}
+		d.sizes.used(m.Volume)
+		if m.Writable && c.Status == StatusRunning {
+			d.sizes.writerStarted(m.Volume, c.StartedAt)
+		}
+	}
+}
+
+// slotKey identifies a slot by the values in its containers' labels.
+type slotKey struct {
+	deployment, service string
+	number              int
+}
+
+func newVolumeMemory() volumeMemory {
+	return volumeMemory{
+		sizes: newSizeMemory(), made: map[string]time.Time{}, gone: map[string]time.Time{},
+		unnamed: map[slotKey]map[string]string{}, unnamedSource: map[slotKey]Container{},
+	}
+}
+
+// trackAnonymousVolumes records the anonymous volumes of each slot. Earlier releases gave every
+// container its own, so a slot may have several sets. A running container takes precedence, then
+// the newest.
+func (l *loop) trackAnonymousVolumes() {
+	runs := func(id string) bool {
+		c, there := l.containers[id]
+		return there && c.Status != StatusCreated && !c.Status.ended()
+	}
+	for id, c := range l.containers {
+		unnamed := c.anonymousVolumes()
+		if len(unnamed) == 0 || c.Labels[LabelReplica] == "" {
+			continue
+		}
+		number, _ := strconv.Atoi(c.Labels[LabelSlot]) // every replica's container has this label
+		slot := slotKey{c.Labels[LabelDeployment], c.Labels[LabelService], max(number, 0)}
+		last, known := l.disk.unnamedSource[slot]
+		if known && (runs(last.ID) && !runs(id) || runs(last.ID) == runs(id) && c.StartedAt.Before(last.StartedAt)) {
+			continue
+		}
+		l.disk.unnamed[slot], l.disk.unnamedSource[slot] = unnamed, c.Container
+	}
+}
+
+// onVolumes applies a listing of the engine's volumes that began at the given time.
+func (l *loop) onVolumes(volumes []Volume, at time.Time) {
+	old := l.volumes
+	l.volumes = make(map[string]Volume, len(volumes))
+	for name, made := range l.disk.made {
+		if v, known := old[name]; known && !made.Before(at) {
+			l.volumes[name] = v
+			continue
+		}
+		delete(l.disk.made, name)
+	}
+	maps.DeleteFunc(l.disk.gone, func(_ string, gone time.Time) bool { return gone.Before(at) })
+	for _, v := range volumes {
+		if _, gone := l.disk.gone[v.Name]; gone {
+			continue
+		}
+		l.volumes[v.Name] = v
+		if _, known := l.disk.sizes.bytes[v.Name]; !known && v.Labels[LabelDeployment] != "" {
+			l.disk.sizes.used(v.Name)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package agent
+
+import "github.com/jaco-sh/jaco/cluster"
+
+// planVolumePruning plans the removal of the volumes that a signed commit gave up, once no revision
+// that may still run declares them. The engine refuses to remove a volume that a container uses,
+// and the removal is then retried.
+func (d *differ) planVolumePruning() {
+	if d.view == nil || len(d.view.Prune) == 0 {
+		return
+	}
+	wanted := namedVolumes(d.view)
+	for _, p := range d.view.Prune {
+		v, present := d.volumes[p.Engine]
+		if present && !wanted[p.Engine] && d.isPruned(p, v, d.recorded[p.Engine]) {
+			d.addAction(action{kind: actRemoveVolume, key: "volume:" + p.Engine, volume: p, why: "given up, with x-jaco-prune: true"})
+		}
+	}
+}
+
+// isPruned reports whether v is really the volume that was given up, according to its record or, if
+// it has none, its labels. A matching name is not enough, because the volume could belong to
+// something else.
+func (d *differ) isPruned(p cluster.PrunedVolume, v Volume, record *cluster.Volume) bool {
+	if record != nil {
+		return record.Deployment == p.Deployment && record.Name == p.Volume
+	}
+	return v.Labels[LabelCluster] == d.cluster && v.Labels[LabelDeployment] == p.Deployment && v.Labels[LabelVolume] == p.Volume
+}
+
+// recordsByName returns this node's volume records by engine name.
+func (in *input) recordsByName() map[string]*cluster.Volume {
+	out := make(map[string]*cluster.Volume, len(in.records))
+	for i := range in.records {
+		out[in.records[i].Engine] = &in.records[i]
+	}
+	return out
+}
+
+// pruned reports whether a signed commit requested the removal of a volume.
+func (in *input) pruned(engine string) bool {
+	for _, p := range in.view.Prune {
+		if p.Engine == engine {
+			return true
+		}
+	}
+	return false
+}

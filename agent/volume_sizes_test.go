@@ -1,0 +1,102 @@
+package agent
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// sizedEngine reports one size for every volume, and counts the measurements.
+type sizedEngine struct {
+	Engine
+	takes       time.Duration
+	size, calls atomic.Int64
+}
+
+func (e *sizedEngine) VolumeSize(ctx context.Context, _ string) (int64, error) {
+	e.calls.Add(1)
+	pause(ctx, e.takes)
+	return e.size.Load(), ctx.Err()
+}
+
+// startOnVolume starts a replica on an empty volume that engine measures.
+func (w *world) startOnVolume(engine *sizedEngine) {
+	engine.size.Store(4 << 10)
+	w.kill()
+	w.wrap = func(e Engine) Engine { engine.Engine = e; return engine }
+	w.start()
+	w.state.accept(accepted(rev1, onData("web"), nil))
+	w.state.assign(assignmentOf("web", "a", 1))
+}
+
+func (w *world) recordedSize() int64 {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	return w.state.volumes["jaco_shop_data"].Size
+}
+
+func TestVolumeSizeFollowsGrowth(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		engine := &sizedEngine{}
+		w.startOnVolume(engine)
+		w.advance(25 * time.Second)
+		for _, step := range []struct {
+			what       string
+			size, want int64
+			within     time.Duration
+		}{
+			{"the database is initialized", 39 << 20, 39 << 20, 35 * time.Second},
+			{"a small change is not logged", 41 << 20, 39 << 20, 24 * time.Hour},
+			{"it grows after an idle day", 1 << 30, 1 << 30, idleMeasureInterval},
+			{"it keeps growing", 2 << 30, 2 << 30, idleMeasureInterval},
+		} {
+			engine.size.Store(step.size)
+			w.advance(step.within)
+			if got := w.recordedSize(); got != step.want {
+				t.Errorf("%s: size %d, want %d", step.what, got, step.want)
+			}
+		}
+
+		w.state.stop("a")
+		w.advance(time.Minute)
+		w.state.assign(assignmentOf("web", "b", 1))
+		w.advance(25 * time.Second)
+		engine.size.Store(4 << 30)
+		w.advance(35 * time.Second)
+		if got := w.recordedSize(); got != 4<<30 {
+			t.Errorf("a minute after the replica was replaced: size %d", got)
+		}
+	})
+}
+
+func TestIdleVolumeIsRarelyMeasured(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		engine := &sizedEngine{}
+		w.startOnVolume(engine)
+		w.advance(2 * time.Hour)
+		engine.calls.Store(0)
+		w.advance(10 * time.Hour)
+		if n := engine.calls.Load(); n > 10 {
+			t.Errorf("%d measurements in 10 idle hours", n)
+		}
+		w.state.stop("a")
+		w.advance(2 * time.Hour)
+		engine.calls.Store(0)
+		w.advance(10 * time.Hour)
+		if n := engine.calls.Load(); n > 0 {
+			t.Errorf("%d measurements of a volume without a writer", n)
+		}
+	})
+}
+
+func TestLargeVolumeIsRarelyMeasured(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		engine := &sizedEngine{takes: 30 * time.Second}
+		w.startOnVolume(engine)
+		w.advance(10 * time.Minute)
+		if n := engine.calls.Load(); n != 1 {
+			t.Errorf("%d measurements of 30s each in 10 minutes, want 1", n)
+		}
+	})
+}

@@ -1,0 +1,186 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// writerRetryDelay is the delay before checking again whether a volume is in use. If the writer belongs
+// to this cluster, an event shows when it ends, and the shorter handoverRetryDelay applies.
+const (
+	writerRetryDelay   = 5 * time.Second
+	handoverRetryDelay = 250 * time.Millisecond
+)
+
+// volumeLocks holds a lock for each volume, so that checking that a volume is free and starting a
+// container on it is atomic.
+type volumeLocks struct {
+	mu   sync.Mutex // guards the field below
+	held map[string]chan struct{}
+}
+
+// lock locks the named volumes, in sorted order to avoid deadlocks.
+func (l *volumeLocks) lock(ctx context.Context, names []string) (unlock func(), err error) {
+	var taken []string
+	unlock = func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, name := range taken {
+			close(l.held[name])
+			delete(l.held, name)
+		}
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		for {
+			l.mu.Lock()
+			if l.held == nil {
+				l.held = map[string]chan struct{}{}
+			}
+			busy, isHeld := l.held[name]
+			if !isHeld {
+				l.held[name] = make(chan struct{})
+				taken = append(taken, name)
+			}
+			l.mu.Unlock()
+			if !isHeld {
+				break
+			}
+			select {
+			case <-busy:
+			case <-ctx.Done():
+				unlock()
+				return nil, ctx.Err()
+			}
+		}
+	}
+	return unlock, nil
+}
+
+// writes returns the engine volume names and host paths that the container mounts read-write.
+func (c *ContainerSpec) writes() (volumes, paths []string) {
+	for _, m := range c.Container.Mounts {
+		switch {
+		case m.ReadOnly:
+		case m.Kind == desired.VolumeMount && m.Volume != "":
+			volumes = append(volumes, c.Volumes[m.Volume])
+		case m.Kind == desired.BindMount:
+			paths = append(paths, m.Source)
+		}
+	}
+	return volumes, paths
+}
+
+// startAsSoleWriter starts a container once no other container can write to its volumes. If it has
+// to wait, it removes a container that was created for this start, because other starts would wait
+// for it.
+func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *ContainerSpec, id string) error {
+	volumes, paths := spec.writes()
+	unlock, err := x.volumes.lock(ctx, append(volumes, paths...))
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	err = x.checkSoleWriter(ctx, a, spec, id)
+	for _, name := range volumes {
+		if err == nil { // a move may have changed the mark since the volume was prepared
+			err = x.markInUse(ctx, a.view, name, x.recordOf(name))
+		}
+	}
+	if wait := (*retryAfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
+		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // after a failure, the next attempt removes it
+	}
+	if err != nil {
+		return err
+	}
+	return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Start(ctx, id) })
+}
+
+// checkSoleWriter returns a *retryAfterError if the replica may not write to its volumes now,
+// because they have moved, are fenced, or have another writer. It always asks the engine, and does
+// not rely on the plan or the loop's memory. id is the replica's own container, or "" if there is
+// none yet.
+func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *ContainerSpec, id string) error {
+	volumes, paths := spec.writes()
+	if len(volumes)+len(paths) == 0 {
+		return nil
+	}
+	if why := x.movedAway(volumes); why != "" {
+		return &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{errors.New(why)}}
+	}
+	if why := x.fence.blockReason(volumes); why != "" {
+		return &retryAfterError{at: time.Now().Add(handoverRetryDelay), err: &blockedError{errors.New(why)}}
+	}
+	others, err := call(ctx, x.cfg.CallTimeout, x.engine.Mounted)
+	if err != nil {
+		return fmt.Errorf("ask who has the volumes: %w", err)
+	}
+	slices.SortFunc(others, func(a, b Container) int { return cmp.Compare(a.ID, b.ID) })
+	for i := range others {
+		other := &others[i]
+		if other.ID == id || other.Name == spec.Name {
+			continue
+		}
+		if what := a.sharedWith(x.cluster, other, volumes, paths); what != "" {
+			wait := &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{inUseError(x.cluster, what, other)}}
+			if other.Labels[LabelCluster] == x.cluster {
+				wait.writer = other.ID
+			}
+			return wait
+		}
+	}
+	return nil
+}
+
+// sharedWith describes a volume or path that the replica must not write to while other exists, or
+// returns "" if there is no conflict. An exited replica of this cluster conflicts until it is
+// removed, because it may be in the middle of a docker restart.
+func (a *action) sharedWith(clusterID string, other *Container, volumes, paths []string) string {
+	ours := other.Labels[LabelCluster] == clusterID && other.Labels[LabelReplica] != ""
+	switch {
+	case other.Status == StatusRemoving || other.Dead:
+		return "" // it cannot run again, even if the engine never removes it
+	case (other.Status == StatusExited || other.Status == StatusCreated) && !ours:
+		return "" // only its owner would start it
+	}
+	self := cluster.ServiceKey{Deployment: a.replica.Deployment, Service: a.replica.Service}
+	its := cluster.ServiceKey{Deployment: other.Labels[LabelDeployment], Service: other.Labels[LabelService]}
+	successor := self == its && other.Labels[LabelSlot] == strconv.Itoa(a.replica.Slot)
+	for _, m := range other.Mounts {
+		switch {
+		case !m.Writable:
+		case m.Volume != "" && slices.Contains(volumes, m.Volume):
+			if !ours || successor || !a.view.MayShare(m.Volume, self, its) {
+				return "volume " + m.Volume
+			}
+		// Many services share a host path, such as a socket. So a replica waits only for its
+		// predecessor in the slot, unless the two may overlap, and for containers of services that
+		// were removed.
+		case m.Volume == "" && slices.Contains(paths, m.Source):
+			if ours && (successor && cluster.LimitOf(a.service).Slot < 2 || !a.view.Wants(its)) {
+				return "path " + m.Source
+			}
+		}
+	}
+	return ""
+}
+
+// inUseError returns an error that names the container using a volume or path, with a remedy if the
+// agent will not stop that container itself.
+func inUseError(clusterID, what string, other *Container) error {
+	switch {
+	case other.Labels[LabelReplica] == "":
+		return fmt.Errorf("%s is in use by container %s, which JACO did not make: stop that (docker stop %s)", what, other.Name, other.Name)
+	case other.Labels[LabelCluster] != clusterID:
+		return fmt.Errorf("%s is in use by container %s of another cluster, %s: stop that (docker stop %s)", what, other.Name, other.Labels[LabelCluster], other.Name)
+	}
+	return fmt.Errorf("%s is in use until container %s has ended", what, other.Name)
+}
