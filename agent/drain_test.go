@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestDrainPolicy checks the table under "Stopping" in docs/architecture.md.
+// TestDrainPolicy checks the table under "Stopping" in docs/design/scheduler.md.
 func TestDrainPolicy(t *testing.T) {
 	full, requests := drainPolicy{waitForDNS: true}, drainPolicy{}
 	second := time.Second
