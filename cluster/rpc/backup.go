@@ -39,7 +39,8 @@ func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*
 	return out, nil
 }
 
-// BackupKeys returns the passwords of all backup targets, sorted by name.
+// BackupKeys returns the passwords of all backup targets, sorted by name. The caller must be root,
+// and the local node must be a voter.
 func (c *Client) BackupKeys(ctx context.Context) ([]BackupKey, error) {
 	in, err := c.api.BackupKeys(ctx, &jacov1.BackupKeysRequest{})
 	if err != nil {

@@ -139,8 +139,9 @@ func (c *Client) status(ctx context.Context, watch bool, each func(*cluster.Stat
 	})
 }
 
-// Refresh makes the leader poll the git remote now, and returns the branch's head. contains reports
-// whether the head is revision or a descendant of it. revision is a hash prefix and may be empty.
+// Refresh makes the node that runs the git sync poll the remote now, and returns the branch's head.
+// contains reports whether the head is revision or a descendant of it. revision is a hash prefix
+// and may be empty.
 func (c *Client) Refresh(ctx context.Context, revision string) (head string, contains bool, err error) {
 	out, err := c.api.Refresh(ctx, &jacov1.RefreshRequest{Revision: revision})
 	if err != nil {

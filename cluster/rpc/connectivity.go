@@ -34,7 +34,7 @@ type Way struct {
 	// Seen is this node's source address, as the member sees it.
 	Seen string
 	// Unreached is the error from the member's attempt to connect to JoinClient.Port at that
-	// address, or "" if it succeeded.
+	// address. It is "" if the attempt succeeded or was not made.
 	Unreached string
 }
 

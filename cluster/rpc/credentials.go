@@ -131,8 +131,8 @@ func operatorOf(ctx context.Context) string {
 }
 
 // requireRoot returns an error unless the caller is root or the daemon's own user. Access to the
-// socket is not enough for calls that change what the node trusts, because that decides what runs
-// on the node as root.
+// socket is not enough to read the backup passwords or to change what the node trusts, which
+// decides what runs on the node as root.
 func requireRoot(ctx context.Context) error {
 	operator := operatorOf(ctx)
 	if operator == "uid:0" || operator == "uid:"+strconv.Itoa(os.Geteuid()) {

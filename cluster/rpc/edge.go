@@ -176,7 +176,8 @@ type EdgeStream struct {
 
 // DialEdge opens a feed to the edge at socket. The feed lasts until ctx ends or Close is called.
 // DialEdge returns ErrUnreachable unless a process of root or of this process's user listens on the
-// socket. If the edge rejects the caller, Recv returns that error.
+// socket. An edge that rejects this process's user closes the connection, which is also reported as
+// ErrUnreachable.
 func DialEdge(ctx context.Context, socket string) (*EdgeStream, error) {
 	connection, failure, err := edgeConnection(socket)
 	if err != nil {

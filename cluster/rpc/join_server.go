@@ -14,8 +14,7 @@ import (
 // member accepts these calls, and forwards to the leader where necessary.
 type JoinServer interface {
 	// Hello describes the cluster for the join token with the given public ID. It returns an error
-	// that wraps cluster.ErrToken in the same cases as CheckToken, except that it cannot check the
-	// secret.
+	// that wraps cluster.ErrToken if CheckOffer rejects the token.
 	Hello(ctx context.Context, tokenID string) (*HelloResult, error)
 	// Join admits a node. The request has been validated, except for its token.
 	Join(ctx context.Context, request *JoinRequest) (*Admission, error)

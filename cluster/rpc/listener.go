@@ -28,8 +28,9 @@ const (
 	maxHandshakes = 64
 	// maxWaiting is how many connections of a protocol may wait for Accept.
 	maxWaiting = 64
-	// maxJoining and maxReading limit the open connections of joining nodes and of remote readers.
-	// Further connections are rejected. Members do not count toward these limits.
+	// maxJoining and maxReading limit the open connections for joining or certificate renewal, and
+	// of remote readers. Further connections are rejected. The raft and gRPC connections of members
+	// do not count toward these limits.
 	maxJoining = 16
 	maxReading = 64
 	unlimited  = 0

@@ -19,9 +19,10 @@ import (
 // a NotLeaderError. node is the caller, according to its certificate.
 type PeerLog interface {
 	// Propose appends an entry from node to the log. The server has checked that node is the
-	// entry's actor and that the command names no other node. The implementation must check that
-	// node owns the repository that the command concerns, and is responsible for the entry's time.
-	// If the state machine rejects the entry, that error may be returned directly or in the result.
+	// entry's actor and that the command names no other node. The implementation must make the
+	// checks that need the state, such as whether node owns the repository, and must set the
+	// entry's time. If the state machine rejects the entry, that error may be returned directly or
+	// in the result.
 	Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error)
 	// IssueToken issues a token for an operator of node. The request has been validated.
 	IssueToken(ctx context.Context, node string, request IssueTokenRequest) (*IssuedToken, error)
@@ -76,7 +77,7 @@ type PeerSecrets interface {
 	// Recipient returns the age recipient to which a unit's secrets are encrypted.
 	Recipient(ctx context.Context, unit string) (string, error)
 	// UnitKey returns a unit's age identity. It returns an error that wraps ErrForbidden unless
-	// node runs the unit.
+	// identity.UnitKeysOf lists the unit for node.
 	UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error)
 }
 

@@ -29,8 +29,9 @@ const (
 // concurrent use. If a call's context has no deadline, most methods apply a default timeout.
 //
 // If the node does not respond, the error wraps ErrUnreachable, and the request may or may not have
-// taken effect. Otherwise the error is the node's own: ErrNotLeader, ErrForbidden, ErrNotFound,
-// identity.ErrNotMember, or one of cluster.ErrConflict, ErrExists, ErrInvalid and ErrToken.
+// taken effect. Otherwise the error is the node's own, and may match ErrNotLeader, ErrForbidden,
+// ErrNotFound, ErrQuota, identity.ErrNotMember, or one of cluster.ErrConflict, ErrExists,
+// ErrFormat, ErrInvalid and ErrToken.
 type Peers struct {
 	// Dial opens connections. It must not be changed after the first call.
 	Dial   Dial

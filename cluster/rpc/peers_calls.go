@@ -211,7 +211,8 @@ func (p *Peers) Recipient(ctx context.Context, node, unit string) (string, error
 	return out.GetRecipient(), err
 }
 
-// UnitKey asks a voter for the age identity of a unit that this node runs.
+// UnitKey asks a voter for the age identity of a unit that this node needs; see
+// identity.UnitKeysOf.
 func (p *Peers) UnitKey(ctx context.Context, node, unit string) (*identity.UnitKey, error) {
 	var key *identity.UnitKey
 	err := p.call(ctx, node, "ask", shortCallTimeout, func(ctx context.Context, api jacov1.PeerClient) error {

@@ -43,8 +43,9 @@ type Member interface {
 	// Changed returns channels that are closed when the cluster state or the node's view changes. A
 	// status read after this call is current until either is closed.
 	Changed() (state, view <-chan struct{})
-	// Refresh makes the leader poll the git remote now. contains reports whether the head is
-	// revision or a descendant of it. revision may be empty.
+	// Refresh makes the node that runs the git sync poll the remote now. That node is the owner of
+	// an embedded repository, or else the leader. contains reports whether the head is revision or
+	// a descendant of it. revision may be empty.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
 	// Reanchor pins this node to commit.
 	Reanchor(ctx context.Context, operator string, commit signing.Hash) (*ReanchorResult, error)

@@ -62,7 +62,7 @@ func (Secret) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 // LogValue implements slog.LogValuer.
 func (Secret) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// Hash returns the hash of the secret that is stored in the cluster state.
+// Hash returns the secret's hash, which the cluster state stores instead of the secret.
 func (s Secret) Hash() [32]byte {
 	return sha256.Sum256(append([]byte(secretPrefix), s[:]...))
 }
@@ -99,7 +99,7 @@ func NewToken(rand io.Reader, kind cluster.TokenKind, authority, checkpoint [32]
 	return t, nil
 }
 
-// Hash returns the hash of the token's secret that is stored in the cluster state.
+// Hash returns the hash of the token's secret; see Secret.Hash.
 func (t Token) Hash() [32]byte { return t.Secret.Hash() }
 
 // String names the token without its secret.
