@@ -19,8 +19,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// Sources checks that the disks under the bind sources of a container are mounted. Without the
-// check, the engine would start the container on an empty directory of the disk below.
+// Sources checks that the disks that hold the bind sources of a container are mounted. Without the
+// check, the engine would start the container on an empty directory of the parent file system.
 //
 // A path counts as a mount point if /etc/fstab lists it, or if it was a mount point above a bind
 // source at an earlier start. Each remembered mount point is a file that an operator can remove.
@@ -114,7 +114,7 @@ func (s *Sources) checkRootVolume(ctx context.Context, source, root string) erro
 	return nil
 }
 
-// RememberRunning remembers the mount points under the bind sources of the cluster's running
+// RememberRunning remembers the mount points above the bind sources of the cluster's running
 // containers, which an earlier version may have started.
 func (s *Sources) RememberRunning(ctx context.Context) error {
 	containers, err := s.engine.Mounted(ctx)

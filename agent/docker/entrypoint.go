@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// listProcesses prints the command line of each process, with NUL between its arguments.
+	// listProcesses prints the command line of each process, with NUL after each argument and the
+	// byte 1 after each process.
 	listProcesses = `for p in /proc/[0-9]*; do cat "$p/cmdline" && printf '\001'; done`
 	// maxProbeOutput bounds, in bytes, the output that is read from a probe.
 	maxProbeOutput = 1 << 20

@@ -21,7 +21,7 @@ import (
 // maxLine is the length above which a log line is delivered in pieces.
 const maxLine = 16 << 10
 
-// Events implements agent.Engine. It asks the engine to filter by event type, which drops the three
+// Events implements agent.Engine. It asks the engine to filter by action, which drops the three
 // exec events of every healthcheck. It cannot also filter by label, because network events have no
 // labels.
 func (e *Engine) Events(ctx context.Context) (<-chan agent.Event, <-chan error) {

@@ -19,7 +19,8 @@ import (
 
 const (
 	drainTimeout = 2 * time.Second
-	// engineBuffer is less than the 1 MB that the engine buffers without waiting for its client.
+	// engineBuffer is an amount of output that cannot be truncated, because the engine buffers 1 MB
+	// without waiting for its client.
 	engineBuffer = 512 << 10
 	// readWindow bounds the buffered output while the command is known to run, and readLimit
 	// otherwise.

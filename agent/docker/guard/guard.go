@@ -138,7 +138,8 @@ func (g *Grant) checkNetwork(name string) error {
 	return g.require("network:"+sliceSuffix.ReplaceAllString(name, ""), "a network of another owner")
 }
 
-// owns reports whether a name has the form PREFIX DEPLOYMENT_NAME. Deployment names have no underscore.
+// owns reports whether name starts with prefix, the deployment's name and an underscore. That is
+// unambiguous because deployment names contain no underscore.
 func (g *Grant) owns(prefix, name string) bool {
 	return g.Deployment != "" && strings.HasPrefix(name, prefix+g.Deployment+"_")
 }

@@ -39,8 +39,8 @@ func (g *Grant) checkMounts(host *container.HostConfig) error {
 	return errors.Join(errs...)
 }
 
-// checkBind checks a plain bind mount. The engine follows links in its source, so a pattern never
-// allows one.
+// checkBind checks a plain bind mount. The engine follows symbolic links in its source, so a
+// pattern such as bind:/srv/** is never enough: the privilege must name the exact path.
 func (g *Grant) checkBind(source string, readOnly bool) error {
 	switch {
 	case slices.Contains(g.Files, source), readOnly && (source == "/etc/localtime" || source == "/etc/timezone"):
