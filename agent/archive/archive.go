@@ -160,7 +160,8 @@ var (
 	ErrNoRepository = errors.New("there is no repository at this location: check the target's settings; the first backup creates the repository")
 	// ErrWrongRepository is returned when the expected repository is missing or has been replaced.
 	ErrWrongRepository = errors.New("the repository of earlier backups was not found")
-	// ErrNoSnapshot is returned for an ID that is not in the repository.
+	// ErrNoSnapshot is returned for an ID that is not in the repository, and when files are
+	// requested from the snapshot of a stream, or the reverse.
 	ErrNoSnapshot = errors.New("the repository has no such snapshot: list the backups to see which exist")
 	// ErrDamaged is returned when data in the repository is missing or corrupt.
 	ErrDamaged = errors.New("the repository is damaged: try another snapshot, and check the target's disks")

@@ -60,7 +60,8 @@ func New(program, directory string, config Config) *Client {
 	return &Client{program: program, directory: directory, config: config}
 }
 
-// Save makes a snapshot. A failed save leaves no snapshot. The first save creates the repository.
+// Save makes a snapshot. A failed save leaves no partial snapshot, but a failure in its last steps
+// may leave a complete one. The first save creates the repository.
 func (c *Client) Save(ctx context.Context, place Place, source Source, in Input) (Snapshot, error) {
 	if err := source.Validate(); err != nil {
 		return Snapshot{}, err

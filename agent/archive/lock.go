@@ -108,7 +108,7 @@ func randomBackoff(ctx context.Context) error {
 	}
 }
 
-// lockData is the content of a lock.
+// lockData is the content of a lock, or of markerBlob.
 type lockData string
 
 func (d lockData) Length() int { return len(d) }

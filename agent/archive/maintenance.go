@@ -100,7 +100,8 @@ func (w *worker) maintainWith(ctx context.Context, writer repo.DirectRepositoryW
 // next maintenance would rewrite smaller packs again.
 const flushBytes = 14 << 20
 
-// withPeriodicFlush runs work, and flushes the repository after every flushBytes of data that work reads.
+// withPeriodicFlush runs work, and flushes the repository whenever work has read another
+// flushBytes. Only small reads from packs count; see target.read.
 func (w *worker) withPeriodicFlush(ctx context.Context, writer repo.DirectRepositoryWriter, work func() error) error {
 	done, ended := make(chan struct{}), make(chan error, 1)
 	go func() {

@@ -34,7 +34,8 @@ const (
 	splitter = "DYNAMIC-1M-BUZHASH"
 	// cacheExpiry is how long a repository's cache is kept after its last use.
 	cacheExpiry = 30 * 24 * time.Hour
-	// streamTag is the tag of snapshots that hold a stream, and the name of its only file.
+	// streamTag is the tag of a snapshot that holds a stream, and the name of that snapshot's only
+	// file.
 	streamTag = "stream"
 	// identityBytes is the size of the identity of a repository or a target.
 	identityBytes = 8
@@ -78,7 +79,7 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 	if errors.Is(err, repo.ErrInvalidPassword) {
 		return nil, ErrPassword
 	}
-	if errors.As(err, new(*fs.PathError)) { // a local error, because explain does not wrap the target's errors
+	if errors.As(err, new(*fs.PathError)) { // local, because explain keeps only the text of the target's errors
 		return nil, fmt.Errorf("open the local cache of the repository: %w", err)
 	}
 	if err != nil {

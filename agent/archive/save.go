@@ -39,9 +39,9 @@ const (
 	timeGranularity = 2 * time.Second
 )
 
-// uploadPolicy returns kopia's policy for a save. The default policy is unsuitable: it skips files that a
-// .kopiaignore lists, does not compress, and uploads large files in parallel parts, whose IDs
-// Compare cannot reproduce.
+// uploadPolicy returns kopia's policy for a save. Unlike the default policy, it compresses files,
+// and does not upload large files in parallel parts, whose IDs Compare cannot reproduce. It still
+// honors .kopiaignore files, so upload must disable the ignore rules.
 func uploadPolicy() *policy.Tree {
 	p := *policy.DefaultPolicy
 	p.CompressionPolicy.CompressorName = compressor

@@ -45,7 +45,7 @@ func ServeAtOnce(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return runWorker(ctx, stdin, stdout, func() error { return nil })
 }
 
-// runWorker calls yield, and then handles one request.
+// runWorker calls yield, which may lower the process's priority, and then handles one request.
 func runWorker(ctx context.Context, stdin io.Reader, stdout io.Writer, yield func() error) error {
 	output := os.NewFile(answerFile, "answer")
 	if _, err := output.Stat(); err != nil {
