@@ -21,8 +21,8 @@ const (
 	// firstResponseDelay is added to the wait for the first response: the source first flushes
 	// its disk, or waits up to five minutes for the volume's writers to stop.
 	firstResponseDelay = 5 * time.Minute
-	// serveTimeout is how long the source waits for the other node during the last pass. It
-	// cannot restart the volume's service in that time.
+	// serveTimeout is how long the source waits for the other node during the last pass. The
+	// volume's service stays stopped during that wait.
 	serveTimeout = 10 * time.Minute
 	// keepAliveInterval is the longest time for which the source compares blocks without sending one.
 	keepAliveInterval = 10 * time.Second

@@ -5,8 +5,9 @@
 // and sends only the differing blocks of the others. A service can therefore keep running during
 // the copy, and stops only for the short final pass.
 //
-// The copy preserves owners, modes, modification times in nanoseconds, extended attributes, hard
-// links, symbolic links and holes. Sockets, FIFOs and device nodes are recreated.
+// The copy preserves owners, modes, modification times in nanoseconds, hard links, symbolic links,
+// holes, and extended attributes other than node-specific ones such as SELinux labels. Sockets,
+// FIFOs and device nodes are recreated.
 //
 // Neither node trusts the other. Nothing outside the volume is read or written, regardless of what
 // the peer sends or what a container does to the files during the copy.
