@@ -146,7 +146,8 @@ func (d *Directory) Prune() error {
 	return d.pruneLocked()
 }
 
-// loadLocked indexes the files in the directory, on the first call only.
+// loadLocked indexes the logs in the directory and deletes everything else in it. After it has
+// succeeded once, it does nothing.
 func (d *Directory) loadLocked() error {
 	if d.logs != nil {
 		return nil
