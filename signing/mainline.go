@@ -47,8 +47,8 @@ func (h *history) line(from, to Hash) ([]Hash, error) {
 	return line, nil
 }
 
-// containing visits each ancestor of tip once, including tip, and reports for each whether its
-// history contains sought.
+// containing returns a map that records, for the commit behind and its ancestors, whether their
+// history contains sought. It visits each commit once, and does not search past sought.
 func (h *history) containing(sought, behind Hash) (map[Hash]bool, error) {
 	holds := map[Hash]bool{sought: true}
 	for stack := []Hash{behind}; len(stack) > 0; {

@@ -95,8 +95,9 @@ func (h *history) newCommits(merge Hash, limit int, line ...Hash) ([]Hash, error
 	return h.exclusiveAncestors(merge, others, line, limit)
 }
 
-// exclusiveAncestors returns the ancestors of top that are reachable from some but not from others,
-// like "git rev-list some --not others". The order is deterministic, with parents before children.
+// exclusiveAncestors returns the commits that are reachable from some but not from others, like
+// "git rev-list some --not others". Each commit in some must be top or a parent of top. The order
+// is deterministic, with parents before children. More than limit commits cause a refusal.
 func (h *history) exclusiveAncestors(top Hash, some, others []Hash, limit int) ([]Hash, error) {
 	p := newPainter(h, func(m uint8) bool { return m == theirs })
 	for _, id := range others {

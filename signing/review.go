@@ -54,9 +54,9 @@ type PathRefusal struct {
 	Detail string
 }
 
-// Review compares a tree with the approved units. It applies the policy t, and never a trust.yaml
-// in the tree. Base is the tree that holds the trust files in force. If base is zero, the trust
-// files are not compared. The error wraps ErrNotFound if an object is missing.
+// Review compares a tree with the approved units. It evaluates them under the policy t, even if the
+// tree has a different trust.yaml. Base is the tree that holds the trust files in force. If base is
+// zero, the trust files are not compared. The error wraps ErrNotFound if an object is missing.
 func (t *Trust) Review(src Source, base, tree Hash, units map[string]Unit, now time.Time) (*Review, error) {
 	return t.ReviewWith(src, base, tree, units, Options{Now: now})
 }

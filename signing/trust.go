@@ -47,8 +47,9 @@ func (s *Signer) validAt(now time.Time) bool {
 	return s.ValidUntil.IsZero() || now.Before(s.ValidUntil)
 }
 
-// Revocation is an entry of the revoked list. New signatures by a revoked key are always refused.
-// Since and Compromised only determine which previously accepted revisions are suspect.
+// Revocation is an entry of the revoked list. New signatures by a revoked key are always refused,
+// regardless of Since. Compromised marks the revisions that the key approved at or after Since as
+// suspect. Callers also use it to revoke the signer's tokens (see Trust.Compromised).
 type Revocation struct {
 	Key         string
 	Since       time.Time
@@ -267,7 +268,8 @@ func (t *Trust) approvers(path string, now time.Time) []string {
 	return names
 }
 
-// usable reports whether the signer has not expired and has a key that is valid and not revoked.
+// usable reports whether the signer has not expired, and has a key that is not revoked and is
+// within its validity period from allowed_signers. It does not check the expiry of OpenPGP keys.
 func (t *Trust) usable(s *Signer, now time.Time) bool {
 	return s.validAt(now) && slices.ContainsFunc(s.Keys, func(k Key) bool {
 		_, revoked := t.revoked[k.Fingerprint]

@@ -19,8 +19,9 @@ type Standing struct {
 	Reason string
 }
 
-// Judge re-evaluates a unit that was approved under an earlier policy. The result is informational:
-// no workload is stopped because of it.
+// Judge re-evaluates a unit that was approved under an earlier policy. No workload is stopped
+// because of the result, but the cluster does not roll back to a revision that is outdated or
+// suspect.
 //
 // Judge considers the first 100 paths of Unit.Grounds. It checks the paths that the approved
 // revision changed against the current rules, and all of the paths for compromised keys. A unit

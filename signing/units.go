@@ -121,7 +121,9 @@ func deploymentNameProblem(name string) string {
 	return ""
 }
 
-// vouch lists the signers who approve one version of a path.
+// vouch lists the signers who approve one version of a path. A signer vouches for a version by
+// signing the commit that introduces it. The Vouch-For trailer is a different mechanism: see
+// vouchTrailer.
 type vouch struct {
 	content version
 	signers []Approval

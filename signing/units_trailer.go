@@ -4,9 +4,9 @@ import (
 	"strings"
 )
 
-// approvalReach limits how many mainline commits back an approval can point. Approvals of other
-// commits are ignored without a lookup, so an approval cannot make a node request an object that
-// does not exist.
+// approvalReach limits how many mainline commits back an approval can point. An approval of a
+// commit outside that range is ignored without a lookup, so an approval cannot make a node request
+// an object that does not exist.
 const approvalReach = 2_000
 
 // maxStepApprovals limits the number of trailer approvals in one step, and separately the number of

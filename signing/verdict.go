@@ -23,7 +23,8 @@ const (
 	// TrustUnit is trust.yaml and keys/. It appears in Pending but never in a Position, because the
 	// position stops before an unapproved trust change.
 	TrustUnit = "trust"
-	// ReanchorUnit is the move to a rewritten history. It appears only in Pending.
+	// ReanchorUnit is a reanchor: a move past a refused commit, or to a rewritten history. It
+	// appears only in Pending.
 	ReanchorUnit = "reanchor"
 )
 
@@ -37,7 +38,7 @@ type Unit struct {
 	// Tree is the unit's content at Revision: the folder's tree id, or the blob id of cluster.yaml.
 	// It is zero if the unit was never approved or was removed.
 	Tree Hash `json:"tree"`
-	// At is the Options.Now at which the unit was approved, or zero if unknown.
+	// At is the Options.Now at which the unit was last approved or reapproved, or zero if unknown.
 	At time.Time `json:"at,omitzero"`
 	// Signers lists the approvals of Revision.
 	Signers []Approval `json:"signers,omitempty"`
@@ -152,11 +153,13 @@ type SignedCommit struct {
 	// TrustVersion is the version of the trust.yaml under which the commit was verified.
 	TrustVersion int
 	Subject      string
-	// Paths is the number of paths that the commit itself changed. Only deployments/, keys/,
-	// cluster.yaml and trust.yaml are counted.
+	// Paths is the number of paths that the commit itself changed. With "history: first-parent",
+	// that includes the paths that a merge brings in. Only deployments/, keys/, cluster.yaml and
+	// trust.yaml are counted.
 	Paths int
 	// RollbackFloor is set if the commit has the trailer "Rollback-Floor: true", which forbids
-	// rollbacks to earlier revisions.
+	// rollbacks to earlier revisions. The trailer is ignored if a forge signed the commit, or if
+	// the commit was vouched for.
 	RollbackFloor bool
 	// AllowPrune is the number in the trailer "Allow-Prune: N" if a root signer signed the commit,
 	// and 0 otherwise.

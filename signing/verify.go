@@ -49,8 +49,10 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 	}
 }
 
-// walk verifies the mainline commits in order. On an error it also returns the mainline commit at
-// which it stopped, or zero if that is the refused commit itself.
+// walk verifies the mainline commits in order. If it ends while a trust change or a vouched commit
+// is still provisional, it rolls the position back and returns a refusal. With an error it also
+// returns the mainline commit that the error concerns. That is zero for an unapproved trust change,
+// whose refusal already names a mainline commit.
 func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 	rv.vouched = nil
 	for i, id := range line {
@@ -151,8 +153,8 @@ func (rv *rangeVerifier) signer(id Hash) (Approval, error) {
 }
 
 // finish builds the verdict from the position reached and the refusal that stopped the walk, if
-// any. Chain is the mainline commit at which the walk stopped, or zero if that is the refused
-// commit itself.
+// any. Chain is the mainline commit at which the walk stopped. If it is zero, the refused commit is
+// used instead.
 func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	if _, refused := asRefusal(stopped); stopped != nil && !refused {
 		return nil, stopped

@@ -88,7 +88,8 @@ type batch struct {
 	now     time.Time
 	taken   atomic.Int64
 	workers sync.WaitGroup
-	// If err is not nil, the batch was cut short because the commit unread could not be read.
+	// If a commit could not be read, the batch ends before it. Then unread is that commit's id, and
+	// err is the error.
 	unread Hash
 	err    error
 }

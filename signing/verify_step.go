@@ -33,7 +33,7 @@ type step struct {
 	untargeted      []commitChange         // changes by commits without such a trailer
 	targets         map[string][]*tagOffer // cache for targetOffers
 	ancestors       map[Hash]map[Hash]bool // cache for ancestorsInStep
-	revisit         bool                   // the commit is already accepted; only apply new tags
+	revisit         bool                   // the position is already at the commit: the step applies new tags, or completes a reanchor
 	awaitedVouchers map[Hash]bool          // later mainline commits that vouch for members
 	vouchedRefusal  *refusalError          // the refusal of the first member that depends on such a commit
 }

@@ -18,9 +18,10 @@ func (rv *rangeVerifier) targetsBranch(c *Commit) bool {
 	})
 }
 
-// recordTarget records the changes of c as untargeted, unless the commit by has a Deploy-Target
-// trailer for this branch. By is c itself or the commit that vouches for c. It is nil if a forge
-// signed c, because a forge signs any message that is entered in its web interface.
+// recordTarget records the changes of c as untargeted, unless a Deploy-Target trailer for this
+// branch covers them. The trailer is read from by, which is c itself or the commit that vouches for
+// c. If a forge signed c, by is nil, because a forge signs any message that is entered in its web
+// interface.
 func (s *step) recordTarget(c, by *Commit, changes []change) {
 	rv := s.verifier
 	if !rv.trust.RequireTarget {

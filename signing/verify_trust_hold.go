@@ -38,7 +38,8 @@ func (rv *rangeVerifier) holdTrustChange(s *step) {
 }
 
 // collectTrustApprovals adds the approvals of the held trust change that the step's mainline commit
-// carries or is tagged with. It releases the hold once both thresholds are met.
+// carries or is tagged with. It releases the hold once both thresholds are met. It returns a
+// refusal if they are not met within Options.MaxStep further commits.
 func (rv *rangeVerifier) collectTrustApprovals(s *step) error {
 	h := rv.trustHold
 	if h == nil {
