@@ -54,7 +54,7 @@ type Limits struct {
 	// and refs/tags/backup/…; exceeding it there disables only that kind of request.
 	Tags int
 	// ObjectBytes is the maximum size of an object that is read from the mirror. The default is 16
-	// MiB, which is also the limit for all files of one revision together.
+	// MiB, to match desired.MaxTotalBytes, the separate limit for all files of one revision.
 	ObjectBytes int64
 }
 

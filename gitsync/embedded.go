@@ -22,8 +22,8 @@ import (
 
 // CreateEmbedded creates the embedded repository, a bare repository at dir, and returns its first
 // commit. The commit is unsigned, has the author "jaco <jaco@localhost>", and contains exactly the
-// given files, which are keyed by path. If dir exists, it must be empty. A failure leaves no
-// partial repository.
+// given files, which are keyed by path. It fails if dir already exists. A failure leaves no partial
+// repository.
 //
 // The repository allows forced pushes, so that a refused commit can be dropped. If group exists on
 // this machine, its members can push. Otherwise only the current user can.
@@ -61,7 +61,7 @@ func buildEmbedded(dir, branch string, files map[string][]byte, message string, 
 	if err := setModes(temp, share); err != nil {
 		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}
-	// The rename fails if dir exists and is not an empty directory.
+	// The rename fails if dir exists, even as an empty directory.
 	if err := os.Rename(temp, dir); err != nil {
 		return signing.Hash{}, fmt.Errorf("create embedded repository: %w", err)
 	}

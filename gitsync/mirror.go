@@ -289,8 +289,8 @@ func (m *Mirror) fetch(ctx context.Context, c session, refs *advertised, w fetch
 		return err
 	}
 	if err := checkCommit(m.store, head); err != nil {
-		// Either the mirror lacks objects that it advertised, or the server omitted some. A rebuild
-		// will show which.
+		// Either the mirror lacks objects that its "have" lines implied, or the server omitted
+		// some. A rebuild will show which.
 		m.markBroken()
 		return err
 	}

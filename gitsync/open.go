@@ -7,7 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Opened is a repository that has been fetched once. It is used by "jaco bootstrap init".
+// Opened is a repository that has been fetched once. It is used to check a repository before a
+// cluster starts to follow it.
 type Opened struct {
 	*Mirror
 	head signing.Hash

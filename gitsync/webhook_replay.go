@@ -6,12 +6,14 @@ import (
 )
 
 // replayCacheSize is the number of replay keys that are remembered. It exceeds the number of
-// requests that the rate limit admits during the ten minutes for which a signed timestamp is valid.
+// requests that the rate limit admits during the ten minutes for which a signed timestamp is valid,
+// so that a key is not evicted while its delivery can be replayed. This assumes one key per
+// delivery.
 const replayCacheSize = 8192
 
-// replayKind is the attribute that identifies a delivery. If the sender signs an id, that is used,
-// because a retry has the same id but a new timestamp. Otherwise the body is used, because nothing
-// else is signed.
+// replayKind is the attribute that identifies a delivery. A Standard Webhooks signature uses the
+// id, because a retry has the same id but a new timestamp. The other formats use the body, because
+// they sign nothing else. A delivery that passes both checks has a key of each kind.
 type replayKind byte
 
 const (
