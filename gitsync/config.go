@@ -54,7 +54,8 @@ type Limits struct {
 	// and refs/tags/backup/…; exceeding it there disables only that kind of request.
 	Tags int
 	// ObjectBytes is the maximum size of an object that is read from the mirror. The default is 16
-	// MiB, to match desired.MaxTotalBytes, the separate limit for all files of one revision.
+	// MiB, which equals desired.MaxTotalBytes, the separate limit for all deployment files
+	// together.
 	ObjectBytes int64
 }
 
