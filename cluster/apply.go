@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-memdb"
@@ -95,6 +96,9 @@ func (t *tx) recordEvents(c *RecordEvents) error {
 		if e.Type == "" {
 			return fmt.Errorf("%w: an event needs a type", ErrInvalid)
 		}
+	}
+	if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
+		return t.needFormat(FormatTypedReasons)
 	}
 	return nil
 }

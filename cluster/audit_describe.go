@@ -254,7 +254,9 @@ func (r *AuditRecord) describeEvents(events []Event) {
 		nodeNames.add(e.Node)
 		revisions.add(revisionText(e.Revision))
 		parts[i] = e.Message
-		if e.Message == "" {
+		if e.Timing != (ClaimTiming{}) {
+			parts[i] = e.Timing.Message() // bundle verification acts on Timing, so the message must not hide it
+		} else if e.Message == "" {
 			parts[i] = string(e.Type)
 		}
 	}

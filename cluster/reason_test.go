@@ -137,6 +137,7 @@ func TestTypedReasonsNeedFormat(t *testing.T) {
 		"move":     &ApplyPlan{Services: []Service{{Deployment: "shop", Name: "web", Rollout: Rollout{SlotMove: SlotMove{State: Moving}}}}},
 		"rollback": &ApplyPlan{Deployments: []DeploymentStatus{{Name: "shop", FailedService: "web"}}},
 		"replica":  &ApplyPlan{Create: []Replica{coded}},
+		"event":    &RecordEvents{Events: []Event{{Type: EventRecovered, Epoch: 1}}},
 		"report":   &ReportReplicas{Node: "node-1", Reports: []ReplicaReport{{ID: replica.ID, Reason: "x", ReasonCode: ReplicaRestoring}}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,5 +151,14 @@ func TestTypedReasonsNeedFormat(t *testing.T) {
 			r.must(&SetFormat{Format: FormatTypedReasons})
 			r.must(c)
 		})
+	}
+}
+
+func TestAuditShowsClaimTiming(t *testing.T) {
+	timing := ClaimTiming{Claim: 3, Detail: "dated in the future"}
+	var record AuditRecord
+	record.describeEvents([]Event{{Type: EventLeaderMisbehaviour, Message: "other words", Timing: timing}})
+	if record.Message != timing.Message() {
+		t.Errorf("the audit log shows %q, want %q", record.Message, timing.Message())
 	}
 }
