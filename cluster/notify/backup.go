@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// backupFact reports when the backups of a volume fail or get a warning, and when they recover.
+// backupFact reports when the backups of a volume fail or get a warning, and when they recover. It
+// returns false while the backup is waiting.
 func backupFact(b *cluster.BackupStatus) (fact, bool) {
 	name := b.Deployment + "/" + b.Volume
 	f := fact{subject: "backup/" + name, notice: notice{Kind: desired.NoticeBackup, Deployment: b.Deployment, Node: b.Node}}
@@ -21,7 +22,7 @@ func backupFact(b *cluster.BackupStatus) (fact, bool) {
 		for _, w := range b.Warnings {
 			kinds, texts = append(kinds, string(w.Kind)), append(texts, w.String())
 		}
-		f.value = "warning " + strings.Join(kinds, ",") // the messages change with every backup
+		f.value = "warning " + strings.Join(kinds, ",") // only the kinds, because the messages change with every backup
 		f.notice.Text = fmt.Sprintf("the backup of %s may not bring its service back: %s", name, strings.Join(texts, "; also, "))
 		return f, true
 	}
@@ -42,7 +43,8 @@ func backupFact(b *cluster.BackupStatus) (fact, bool) {
 	return f, true
 }
 
-// failoverFact says that data goes on from a backup, as its node was lost; false where it does not.
+// failoverFact reports that a volume was restored from a backup because its node was lost. It
+// returns false unless v is the copy that a failover superseded.
 func failoverFact(v *cluster.VolumeStatus) (fact, bool) {
 	if v.RestoredFrom == nil || v.State != cluster.VolumeSuperseded {
 		return fact{}, false

@@ -55,9 +55,10 @@ func (s *channelSender) send(ctx context.Context, m message) error {
 	return s.client.post(ctx, c)
 }
 
-// payload is what a webhook is sent. Fields are added, never renamed.
+// payload is the JSON body of a webhook request. Receivers depend on its fields, so add fields but
+// never rename them.
 type payload struct {
-	Type      string      `json:"type"` // "jaco." and a kind
+	Type      string      `json:"type"` // "jaco." followed by the notice kind
 	Timestamp time.Time   `json:"timestamp"`
 	Data      payloadData `json:"data"`
 }
@@ -79,9 +80,9 @@ func newPayload(m message) payload {
 	}}
 }
 
-// signedHeader signs a body as Standard Webhooks 1.0 says
-// (https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md).
-// The secret is in base64, with or without whsec_ before it.
+// signedHeader returns the headers that sign body according to Standard Webhooks 1.0
+// (https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md). The
+// secret is base64, with an optional whsec_ prefix.
 func signedHeader(secret, id string, at time.Time, body []byte) (http.Header, error) {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 	const least = 24
@@ -99,10 +100,10 @@ func signedHeader(secret, id string, at time.Time, body []byte) (http.Header, er
 	return header, nil
 }
 
-// maxSlackText is well below what Slack and those like it take.
+// maxSlackText is well below the message size limit of Slack and compatible services.
 const maxSlackText = 3000
 
-// slackText is a notification as a line of chat, with the command below it.
+// slackText formats a notification as a chat message. Its command, if any, follows in a code block.
 func slackText(m message) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
 	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.name), escape(cut(m.notice.Text, maxSlackText/2)))

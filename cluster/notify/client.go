@@ -21,21 +21,21 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	// maxAnswer is how much of an answer is read, maxSaid how much of it is
-	// repeated.
+	// maxAnswer limits how many bytes of an error response are read, and maxSaid how many are
+	// quoted in the error.
 	maxAnswer = 64 << 10
 	maxSaid   = 200
 )
 
-// Secrets opens the secrets that cluster.yaml names.
+// Secrets resolves the secrets in cluster.yaml.
 type Secrets interface {
-	// Secret returns what a secret of cluster.yaml stands for: one that is
-	// encrypted (desired.IsEncrypted), or a name. What is returned is not kept.
+	// Secret returns the plaintext of a secret, which is given either as an encrypted value (see
+	// desired.IsEncrypted) or as a name. The notifier does not cache the plaintext.
 	Secret(ctx context.Context, secret string) ([]byte, error)
 }
 
-// NewTransport returns the transport for Config: TLS 1.2 or newer, verified
-// against the system's authorities, bounded in every step.
+// NewTransport returns a transport for Config.Transport. It requires TLS 1.2 or newer, trusts the
+// system's CAs, and has timeouts for dialing, the handshake and the response headers.
 func NewTransport() *http.Transport {
 	return &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
@@ -50,7 +50,8 @@ func NewTransport() *http.Transport {
 	}
 }
 
-// client posts JSON. It follows no redirect: what goes along would go there too.
+// client posts JSON. It does not follow redirects, because that would send the credentials and the
+// body to another address.
 type client struct {
 	http    *http.Client
 	secrets Secrets
@@ -63,7 +64,7 @@ func newClient(transport http.RoundTripper, secrets Secrets) *client {
 	}}
 }
 
-// secret opens a secret that is a line of text.
+// secret returns the plaintext of a secret, which must be a single line of text.
 func (c *client) secret(ctx context.Context, secret string) (string, error) {
 	name := secretLabel(secret)
 	data, err := c.secrets.Secret(ctx, secret)
@@ -77,7 +78,7 @@ func (c *client) secret(ctx context.Context, secret string) (string, error) {
 	return text, nil
 }
 
-// secretLabel names a secret for people.
+// secretLabel describes a secret in error messages.
 func secretLabel(secret string) string {
 	if desired.IsEncrypted(secret) {
 		return "the secret in cluster.yaml"
@@ -85,23 +86,22 @@ func secretLabel(secret string) string {
 	return "secret " + secret
 }
 
-// call is one request.
+// call is an HTTP POST request.
 type call struct {
 	address  string
-	insecure bool // address may be http
+	insecure bool // allows an http:// address
 	header   http.Header
 	body     []byte
-	hide     []string // what no error may repeat
+	hide     []string // secrets to redact when an error quotes the response
 }
 
-// post makes a call. What is no success is an *answerError, or the error of the
-// connection.
+// post sends a request. If the response status is not 2xx, the error wraps an *answerError.
 func (c *client) post(ctx context.Context, p call) error {
 	if err := desired.CheckEndpoint(p.address, p.insecure); err != nil {
 		return fmt.Errorf("the URL %w", err)
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.address, bytes.NewReader(p.body))
-	if err != nil { // whose text would repeat the URL
+	if err != nil { // not wrapped, because err contains the URL
 		return errors.New("the URL makes no request")
 	}
 	request.Header = p.header.Clone()
@@ -113,16 +113,16 @@ func (c *client) post(ctx context.Context, p call) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 == 2 {
-		return nil // whatever it says
+		return nil
 	}
 	said, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	if err != nil {
-		said = nil // its status says enough
+		said = nil // the status code is enough
 	}
 	return answer(response, said, p.hide)
 }
 
-// encode makes a body of a value.
+// encode marshals a request body. Its error wraps errFinal.
 func encode(v any) ([]byte, error) {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -131,7 +131,7 @@ func encode(v any) ([]byte, error) {
 	return data, nil
 }
 
-// withoutURL takes the URL out of an error of net/http: it may be a secret.
+// withoutURL strips the URL, which may be a secret, from a net/http error.
 func withoutURL(err error) error {
 	var at *url.Error
 	if errors.As(err, &at) {
@@ -140,7 +140,7 @@ func withoutURL(err error) error {
 	return err
 }
 
-// answerError is an answer that is no success.
+// answerError is an HTTP response with a status other than 2xx.
 type answerError struct {
 	code int
 	said string
@@ -158,7 +158,8 @@ func (e *answerError) Error() string {
 	return text
 }
 
-// answer makes an error of an answer, with what to do about it.
+// answer converts an unsuccessful response to an error. The error wraps errFinal if a retry cannot
+// succeed. Otherwise it is a *retryError if the response has a Retry-After header in seconds.
 func answer(response *http.Response, body []byte, hide []string) error {
 	err := error(&answerError{response.StatusCode, saying(body, hide)})
 	switch response.StatusCode {
@@ -171,8 +172,8 @@ func answer(response *http.Response, body []byte, hide []string) error {
 	return err
 }
 
-// saying is the beginning of an answer as it may be repeated: one line, without
-// what must not be known.
+// saying returns the start of a response body as one printable line, with the secrets in hide
+// redacted.
 func saying(body []byte, hide []string) string {
 	text := string(body)
 	for _, secret := range hide {
@@ -189,7 +190,8 @@ func saying(body []byte, hide []string) string {
 	return cut(text, maxSaid)
 }
 
-// cut shortens a text to so many bytes, at the border of a character.
+// cut truncates text at a character boundary. The result, including its ellipsis, is no longer than
+// most bytes.
 func cut(text string, most int) string {
 	if len(text) <= most {
 		return text

@@ -1,15 +1,14 @@
-// Package notify tells people what happens, where they look: commit statuses at
-// the forge, and notifications to webhooks and chat.
+// Package notify writes commit statuses to the forge (the git hosting service) and sends
+// notifications to webhooks and chat channels. The forge and each channel are called receivers.
 //
-// It runs on the leader, for a term. What is to be told is computed from the
-// present state, as facts: a subject ("deployment/shop") and a value ("degraded
-// at 1f2e…"). A fact whose value was not told last is told. What was told is
-// recorded in the log as an event, so that a later leader does not say it again;
-// one that was sent and not recorded, because the leader fell just then, is sent
-// once more with the same id.
+// The notifier runs on the leader for one raft term. It computes facts from the current cluster
+// state. A fact has a subject, such as "deployment/shop", and a value, such as "degraded 1f2e…".
+// A fact is sent when its value differs from the last value sent for that subject. Each delivery is
+// recorded as an event in the raft log, so that a later leader does not repeat it. If the leader
+// fails between sending and recording, the next leader sends the message again with the same ID.
 //
-// Nothing waits for it: each receiver has a bounded queue and a goroutine of its
-// own, where only the newest value of a subject stands. Errors are logged and
-// retried and go nowhere else. No error text holds a secret, a receiver's URL
-// included.
+// Notifications never block the cluster. Each receiver has its own goroutine and a bounded queue,
+// in which a new value replaces an older one for the same subject. Failed deliveries are logged and
+// retried, and are never returned to the caller. Error texts never contain a secret or a receiver's
+// URL.
 package notify

@@ -13,64 +13,66 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// settle is how long a deployment must be degraded before that is told: a
-// replica that fails and is replaced at once is nobody's business.
+// settle is how long a deployment must stay degraded before it is reported. A failed replica that
+// is replaced immediately needs no notification.
 const settle = 3 * time.Second
 
-// settleCertificate is how long there must be no certificate for a name before that is
-// told: DNS may not be where the route is yet.
+// settleCertificate is how long a domain must lack a certificate before it is reported. The DNS
+// record of a new route may not point to the cluster yet.
 const settleCertificate = 5 * time.Minute
 
-// fact is something that holds now and can be told.
+// fact is a statement about the current cluster state that can be sent to a receiver.
 type fact struct {
-	// subject is what the fact is about, without spaces; value what holds of it.
+	// subject identifies the object that the fact describes, and contains no spaces. value is that
+	// object's current state.
 	subject, value string
-	// fine says that it is as it should be: what was so before anybody was to be
-	// told is not news.
+	// fine marks a healthy state. It is not sent if it already holds when the receiver starts and
+	// the subject has no earlier value.
 	fine bool
-	// relief says that it is worth a word only where something worse was told before.
+	// relief marks a healthy state that is sent only as a change from an earlier value of the
+	// subject. It takes effect only together with fine.
 	relief bool
-	// settle is how long the value must hold before it is told.
+	// settle is how long the value must stay the same before it is sent.
 	settle time.Duration
-	// hold leaves what was told as it is: there is nothing new to say, and the
-	// subject is not gone.
+	// hold means that the subject still exists but has nothing to report. The last sent value stays
+	// in place.
 	hold bool
-	// follows has the fact go on under the subject under which the same value of
-	// the same unit was told.
+	// follows marks a commit status that awaits approval. If the same value was sent for another
+	// commit of the unit, the status stays on that commit. See book.follow.
 	follows bool
-	// content is what the revision that the fact is about has of the unit; "": not known.
-	// Where the same content waited at another one, the fact goes on there.
+	// content identifies the unit's content, or is "" if that is unknown. If the same content
+	// awaited approval at another commit, the status is written to that commit.
 	content string
-	// silent has it count as told without a word: the receiver does not want it.
+	// silent marks a kind of notice that the receiver has not subscribed to. The fact counts as
+	// sent, but is not delivered.
 	silent bool
 	notice notice
 	status status
-	after  tale // what was told of the subject before
+	after  tale // the subject's previous delivery
 }
 
-// notice is what a channel is told.
+// notice is the content of a notification to a channel.
 type notice struct {
 	Kind       desired.NoticeKind
-	Deployment string // or unit; "" when it is about none
+	Deployment string // or another unit; "" if there is none
 	Node       string
 	Revision   string
-	Text       string // one or more sentences, for people
-	Command    string // that settles it; "" for none
+	Text       string // human-readable description
+	Command    string // command that resolves the problem, or ""
 }
 
-// input is all that facts are computed from.
+// input holds the cluster state from which facts are computed.
 type input struct {
 	status *cluster.Status
 	view   *cluster.View
 	nodes  []cluster.Node
-	drift  []cluster.RecordedEvent // since the last that was told
-	// content identifies what a unit holds at the tip of the branch, "" when it is
-	// not known.
+	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
+	// content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	content func(unit string) string
 }
 
-// waiting identifies what waits: its content. The commit is a later one with each
-// push, also with one that has nothing to do with it.
+// waiting returns an ID for a change that awaits approval. It prefers the unit's content to the
+// revision, because every push changes the revision, even an unrelated push.
 func (in *input) waiting(p cluster.PendingStatus) string {
 	if in.content != nil {
 		if id := in.content(p.Deployment); id != "" {
@@ -80,7 +82,7 @@ func (in *input) waiting(p cluster.PendingStatus) string {
 	return p.Revision
 }
 
-// notices are the facts for channels, sorted by subject.
+// notices returns the facts for channels, sorted by subject.
 func notices(in input) []fact {
 	var facts []fact
 	add := func(subject, value string, n notice) *fact {
@@ -166,7 +168,7 @@ func notices(in input) []fact {
 	return facts
 }
 
-// nodeFacts name the nodes that are down.
+// nodeFacts returns a fact for each node that is down.
 func nodeFacts(in *input) []fact {
 	var facts []fact
 	for _, n := range in.nodes {
@@ -179,7 +181,7 @@ func nodeFacts(in *input) []fact {
 	return facts
 }
 
-// drainFact says that a node is drained, and afterwards that it is active again.
+// drainFact reports when a node has been drained, and when it is active again.
 func drainFact(n *cluster.NodeStatus) fact {
 	f := fact{subject: "drain/" + n.Name, value: n.Availability, notice: notice{Kind: desired.NoticeDrained, Node: n.Name}}
 	switch {
@@ -194,8 +196,8 @@ func drainFact(n *cluster.NodeStatus) fact {
 	return f
 }
 
-// certificateFact says that a certificate cannot be had or was not renewed. One that
-// is being ordered is neither well nor unwell.
+// certificateFact reports when a certificate cannot be obtained, is expiring or has expired, and
+// when it is valid again. It returns false while the certificate is being ordered.
 func certificateFact(c *cluster.CertificateStatus) (fact, bool) {
 	f := fact{subject: "certificate/" + c.Domain, value: c.State, notice: notice{Kind: desired.NoticeCertificate}}
 	until := ""
@@ -212,7 +214,7 @@ func certificateFact(c *cluster.CertificateStatus) (fact, bool) {
 	case cluster.CertificateExpired:
 		f.notice.Text = fmt.Sprintf("the certificate for %s has expired at %s: %s", c.Domain, until, c.Reason)
 	case cluster.CertificateValid:
-		f.value, f.fine, f.relief = c.State, true, true // neither is the first one news, nor each renewal
+		f.value, f.fine, f.relief = c.State, true, true // issuance and routine renewals are not reported
 		f.notice.Text = fmt.Sprintf("%s has a certificate until %s", c.Domain, until)
 	case cluster.CertificateOwn:
 		f.fine, f.relief = true, true
@@ -223,8 +225,8 @@ func certificateFact(c *cluster.CertificateStatus) (fact, bool) {
 	return f, true
 }
 
-// refusal is the newest one of the head that the branch has now, nil when there
-// is none. The head may have been accepted since, by an approval that came later.
+// refusal returns the newest refusal of the current branch head, or nil if there is none. A later
+// approval may have caused the head to be accepted since.
 func refusal(status *cluster.Status) *cluster.RefusalStatus {
 	for i := range status.Sync.Refused {
 		if r := &status.Sync.Refused[i]; r.Head == status.Sync.Head {
@@ -234,14 +236,14 @@ func refusal(status *cluster.Status) *cluster.RefusalStatus {
 	return nil
 }
 
-// badCommit is the commit that was refused, the head where no single one was.
+// badCommit returns the refused commit, or the branch head if the refusal names no single commit.
 func badCommit(r *cluster.RefusalStatus) string { return cmp.Or(r.Revision, r.Head) }
 
-// driftSubject is one for all drift: its value is the number of the newest audit
-// entry that was told, from which the next one goes on.
+// driftSubject is the subject of all drift notifications. Its value is the number of the newest
+// audit entry that was reported, and the next scan starts after that entry.
 const driftSubject = "drift"
 
-// driftFact is what was corrected since the last time.
+// driftFact summarizes drift corrections in one fact. events must not be empty.
 func driftFact(events []cluster.RecordedEvent) fact {
 	const most = 5
 	var texts []string
@@ -263,18 +265,18 @@ func driftFact(events []cluster.RecordedEvent) fact {
 	return fact{subject: driftSubject, value: strconv.FormatUint(last.Number, 10), notice: n}
 }
 
-// converged reports whether a deployment is all that is wanted.
+// converged reports whether a deployment runs its target revision and is healthy or suspended.
 func converged(d *cluster.DeploymentState) bool {
 	return d.Target != "" && d.Revision == d.Target && (d.Health == cluster.HealthHealthy || d.Health == cluster.HealthSuspended)
 }
 
-// unwell reports whether a deployment is not what is wanted, and does not become
-// it by itself.
+// unwell reports whether a deployment is degraded, or is missing although it has reached its target
+// revision. Neither is expected to resolve automatically.
 func unwell(d *cluster.DeploymentState) bool {
 	return d.Health == cluster.HealthDegraded || d.Health == cluster.HealthMissing && d.Target != "" && d.Revision == d.Target
 }
 
-// approval says what a unit waits for.
+// approval describes the signatures that a pending change has and needs.
 func approval(p cluster.PendingStatus) string {
 	text := fmt.Sprintf("%d of %d signatures", len(p.Have), p.Need)
 	if len(p.Have) > 0 {
@@ -295,8 +297,8 @@ func downReason(status *cluster.Status, n *cluster.Node) string {
 	return "no heartbeat since " + n.Since.UTC().Format(time.RFC3339)
 }
 
-// invalidOf is the newest approved revision of a deployment that does not
-// compile, nil when it does.
+// invalidOf returns the compile failure of a deployment's newest approved revision, or nil if there
+// is none.
 func invalidOf(view *cluster.View, name string) *cluster.Invalid {
 	if view == nil || view.Deployments[name] == nil {
 		return nil
@@ -304,7 +306,7 @@ func invalidOf(view *cluster.View, name string) *cluster.Invalid {
 	return view.Deployments[name].Invalid
 }
 
-// short is a commit's id as people read it.
+// short abbreviates a commit hash.
 func short(revision string) string {
 	const digits = 12
 	return revision[:min(digits, len(revision))]

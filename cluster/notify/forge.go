@@ -11,11 +11,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// statusReceiver is the name of the forge among the receivers. No channel can
-// have it: their names have no full stop.
+// statusReceiver is the receiver name of the forge. It cannot collide with a channel, because
+// channel names cannot contain a dot.
 const statusReceiver = "commit.status"
 
-// maxDescription is what GitHub takes; the others take more.
+// maxDescription is GitHub's length limit for a status description. Other forges allow more.
 const maxDescription = 140
 
 // forgeSender writes commit statuses.
@@ -42,7 +42,7 @@ func (s *forgeSender) send(ctx context.Context, m message) error {
 		return err
 	}
 	if s.config.Forge == desired.GitLab && answered.code == http.StatusBadRequest && strings.Contains(answered.said, "Cannot transition status") {
-		return nil // GitLab refuses a state that is there already
+		return nil // GitLab rejects a state that the commit already has
 	}
 	if advice := s.advice(answered); advice != "" {
 		return fmt.Errorf("%w; %s", err, advice)
@@ -50,8 +50,8 @@ func (s *forgeSender) send(ctx context.Context, m message) error {
 	return err
 }
 
-// advice says what to do where the forge refuses the token. Its own answer does not say which
-// right is missing.
+// advice returns a remedy if the forge rejected the token, and "" otherwise. The forge's response
+// does not name the missing permission.
 func (s *forgeSender) advice(answered *answerError) string {
 	const token = "the token in notifications.statuses of cluster.yaml "
 	said := strings.ToLower(answered.said)
@@ -74,11 +74,10 @@ func (s *forgeSender) advice(answered *answerError) string {
 	}
 }
 
-// request is the call that each forge documents:
+// request builds the API call that sets a commit status. See
 // https://docs.github.com/en/rest/commits/statuses#create-a-commit-status,
-// https://docs.gitlab.com/api/commits/#set-commit-pipeline-status,
-// https://docs.gitea.com/api/ and https://forgejo.org/docs/latest/user/api-usage/
-// (repoCreateStatus).
+// https://docs.gitlab.com/api/commits/#set-commit-pipeline-status, and repoCreateStatus in
+// https://docs.gitea.com/api/ and https://forgejo.org/docs/latest/user/api-usage/.
 func (s *forgeSender) request(m message, token string) (call, error) {
 	name := "jaco/" + m.info.name
 	if m.status.unit != "" {
@@ -107,7 +106,7 @@ func (s *forgeSender) request(m message, token string) (call, error) {
 	return c, err
 }
 
-// state is the forge's word for a state.
+// state returns the forge's name for st.
 func (s *forgeSender) state(st state) string {
 	switch {
 	case st == stateReplaced && s.config.Forge == desired.GitLab:

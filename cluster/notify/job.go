@@ -8,8 +8,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// jobFact says how the last run of a job with a schedule ended. One that its node took along is
-// started again; of the other jobs their deployment tells.
+// jobFact reports the result of a job's last finished scheduled run, and returns false if there is
+// none. It skips runs that were lost with their node, because they are started again. Jobs without
+// a schedule are reported through their deployment.
 func jobFact(j *cluster.JobStatus) (fact, bool) {
 	for i := range j.Runs {
 		r := &j.Runs[i]
@@ -20,7 +21,7 @@ func jobFact(j *cluster.JobStatus) (fact, bool) {
 		name := j.Deployment + "/" + j.Job
 		f := fact{subject: "job/" + name, notice: notice{Kind: desired.NoticeJobFailed, Deployment: j.Deployment, Node: r.Node, Revision: r.Revision}}
 		if r.Phase == cluster.Complete {
-			f.value, f.fine, f.relief = string(r.Phase), true, true // not each of them is news
+			f.value, f.fine, f.relief = string(r.Phase), true, true // reported only after a failure
 			f.notice.Text = fmt.Sprintf("job %s succeeds again: the run of %s", name, due)
 			return f, true
 		}

@@ -14,64 +14,63 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// debounce is the least time between two looks at the state.
+// debounce is the minimum interval between two evaluations of the cluster state.
 const debounce = 500 * time.Millisecond
 
-// State is the part of cluster state that events and nodes come from.
+// State provides the replicated cluster state, from which the notifier reads events and nodes.
 type State interface {
 	Read() *cluster.Snapshot
 	Changed() <-chan struct{}
 }
 
-// Views is what this node accepted.
+// Views provides the desired state that this node has accepted.
 type Views interface {
 	View() *cluster.View
 	Changed() <-chan struct{}
 }
 
-// Config is what a Notifier needs. Every field is required.
+// Config holds the dependencies of a Notifier. All fields are required.
 type Config struct {
 	State State
 	Views Views
-	// Status computes the status document as it is now.
+	// Status returns the current cluster status.
 	Status func() *cluster.Status
-	// Content identifies what a unit (a deployment, or another one that can wait)
-	// holds at the tip of the branch; "" when that is not known.
+	// Content returns an ID for a unit's content at the branch head, or "" if it is unknown.
 	Content func(unit string) string
-	// Record writes events to the log and returns the index of their entry.
+	// Record appends events to the raft log and returns the index of their entry.
 	Record  func(ctx context.Context, events []cluster.Event) (index uint64, err error)
 	Secrets Secrets
-	// Transport carries the requests: NewTransport().
+	// Transport sends the HTTP requests. Use NewTransport.
 	Transport http.RoundTripper
 	Now       func() time.Time
 	Logger    *slog.Logger
 }
 
-// Notifier tells people what happens, for one term of a leader.
+// Notifier sends commit statuses and notifications during one raft term of the leader.
 type Notifier struct {
 	config Config
 	client *client
 
-	receivers map[string]*running // of Run's goroutine alone
+	receivers map[string]*running // used only by Run's goroutine
 }
 
-// running is a receiver that works.
+// running is a receiver together with the state that Notifier keeps for it.
 type running struct {
 	*receiver
-	definition any // of cluster.yaml
+	definition any // the receiver's settings in cluster.yaml
 	facts      func(in input) []fact
 	stop       context.CancelFunc
-	// scanned is the audit entry up to which drift was looked for.
+	// scanned is the number of the last audit entry that was scanned for drift.
 	scanned uint64
 }
 
-// New prepares a Notifier; nothing runs before Run.
+// New returns a Notifier. It does nothing until Run is called.
 func New(config Config) *Notifier {
 	return &Notifier{config: config, client: newClient(config.Transport, config.Secrets), receivers: map[string]*running{}}
 }
 
-// Run tells what is to be told until ctx ends, which is no error: nothing that
-// goes wrong here is anybody else's trouble.
+// Run sends notifications until ctx is done. It always returns nil, because a failed notification
+// must not affect the rest of the leader.
 func (n *Notifier) Run(ctx context.Context) error {
 	var working sync.WaitGroup
 	defer working.Wait()
@@ -82,7 +81,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 		n.follow(ctx, &working)
 		next := n.pass()
 		if len(n.receivers) == 0 {
-			state = nil // nobody wants to know
+			state = nil // without receivers, only a new cluster.yaml matters
 		}
 		if !n.wait(ctx, state, views, next) || !pause(ctx, debounce) {
 			return nil
@@ -90,7 +89,8 @@ func (n *Notifier) Run(ctx context.Context) error {
 	}
 }
 
-// wait returns when there is a reason to look again; false when ctx ended.
+// wait blocks until the state or the view changes, or until next if that is not zero. It returns
+// false if ctx is done.
 func (n *Notifier) wait(ctx context.Context, state, views <-chan struct{}, next time.Time) bool {
 	var due <-chan time.Time
 	if !next.IsZero() {
@@ -108,12 +108,12 @@ func (n *Notifier) wait(ctx context.Context, state, views <-chan struct{}, next 
 	return true
 }
 
-// follow starts and stops receivers as the accepted cluster.yaml says. What a
-// receiver was told it does not hear again because its definition changed.
+// follow starts and stops receivers to match the accepted cluster.yaml. A receiver whose settings
+// changed is restarted, but recorded deliveries are not repeated.
 func (n *Notifier) follow(ctx context.Context, working *sync.WaitGroup) {
 	view := n.config.Views.View()
 	if view == nil {
-		return // not known yet: act on nothing
+		return // the configuration is not known yet
 	}
 	wanted := n.wanted(view.Cluster.Notifications)
 	for name, r := range n.receivers {
@@ -137,7 +137,7 @@ func (n *Notifier) follow(ctx context.Context, working *sync.WaitGroup) {
 	}
 }
 
-// wanted are the receivers of a definition, by name.
+// wanted returns the receivers that settings define, by name. They are not started yet.
 func (n *Notifier) wanted(settings *desired.Notifications) map[string]*running {
 	wanted := map[string]*running{}
 	if settings == nil {
@@ -158,9 +158,9 @@ func (n *Notifier) wanted(settings *desired.Notifications) map[string]*running {
 	return wanted
 }
 
-// start runs a receiver.
+// start finishes setting up a receiver and starts its goroutine.
 func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *running, working *sync.WaitGroup) {
-	if _, ever := r.book.told[driftSubject]; !ever { // what was corrected before is not news
+	if _, ever := r.book.told[driftSubject]; !ever { // do not report earlier drift to a new receiver
 		r.book.told[driftSubject] = driftTold(snapshot.AuditHead().Number)
 	}
 	r.scanned, r.wake = r.book.told.number(), make(chan struct{}, 1)
@@ -173,8 +173,8 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *run
 	n.receivers[r.name] = r
 }
 
-// pass finds what is new for each receiver and returns when to look again though
-// nothing changed.
+// pass computes the facts and queues the new ones for each receiver. It returns the time at which
+// the next delayed fact is due, or the zero time if there is none.
 func (n *Notifier) pass() (next time.Time) {
 	if len(n.receivers) == 0 {
 		return next
@@ -195,7 +195,7 @@ func (n *Notifier) pass() (next time.Time) {
 	return next
 }
 
-// drift are the corrections that some receiver was not told, oldest first.
+// drift returns the drift corrections that are new to at least one receiver, oldest first.
 func (n *Notifier) drift(snapshot *cluster.Snapshot) []cluster.RecordedEvent {
 	after := snapshot.AuditHead().Number
 	for _, r := range n.receivers {
@@ -214,7 +214,7 @@ func (n *Notifier) drift(snapshot *cluster.Snapshot) []cluster.RecordedEvent {
 	return found
 }
 
-// selected keeps quiet about what a channel does not want.
+// selected marks the facts whose kind is not in kinds as silent. It modifies facts in place.
 func selected(facts []fact, kinds []desired.NoticeKind) []fact {
 	wanted := map[desired.NoticeKind]bool{}
 	for _, k := range kinds {

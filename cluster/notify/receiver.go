@@ -15,41 +15,42 @@ import (
 )
 
 const (
-	// maxQueue bounds what waits for one receiver; the oldest is dropped.
+	// maxQueue limits the queue of one receiver. When it is full, the oldest message is dropped.
 	maxQueue = 256
-	// firstRetry doubles with every failure in a row, up to lastRetry.
+	// The retry delay starts at firstRetry and doubles with each consecutive failure, up to
+	// lastRetry.
 	firstRetry = time.Second
 	lastRetry  = 5 * time.Minute
-	// giveUp is how long one message is tried.
+	// giveUp is the age after which a message is no longer retried.
 	giveUp = 24 * time.Hour
-	// failuresToRecord is how many failures in a row make an event of it: one that
-	// passes is not worth an audit entry.
+	// failuresToRecord is the number of consecutive failures at which an audit event is recorded. A
+	// transient failure does not deserve one.
 	failuresToRecord = 3
 	recordTimeout    = 10 * time.Second
 )
 
-// sender carries one message. The error holds no secret; it wraps errFinal when
-// the same message will never be taken.
+// sender delivers a message. Its errors contain no secrets, and wrap errFinal if retrying the
+// message cannot succeed.
 type sender interface {
 	send(ctx context.Context, m message) error
 }
 
-// message is a fact on its way to a receiver.
+// message is a fact that is queued for a receiver.
 type message struct {
 	fact
-	// id is the same whichever leader sends it, and however often.
+	// id is stable across retries and leader changes, so receivers can detect duplicates.
 	id   string
-	at   time.Time // when it was found
+	at   time.Time // when the message was queued
 	info clusterInfo
 }
 
-// clusterInfo names the cluster.
+// clusterInfo identifies the cluster in messages.
 type clusterInfo struct{ id, name string }
 
-// errFinal is wrapped by what cannot be mended by trying again.
+// errFinal marks a permanent error, which is not retried.
 var errFinal = errors.New("not tried again")
 
-// retryError carries the time that a receiver asks for.
+// retryError is an error with the retry delay that the receiver requested.
 type retryError struct {
 	err   error
 	after time.Duration
@@ -61,7 +62,7 @@ func (e *retryError) Error() string { return e.err.Error() }
 // Unwrap returns the cause.
 func (e *retryError) Unwrap() error { return e.err }
 
-// receiver is one channel, or the forge, with its queue and its goroutine.
+// receiver queues and delivers the messages for one channel or for the forge.
 type receiver struct {
 	name   string
 	sender sender
@@ -76,7 +77,8 @@ type receiver struct {
 	queue []message
 }
 
-// take finds what is new, queues it, and returns when to look again.
+// take queues the facts that are new to the receiver. It returns the time at which the next delayed
+// fact is due, or the zero time if there is none.
 func (r *receiver) take(facts []fact, now time.Time) (next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,8 +95,8 @@ func (r *receiver) take(facts []fact, now time.Time) (next time.Time) {
 	return next
 }
 
-// enqueueLocked puts a message at the end. An older one of the same subject has
-// nothing to say any more; what drifted stays true.
+// enqueueLocked appends m to the queue and drops older messages with the same subject, which are
+// now outdated. Older drift messages stay, because each reports different corrections.
 func (r *receiver) enqueueLocked(m message) {
 	if m.subject != driftSubject {
 		r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.subject == m.subject })
@@ -106,14 +108,14 @@ func (r *receiver) enqueueLocked(m message) {
 	r.queue = append(r.queue, m)
 }
 
-// messageID is the same for the same message of any leader that knows the same
-// of what was told before.
+// messageID derives a message's ID from the fact and its previous delivery. Leaders that know the
+// same delivery history compute the same ID.
 func messageID(cluster, receiver string, f fact) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "jaco notification 1\x00%s\x00%s\x00%s\x00%s\x00%d\x00%d", cluster, receiver, f.subject, f.value, f.after.index, f.after.since))
 	return "msg_" + hex.EncodeToString(sum[:16])
 }
 
-// first returns the message that is next.
+// first returns the oldest queued message without removing it.
 func (r *receiver) first() (message, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,15 +125,14 @@ func (r *receiver) first() (message, bool) {
 	return r.queue[0], true
 }
 
-// done takes a message out of the queue, unless a newer one of its subject has
-// taken its place.
+// done removes m from the queue. A newer message that has replaced m stays queued.
 func (r *receiver) done(m message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queue = slices.DeleteFunc(r.queue, func(o message) bool { return o.id == m.id })
 }
 
-// run sends what is queued, one after the other, until ctx ends.
+// run sends the queued messages in order until ctx is done.
 func (r *receiver) run(ctx context.Context) {
 	failures := 0
 	for ctx.Err() == nil {
@@ -145,7 +146,7 @@ func (r *receiver) run(ctx context.Context) {
 		}
 		err := r.sender.send(ctx, m)
 		switch {
-		case ctx.Err() != nil: // the term is over: the next leader sends it
+		case ctx.Err() != nil: // the receiver was stopped; its successor sends the message
 			return
 		case err == nil:
 			failures = 0
@@ -169,9 +170,10 @@ func (r *receiver) run(ctx context.Context) {
 	}
 }
 
-// retryAfter is the wait after a number of failures in a row.
+// retryAfter returns the delay after the given number of consecutive failures. If the receiver
+// requested a longer delay, that is used, up to one hour.
 func retryAfter(failures int, err error) time.Duration {
-	const enough = 10 // doublings of a second reach the longest wait
+	const enough = 10 // doublings to exceed lastRetry; the cap prevents an overflow
 	wait := min(lastRetry, firstRetry<<min(failures-1, enough))
 	var asked *retryError
 	if errors.As(err, &asked) {
@@ -180,7 +182,7 @@ func retryAfter(failures int, err error) time.Duration {
 	return wait
 }
 
-// tell has the log keep that the message was taken.
+// tell records the delivery of m in the raft log.
 func (r *receiver) tell(ctx context.Context, m message) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
@@ -194,7 +196,7 @@ func (r *receiver) tell(ctx context.Context, m message) {
 	r.book.recorded(m.fact, index)
 }
 
-// complain has the log say that a receiver does not take what it is sent.
+// complain records an audit event for the failed delivery of m.
 func (r *receiver) complain(ctx context.Context, m message, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
@@ -206,7 +208,7 @@ func (r *receiver) complain(ctx context.Context, m message, cause error) {
 	}
 }
 
-// pause returns false when ctx ended first.
+// pause sleeps for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

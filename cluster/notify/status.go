@@ -9,30 +9,28 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// status is what the forge is told of a commit.
+// status is a commit status to write to the forge.
 type status struct {
-	unit        string // a deployment, or another unit; "" for the commit as such
-	revision    string // the whole id
+	unit        string // "" if the status applies to the whole commit
+	revision    string // full commit hash
 	state       state
 	description string
 }
 
-// state is a commit status in our words; each forge has its own for the last
-// two.
+// state is the state of a commit status. forgeSender.state translates it for each forge.
 type state string
 
 const (
 	statePending  state = "pending"
 	stateSuccess  state = "success"
 	stateFailure  state = "failure"
-	stateReplaced state = "replaced" // a later revision came before this one ran
+	stateReplaced state = "replaced" // superseded by a later revision before it ran
 )
 
-// statusPrefix begins the subject of every status: "status/<unit>/<revision>".
+// statusPrefix starts the subject of every commit status: "status/<unit>/<revision>".
 const statusPrefix = "status/"
 
-// statuses are the facts for the forge, one a deployment and revision, sorted by
-// subject.
+// statuses returns the facts for the forge, one per unit and revision, sorted by subject.
 func statuses(in input) []fact {
 	var facts []fact
 	add := func(unit, revision string, s state, detail, description string) *fact {
@@ -78,7 +76,7 @@ func statuses(in input) []fact {
 			if f := add(d.Name, d.Target, stateFailure, "degraded", "degraded: "+d.Reason); f != nil {
 				f.settle = settle
 			}
-		case d.Revision == d.Target: // it ran, and mends by itself
+		case d.Revision == d.Target: // already deployed, and recovering automatically
 			if f := add(d.Name, d.Target, stateSuccess, "", ""); f != nil {
 				f.hold = true
 			}
@@ -99,14 +97,15 @@ func statuses(in input) []fact {
 	return facts
 }
 
-// waitsFor is the value of a status while some content awaits approval.
+// waitsFor returns the value of a commit status whose content awaits approval.
 func waitsFor(content string) string { return string(statePending) + " approval " + content }
 
-// unitOf is what a status is about, by its subject: "status/<unit>/".
+// unitOf returns the subject of a commit status without its revision: "status/<unit>/".
 func unitOf(subject string) string { return subject[:strings.LastIndexByte(subject, '/')+1] }
 
-// replaced is the last word on a status that was left pending, nil for any other
-// subject: no revision that is still wanted has it.
+// replaced returns the final status for a revision that is no longer wanted, so that its commit
+// does not stay pending forever. It returns nil unless subject and value describe a pending commit
+// status.
 func replaced(subject, value string) *fact {
 	rest, isStatus := strings.CutPrefix(subject, statusPrefix)
 	unit, revision, whole := strings.Cut(rest, "/")

@@ -11,19 +11,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// recallEntries is how many audit entries a new leader looks back for what was
-// told. What lies further back counts as never told.
+// recallEntries is how many recent audit entries are searched for earlier deliveries. An older
+// delivery is treated as if it had never happened.
 const recallEntries = 16384
 
-// told is what one receiver was told, by subject.
+// told holds the last delivery to one receiver for each subject.
 type told map[string]tale
 
-// tale is what was told last of a subject.
+// tale is the last delivery for one subject.
 type tale struct {
 	value string
-	// index is that of the log entry that recorded the last that was recorded, 0
-	// when there is none; since counts what was told after it. The next id is made
-	// from both.
+	// index is the raft index of the last recorded delivery, or 0 if there is none. since counts
+	// the messages queued after that delivery. The next message's ID is derived from both.
 	index uint64
 	since int
 }
@@ -42,7 +41,7 @@ func tellEvent(receiver string, f fact) cluster.Event {
 	return e
 }
 
-// recall reads from the log what earlier leaders told, by receiver.
+// recall reads the recorded deliveries from the audit log, by receiver name.
 func recall(snapshot *cluster.Snapshot) (map[string]told, error) {
 	all := map[string]told{}
 	head := snapshot.AuditHead().Number
@@ -64,14 +63,15 @@ func recall(snapshot *cluster.Snapshot) (map[string]told, error) {
 	return all, nil
 }
 
-// book is what one receiver was told, and what has yet to settle.
+// book tracks the values that were sent to one receiver, and the values whose settle delay is still
+// running.
 type book struct {
 	told  told
 	since map[string]settling // by subject
 	begun bool
 }
 
-// settling is a value with the time at which it began to hold.
+// settling is a value and the time at which it was first observed.
 type settling struct {
 	value string
 	at    time.Time
@@ -84,8 +84,8 @@ func newBook(known told) *book {
 	return &book{told: known, since: map[string]settling{}}
 }
 
-// news returns which of the facts are to be told, sorted by subject, and when to
-// look again though nothing changed; zero: never. What it returns counts as told.
+// news returns the facts to send, sorted by subject, and marks them as sent. next is the time at
+// which the next delayed fact is due, or zero if there is none.
 func (b *book) news(facts []fact, now time.Time) (tell []fact, next time.Time) {
 	present := map[string]bool{}
 	for _, f := range facts {
@@ -125,8 +125,9 @@ func (b *book) news(facts []fact, now time.Time) (tell []fact, next time.Time) {
 	return tell, next
 }
 
-// follow has a change keep the revision at which it was told first that it waits: other
-// pushes move the one at which it is approved. From then on its value names that one.
+// follow keeps a change's status on the commit that was first reported as awaiting approval. Later
+// pushes can cause the change to be approved at a different commit. After the approval, follow
+// appends that commit's hash to the value so that later passes still find the match.
 func (b *book) follow(f fact) fact {
 	approved := " for " + short(f.status.revision)
 	for subject, known := range b.told {
@@ -146,7 +147,8 @@ func (b *book) follow(f fact) fact {
 	return f
 }
 
-// due is when the fact may be told.
+// due returns the earliest time at which f may be sent. It starts the settle delay if f's value is
+// new.
 func (b *book) due(f fact, known tale, now time.Time) time.Time {
 	if f.settle == 0 || f.hold || f.silent || known.value == f.value {
 		return now
@@ -157,7 +159,7 @@ func (b *book) due(f fact, known tale, now time.Time) time.Time {
 	return b.since[f.subject].at.Add(f.settle)
 }
 
-// tell notes that the fact is told.
+// tell marks f as sent and returns it with its previous delivery attached.
 func (b *book) tell(f fact) fact {
 	known := b.told[f.subject]
 	f.after = known
@@ -165,17 +167,19 @@ func (b *book) tell(f fact) fact {
 	return f
 }
 
-// recorded notes which log entry keeps that a fact was told.
+// recorded stores the raft index at which f's delivery was recorded, unless the subject's value has
+// changed since.
 func (b *book) recorded(f fact, index uint64) {
 	if known, ok := b.told[f.subject]; ok && known.value == f.value {
 		b.told[f.subject] = tale{value: f.value, index: index}
 	}
 }
 
-// driftTold is what is told of drift up to an audit entry.
+// driftTold returns a delivery that marks all drift up to the given audit entry as reported.
 func driftTold(number uint64) tale { return tale{value: strconv.FormatUint(number, 10)} }
 
-// number is what a drift fact's value says, 0 for none.
+// number returns the number of the last audit entry whose drift was reported, or 0 if there is
+// none.
 func (t told) number() uint64 {
 	n, err := strconv.ParseUint(t[driftSubject].value, 10, 64)
 	if err != nil {

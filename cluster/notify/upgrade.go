@@ -8,12 +8,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// settleUpgrade is for how long a program must not be had before that is told: the server may
-// be away for a moment.
+// settleUpgrade is how long a node must fail to obtain a new jacod before that is reported. The
+// download server may be unavailable only briefly.
 const settleUpgrade = time.Minute
 
-// upgradeFact says that a node does not come to the version that a commit names, and when it
-// has come to one after that.
+// upgradeFact reports when a node fails to upgrade to the version that a commit requires, and when
+// it succeeds afterwards. It returns false if the node has no upgrade status.
 func upgradeFact(n *cluster.NodeStatus) (fact, bool) {
 	u := n.Upgrade
 	if u == nil {
@@ -27,7 +27,7 @@ func upgradeFact(n *cluster.NodeStatus) (fact, bool) {
 		f.value, f.settle = "failed "+u.Version, settleUpgrade
 		f.notice.Text = fmt.Sprintf("node %s cannot be upgraded to jacod %s, and tries again: %s", n.Name, u.Version, u.Reason)
 	case u.Done:
-		f.value, f.fine, f.relief = "done", true, true // not each of them is news
+		f.value, f.fine, f.relief = "done", true, true // a routine upgrade is not reported
 		f.notice.Text = fmt.Sprintf("node %s runs jacod %s", n.Name, n.Version)
 	default:
 		f.hold = true
