@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// auditFlags are those of `jaco audit`.
+// auditFlags holds the flags of "jaco audit".
 type auditFlags struct {
 	since      string
 	kind       string
@@ -54,8 +54,8 @@ func addAuditFilters(cmd *cobra.Command, flags *auditFlags) {
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "go on with new entries")
 }
 
-// newEvents is `jaco status events`: what happened, without the log's own
-// book-keeping.
+// newEvents returns the command "status events", which lists the audit log without its internal
+// bookkeeping entries.
 func newEvents(global *globals, status *statusFlags) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
@@ -129,7 +129,8 @@ func printRecords(out io.Writer, records []cluster.AuditRecord, output string, h
 	return t.flush()
 }
 
-// parseSince reads a time or a duration before now; "" is the zero time.
+// parseSince parses --since, which is an RFC 3339 time or a duration before now. It returns the
+// zero time for "".
 func parseSince(s string, now time.Time) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
@@ -156,7 +157,7 @@ func newAuditShow(global *globals, flags *auditFlags) *cobra.Command {
 				return err
 			}
 			var request rpc.AuditRequest
-			// A short number is an entry; a commit has at least 7 digits.
+			// A commit hash has at least 7 digits, so a shorter number is an entry number.
 			if number, err := strconv.ParseUint(args[0], 10, 64); err == nil && number > 0 && len(args[0]) < 7 {
 				request.Number = number
 			} else if commitPattern.MatchString(args[0]) {
@@ -250,12 +251,12 @@ func newAuditExport(global *globals) *cobra.Command {
 			})
 		},
 	}
-	// Here -o names a file; it hides the parent's flag of the same name.
+	// This flag shadows the parent's --output, which selects a format.
 	cmd.Flags().StringVarP(&file, "output", "o", "", "the file to write")
 	return cmd
 }
 
-// writeFile writes a new file whole or not at all.
+// writeFile creates or replaces a file atomically.
 func writeFile(path string, write func(io.Writer) error) error {
 	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
@@ -323,9 +324,9 @@ func newAuditVerify(global *globals, flags *auditFlags) *cobra.Command {
 	return cmd
 }
 
-// openBundle opens the file, or fetches a node's log. The local node's is
-// checked against the anchor in that node's own trust store; what a node from
-// afar says of its own would prove nothing.
+// openBundle opens the bundle file, or exports a bundle from a node if file is "". For the local
+// node, options.Anchor defaults to the anchor in that node's trust store. A remote node's anchor is
+// not used, because a node that supplies both the log and the anchor proves nothing.
 func openBundle(cmd *cobra.Command, global *globals, file string, options *cluster.BundleOptions) (io.ReadCloser, error) {
 	if file != "" {
 		var err error

@@ -12,15 +12,15 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// clone is what a clone of the fleet repository says, by the git program.
+// clone holds the commits and approval tags of a local clone of the fleet repository.
 type clone struct {
 	dir   string
-	chain map[string]bool   // the commits of the branch
-	tags  map[string]string // ids by name, without "refs/tags/"
+	chain map[string]bool   // commits reachable from the branch
+	tags  map[string]string // object IDs by tag name, without "refs/tags/"
 }
 
-// readClone reads the branch as the clone knows it, its own and the one that was
-// fetched last, and its approval tags.
+// readClone runs git to read a clone's approval tags and the commits of branch. It includes both
+// the local branch and the remote-tracking branch of origin.
 func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	c := &clone{dir: dir, chain: map[string]bool{}, tags: map[string]string{}}
 	var refs []string
@@ -53,7 +53,7 @@ func readClone(ctx context.Context, dir, branch string) (*clone, error) {
 	return c, nil
 }
 
-// git runs the git program in the clone.
+// git runs a git command in the clone and returns its standard output.
 func (c *clone) git(ctx context.Context, arguments ...string) (string, error) {
 	command := exec.CommandContext(ctx, "git", append([]string{"-C", c.dir}, arguments...)...)
 	var said bytes.Buffer
@@ -68,8 +68,8 @@ func (c *clone) git(ctx context.Context, arguments ...string) (string, error) {
 	return string(out), nil
 }
 
-// compare checks that what a bundle says was accepted is what the clone holds.
-// It returns what differs, and what is merely not there any more.
+// compare checks the clone against the commits and tags that a bundle reports as accepted. It
+// returns the mismatches, and a warning for each tag that is only missing from the clone.
 func (c *clone) compare(ctx context.Context, report *cluster.BundleReport) (differs, warnings []string) {
 	onBranch := func(what string, id signing.Hash) {
 		if c.chain[id.String()] {
@@ -81,8 +81,8 @@ func (c *clone) compare(ctx context.Context, report *cluster.BundleReport) (diff
 		}
 		differs = append(differs, fmt.Sprintf("%s %s is in the clone, but not on branch %s", what, id, report.Branch))
 	}
-	// What was accepted before the history was rewritten, by the word of root, is
-	// on the branch no longer.
+	// A reanchor switches the cluster to a rewritten history. Commits accepted before the last
+	// reanchor may no longer be on the branch, so skip them.
 	after := 0
 	for i, claim := range report.Claims {
 		if claim.Reanchored {
@@ -110,8 +110,8 @@ func (c *clone) compare(ctx context.Context, report *cluster.BundleReport) (diff
 	return differs, warnings
 }
 
-// verifyClone is `audit verify --repo`: it adds to a verified report what a
-// clone says of it.
+// verifyClone implements "audit verify --repo". It compares a verified report with the clone in
+// dir, adds warnings to the report, and returns an error for any mismatch.
 func verifyClone(ctx context.Context, report *cluster.BundleReport, dir string) error {
 	c, err := readClone(ctx, dir, report.Branch)
 	if err != nil {

@@ -51,8 +51,9 @@ func withRestoreLines(volumes []cluster.BackupStatus) []cluster.BackupStatus {
 	return volumes
 }
 
-// restoreLine returns the compose line, or for the cluster's state the command, that restores exactly
-// one backup. It names the second, because another backup may yet appear in the same minute.
+// restoreLine returns the compose line that restores exactly one backup. For a backup of the
+// cluster's state it returns a command instead. The time includes seconds, because another backup
+// may still start in the same minute.
 func restoreLine(b *cluster.BackupStatus, at time.Time, clusterID string) string {
 	layout := secondFormat
 	if slices.ContainsFunc(b.Entries, func(e cluster.BackupEntryStatus) bool { return e.At.Unix() == at.Unix() && !e.At.Equal(at) }) {
@@ -73,8 +74,8 @@ func restoreLine(b *cluster.BackupStatus, at time.Time, clusterID string) string
 // secondFormat is rpc.MinuteFormat with seconds.
 const secondFormat = rpc.MinuteFormat + ":05"
 
-// parseBefore converts the value of --before to RestoreRequest.Before, which is the start of the
-// last 60 seconds in which the backup may have started.
+// parseBefore converts the value of --before to RestoreRequest.Before. That field is the start of a
+// one-minute window, and selects the newest backup that started before the window ends.
 func parseBefore(text string) (time.Time, error) {
 	at, err := time.Parse(secondFormat, text)
 	switch {

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// initFlags are those of `jaco bootstrap init`.
+// initFlags holds the flags of "jaco bootstrap init".
 type initFlags struct {
 	name    string
 	repo    string
@@ -84,7 +84,7 @@ func newInit(global *globals) *cobra.Command {
 	return cmd
 }
 
-// request checks the flags against each other and reads the files they name.
+// request validates the flags, reads the files that they name, and returns the init request.
 func (f *initFlags) request() (*rpc.InitRequest, error) {
 	switch {
 	case f.repo == "" && len(f.signers) == 0:
@@ -123,7 +123,7 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	return request, err
 }
 
-// verifyOptions parses the anchor, which may be empty.
+// verifyOptions returns the options for verifying a bundle against anchor, which may be empty.
 func verifyOptions(anchor string) (cluster.BundleOptions, error) {
 	options := cluster.BundleOptions{Digest: cluster.ContentDigest}
 	if anchor == "" {

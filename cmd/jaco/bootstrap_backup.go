@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// newBackup returns the command that groups the tools for backups.
+// newBackup returns the command group "bootstrap backup".
 func newBackup(global *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",

@@ -49,7 +49,7 @@ func newCheck() *cobra.Command {
 			return nil
 		},
 	}
-	// These hide the global flags of the same names, which are for readers.
+	// --server and --token-file shadow the global flags for remote read access.
 	cmd.Flags().StringVar(&server, "server", "", "HOST:PORT of a member that this node is to join by")
 	cmd.Flags().StringVar(&tokenFile, "token-file", "", "with --server: the file that holds a join token, or - for standard input; it is not used up")
 	cmd.Flags().StringVar(&config, "config", "", "jacod's configuration file; the default is /etc/jaco/jacod.yaml")
@@ -57,11 +57,11 @@ func newCheck() *cobra.Command {
 	return cmd
 }
 
-// errSaid is an error that has been printed.
+// errSaid means that the error was already printed, so run only sets the exit code.
 var errSaid = errors.New("")
 
-// findJacod finds the daemon's program, which knows what a node needs: beside this one,
-// or on the path.
+// findJacod returns the path of the jacod binary, which implements the checks. It searches the
+// directory of this executable first, then PATH.
 func findJacod() (string, error) {
 	if own, err := os.Executable(); err == nil {
 		beside := filepath.Join(filepath.Dir(own), "jacod")

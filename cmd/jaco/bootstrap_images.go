@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/gitsync/images"
 )
 
-// imagesFlags are those of `jaco bootstrap images`.
+// imagesFlags holds the flags of "jaco bootstrap images".
 type imagesFlags struct {
 	repo       string
 	branch     string
@@ -71,7 +71,7 @@ func (f *imagesFlags) check() error {
 	return nil
 }
 
-// run looks for newer images, with a copy of the repository that is removed in the end.
+// run checks for newer images and pushes the updates, using a temporary mirror of the repository.
 func (f *imagesFlags) run(ctx context.Context) (report *images.Report, err error) {
 	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun}
 	who, err := mail.ParseAddress(f.author)
@@ -113,7 +113,7 @@ func (f *imagesFlags) run(ctx context.Context) (report *images.Report, err error
 	return updater.Run(ctx)
 }
 
-// print says what was found and done. Its error lists what could not be looked for.
+// print prints the report. It returns an error that lists the images that could not be checked.
 func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 	if len(report.Changes) > 0 {
 		t := newTable(out, "DEPLOYMENT", "IMAGE", "FROM", "TO")
@@ -150,7 +150,7 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 	return fmt.Errorf("no newer version could be looked for:%s", text.String())
 }
 
-// shortTag leaves out most of a digest.
+// shortTag abbreviates the digest in an image tag. It returns "-" for an empty value.
 func shortTag(value string) string {
 	tag, digest, found := strings.Cut(value, "@sha256:")
 	switch {

@@ -14,8 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// withClient runs fn with a connection to the local daemon, or with --server to
-// a node from afar.
+// withClient calls fn with a client for the local daemon, or for the remote node given by --server.
 func withClient(global *globals, fn func(*rpc.Client) error) (err error) {
 	client, err := global.dial()
 	if err != nil {
@@ -25,7 +24,8 @@ func withClient(global *globals, fn func(*rpc.Client) error) (err error) {
 	return fn(client)
 }
 
-// withLocal is withClient for what only the local daemon does.
+// withLocal is like withClient but rejects --server. It is for commands that only the local daemon
+// accepts.
 func withLocal(global *globals, fn func(*rpc.Client) error) error {
 	if global.server != "" {
 		return usagef("this is for the local node alone, over its socket: leave --server, and run it on the node")
@@ -60,7 +60,8 @@ func (g *globals) dial() (*rpc.Client, error) {
 	return rpc.DialServer(g.server, token, time.Now)
 }
 
-// parseHash reads 64 hexadecimal digits; nil for none.
+// parseHash parses --ca-hash: 64 hexadecimal digits with an optional "sha256:" prefix. It returns
+// nil for "".
 func parseHash(text string) (*[32]byte, error) {
 	if text == "" {
 		return nil, nil
@@ -73,11 +74,11 @@ func parseHash(text string) (*[32]byte, error) {
 	return &hash, nil
 }
 
-// maxTokenFile bounds what is read of a token's file; a token has one line.
+// maxTokenFile limits how many bytes of a token file are read. A token is a single line.
 const maxTokenFile = 4 << 10
 
-// readToken reads a token of the kind from a file, or a line of standard input
-// for "-": what is pasted there ends with one.
+// readToken reads a token of the given kind from a file. If path is "-", it reads one line from
+// stdin, so that a pasted token needs no end-of-file.
 func readToken(path string, stdin io.Reader, kind cluster.TokenKind) (rpc.Token, error) {
 	var text []byte
 	var err error

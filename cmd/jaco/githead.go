@@ -14,14 +14,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// errNoHead is returned where git has no last commit to read.
+// errNoHead means that git cannot resolve HEAD for a directory.
 var errNoHead = errors.New("no git repository with a commit")
 
-// head reads the last commit of a working tree by way of the git command. The
-// objects are checked against their ids by whoever reads them.
+// head reads the git objects of a working tree's repository through "git cat-file". It does not
+// check objects against their hashes; its callers do.
 type head struct {
 	commit signing.Hash
-	tree   signing.Hash // of the directory, which may be below the repository's top
+	tree   signing.Hash // the directory's tree, which may be a subtree of the commit
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	out    *bufio.Reader
@@ -29,8 +29,8 @@ type head struct {
 
 var _ signing.Source = (*head)(nil)
 
-// openHead finds the last commit of the repository that a directory is in. The
-// error wraps errNoHead when there is none, or no git.
+// openHead opens the HEAD commit of the repository that contains dir. It returns errNoHead if git
+// is not installed, or if there is no commit that contains dir.
 func openHead(ctx context.Context, dir string) (*head, error) {
 	h := &head{}
 	for _, want := range []struct {
@@ -58,7 +58,7 @@ func openHead(ctx context.Context, dir string) (*head, error) {
 	return h, nil
 }
 
-// gitHash runs a git command that prints one id.
+// gitHash runs a git command in dir and parses its output as one object ID.
 func gitHash(ctx context.Context, dir string, args ...string) (signing.Hash, error) {
 	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir}, args...)...).Output()
 	if err != nil {
@@ -67,7 +67,7 @@ func gitHash(ctx context.Context, dir string, args ...string) (signing.Hash, err
 	return signing.ParseHash(strings.TrimSpace(string(out)))
 }
 
-// Close ends git.
+// Close stops the git process and waits for it to exit.
 func (h *head) Close() error {
 	return errors.Join(h.in.Close(), h.cmd.Wait())
 }
@@ -89,7 +89,7 @@ func (h *head) Object(id signing.Hash) (signing.Object, error) {
 	if err != nil || size < 0 || size > desired.MaxTotalBytes {
 		return signing.Object{}, fmt.Errorf("object %s of %s bytes: more than the limit of %d", id.Short(), words[2], desired.MaxTotalBytes)
 	}
-	data := make([]byte, size+1) // and a line end
+	data := make([]byte, size+1) // git appends a newline
 	if _, err := io.ReadFull(h.out, data); err != nil {
 		return signing.Object{}, fmt.Errorf("git does not give %s: %w", id.Short(), err)
 	}

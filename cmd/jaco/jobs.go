@@ -12,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// newJobs is the part for jobs.
+// newJobs returns the command "status jobs".
 func newJobs(global *globals, flags *statusFlags) *cobra.Command {
 	return newLaterPart(global, flags, "jobs", "The jobs: their last runs, and when the next one is due", renderJobs,
 		func(s *cluster.Status) any { return s.Jobs })
 }
 
-// renderJobs prints each job with its runs, the newest first.
+// renderJobs prints each job with its runs, newest first.
 func renderJobs(out io.Writer, status *cluster.Status, wide bool) error {
 	if len(status.Jobs) == 0 {
 		_, err := fmt.Fprintln(out, "No job: a compose file has them under `jobs`, or with deploy.mode: replicated-job (docs/jobs.md).")
@@ -57,7 +57,7 @@ func renderJobs(out io.Writer, status *cluster.Status, wide bool) error {
 	return t.flush()
 }
 
-// askedText says who asked for a run, and by which tag; "" when nobody did.
+// askedText returns the signer and the tag that requested a run, or "" if q is nil.
 func askedText(q *cluster.RunRequestStatus) string {
 	if q == nil {
 		return ""
@@ -65,7 +65,7 @@ func askedText(q *cluster.RunRequestStatus) string {
 	return q.Signer + ": " + q.Tag
 }
 
-// tookText is how long a run took, "" before its end.
+// tookText returns the duration of a run, or "" unless it has started and ended.
 func tookText(r *cluster.RunStatus) string {
 	if r.StartedAt == nil || r.EndedAt == nil {
 		return ""
@@ -73,7 +73,7 @@ func tookText(r *cluster.RunStatus) string {
 	return max(0, r.EndedAt.Sub(*r.StartedAt)).Round(time.Second).String()
 }
 
-// renderSchedules prints below the deployments which jobs wait for their time.
+// renderSchedules prints the next and the last run of each scheduled job for the status overview.
 func renderSchedules(out io.Writer, jobs []cluster.JobStatus) {
 	begin := "\n"
 	for i := range jobs {

@@ -46,18 +46,18 @@ func newLogs(global *globals, status *statusFlags) *cobra.Command {
 	return cmd
 }
 
-// jsonLine is a log line with --output json, an object a line.
+// jsonLine is a log line in JSON or YAML output. Each is printed on its own line.
 type jsonLine struct {
 	Time    time.Time `json:"time"`
 	Service string    `json:"service"`
 	Slot    int       `json:"slot"`
 	Replica string    `json:"replica"`
-	Stream  string    `json:"stream"` // stdout | stderr
+	Stream  string    `json:"stream"` // "stdout" or "stderr"
 	Text    string    `json:"text"`
 }
 
-// printLine writes what a container wrote to out, or to errors as the container did, and what is
-// missing always to errors.
+// printLine prints a log line. In text formats, a container's stdout goes to out and its stderr to
+// errors. In JSON and YAML, both go to out. Notices about missing logs always go to errors.
 func printLine(out, errors io.Writer, line *rpc.LogLine, output string) error {
 	stream := "stdout"
 	if line.Stderr {
@@ -70,7 +70,7 @@ func printLine(out, errors io.Writer, line *rpc.LogLine, output string) error {
 	case line.Notice:
 		_, err := fmt.Fprintf(errors, "jaco: %s.%d: %s\n", line.Service, line.Slot, line.Text)
 		return err
-	case output == "json" || output == "yaml": // each line is a document of both
+	case output == "json" || output == "yaml": // a line of JSON is also a YAML document
 		data, err := json.Marshal(jsonLine{line.Time, line.Service, line.Slot, line.Replica, stream, string(bytes.ToValidUTF8(line.Text, []byte("\uFFFD")))})
 		if err != nil {
 			return fmt.Errorf("encode output: %w", err)

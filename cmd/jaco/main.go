@@ -1,5 +1,5 @@
-// Command jaco reads a cluster's status, proves its history, and bootstraps
-// it. Nothing else: a cluster is changed by a signed commit alone.
+// Command jaco shows a cluster's status, verifies its audit log, and bootstraps it. It cannot
+// deploy anything, because only a signed commit changes the desired state.
 package main
 
 import (
@@ -19,10 +19,10 @@ import (
 	buildversion "github.com/jaco-sh/jaco/cmd/version"
 )
 
-// version is set by the linker, else by main from what the go command recorded.
+// version is set by the linker. Otherwise main derives it from the Go build information.
 var version = buildversion.Unknown
 
-// The exit codes of docs/cli.md.
+// Exit codes, as documented in docs/cli.md.
 const (
 	exitError        = 1
 	exitUsage        = 2
@@ -31,7 +31,7 @@ const (
 	exitRevoked      = 5
 )
 
-// statusError is an error with an exit code of its own.
+// statusError is an error with a specific exit code.
 type statusError struct {
 	code int
 	err  error
@@ -40,10 +40,10 @@ type statusError struct {
 func (e *statusError) Error() string { return e.err.Error() }
 func (e *statusError) Unwrap() error { return e.err }
 
-// globals are the flags that every command has.
+// globals holds the flags that all commands share.
 type globals struct {
 	socket string
-	// The three of a reader from afar.
+	// Flags for remote read access.
 	server    string
 	tokenFile string
 	caHash    string
@@ -104,7 +104,7 @@ func newRoot() *cobra.Command {
 	return root
 }
 
-// usageArgs makes wrong positional arguments end with the usage exit code.
+// usageArgs wraps an argument validator so that its errors exit with exitUsage.
 func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
@@ -114,7 +114,7 @@ func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// usagef is a wrong use of a flag or argument.
+// usagef returns an error for an invalid flag or argument, with exit code exitUsage.
 func usagef(format string, args ...any) error {
 	return &statusError{exitUsage, fmt.Errorf(format, args...)}
 }

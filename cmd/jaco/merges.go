@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// mergesFlags say how changes get onto the branch of a repository that init makes.
+// mergesFlags holds the flags that select the merge workflow of a repository that init creates.
 type mergesFlags struct {
 	merges   string
 	forgeKey string
@@ -28,7 +28,7 @@ func (f *mergesFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.forgeKey, "forge-key", "", "with --merges merge-button: the file with the forge's public key (docs/forges.md says where it is)")
 }
 
-// waysToMerge are what the question offers, the default first.
+// waysToMerge lists the choices of the interactive prompt. The first is the default.
 var waysToMerge = []struct {
 	merges rpc.Merges
 	text   string
@@ -38,7 +38,8 @@ var waysToMerge = []struct {
 	{rpc.MergeButton, "a forge's button makes merge commits of what people signed"},
 }
 
-// complete puts into the request what the flags say, or the person at the terminal.
+// complete sets the merge workflow in request. If neither flag was given and jaco runs in a
+// terminal, it prompts the user.
 func (f *mergesFlags) complete(cmd *cobra.Command, request *rpc.InitRequest) error {
 	if *f == (mergesFlags{}) && isTerminal(cmd.OutOrStdout()) && isTerminal(cmd.InOrStdin()) {
 		merges, err := askMerges(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
@@ -50,11 +51,11 @@ func (f *mergesFlags) complete(cmd *cobra.Command, request *rpc.InitRequest) err
 	return f.request(request)
 }
 
-// request checks the flags and reads the key.
+// request validates the flags, reads the forge key, and stores both in into.
 func (f *mergesFlags) request(into *rpc.InitRequest) error {
 	into.Merges = rpc.Merges(f.merges)
 	if f.forgeKey != "" && f.merges == "" {
-		into.Merges = rpc.MergeButton // nothing else has such a key
+		into.Merges = rpc.MergeButton // only this workflow uses a forge key
 	}
 	switch button := into.Merges == rpc.MergeButton; {
 	case f.merges == "squash" || f.merges == "rebase":
@@ -77,7 +78,7 @@ func (f *mergesFlags) request(into *rpc.InitRequest) error {
 	return nil
 }
 
-// askMerges asks until it gets an answer that it knows.
+// askMerges prompts for the merge workflow until it gets a valid answer.
 func askMerges(ctx context.Context, in io.Reader, out io.Writer) (rpc.Merges, error) {
 	fmt.Fprintln(out, "How do changes get onto the branch?")
 	for i, way := range waysToMerge {
@@ -100,14 +101,14 @@ func askMerges(ctx context.Context, in io.Reader, out io.Writer) (rpc.Merges, er
 	}
 }
 
-// readLine reads what a person types, without the space around it.
+// readLine reads one line and trims the surrounding whitespace. It returns early if ctx is done.
 func readLine(ctx context.Context, lines *bufio.Reader) (string, error) {
 	type answer struct {
 		line string
 		err  error
 	}
 	read := make(chan answer, 1)
-	go func() { // a terminal cannot be read with a context; after Ctrl-C the program ends
+	go func() { // the read cannot be canceled; after Ctrl-C it blocks until the process exits
 		line, err := lines.ReadString('\n')
 		read <- answer{strings.TrimSpace(line), err}
 	}()
@@ -119,7 +120,7 @@ func readLine(ctx context.Context, lines *bufio.Reader) (string, error) {
 	}
 }
 
-// mergesOf reads an answer: a number, a name, or nothing for the default.
+// mergesOf parses an answer to the prompt: a number, a workflow name, or "" for the default.
 func mergesOf(answer string) (rpc.Merges, bool) {
 	for i, way := range waysToMerge {
 		if answer == strconv.Itoa(i+1) || answer == string(way.merges) || answer == "" {

@@ -61,7 +61,8 @@ func newPlan(global *globals, flags *statusFlags) *cobra.Command {
 	return cmd
 }
 
-// refusedError ends the command with the exit code of docs/cli.md.
+// refusedError returns an error with exit code exitVerification if the plan has refusals, and nil
+// otherwise.
 func refusedError(plan *preview.Plan) error {
 	switch n := len(plan.Refused); {
 	case n == 0:
@@ -94,7 +95,8 @@ func planOnline(ctx context.Context, global *globals, files []preview.File) (pla
 	return plan, err
 }
 
-// planOffline judges by the last commit's policy where there is one.
+// planOffline computes a plan without a cluster. It uses the trust policy of HEAD, or the policy in
+// files if there is no commit.
 func planOffline(ctx context.Context, dir string, files []preview.File) (plan *preview.Plan, err error) {
 	tree, err := preview.NewTree(files)
 	if err != nil {
@@ -128,7 +130,7 @@ func planOffline(ctx context.Context, dir string, files []preview.File) (plan *p
 	return plan, err
 }
 
-// readTree reads the files below a directory that can have an effect.
+// readTree reads the files in dir that affect a cluster.
 func readTree(dir string) ([]preview.File, error) {
 	info, err := os.Stat(dir)
 	if err == nil && !info.IsDir() {
@@ -191,7 +193,7 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 	if info.Mode()&0o100 != 0 {
 		f.Mode = preview.Executable
 	}
-	// Not more than was counted, should the file grow meanwhile.
+	// Read no more than the size that was counted against the limits, in case the file grows.
 	if f.Data, err = readLimited(path, info.Size()); err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// judgeCommits adds to a plan what the nodes would say of the commits between the accepted
-// one and HEAD. A directory that is not the top of a repository has none to judge.
+// judgeCommits verifies the commits between the accepted commit and HEAD as the nodes would, and
+// adds any refusal or warning to plan. It does nothing unless dir is the root of a repository.
 func judgeCommits(ctx context.Context, dir string, plan *preview.Plan, now time.Time) (err error) {
 	head, err := openHead(ctx, dir)
 	if errors.Is(err, errNoHead) || plan.Against.IsZero() {
@@ -24,7 +24,7 @@ func judgeCommits(ctx context.Context, dir string, plan *preview.Plan, now time.
 	if top, err := gitHash(ctx, dir, "rev-parse", "HEAD^{tree}"); err != nil || top != head.tree {
 		return err
 	}
-	// A branch that was made earlier lacks what the cluster accepted since.
+	// Start at the merge base, because the branch may have forked before the accepted commit.
 	base, err := gitHash(ctx, dir, "merge-base", plan.Against.String(), "HEAD")
 	if err != nil {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the signatures of the commits were not judged: this clone does not connect HEAD with the accepted commit %s; fetch the whole branch (git fetch --unshallow, in CI: fetch-depth: 0)", plan.Against.Short()))
@@ -36,7 +36,8 @@ func judgeCommits(ctx context.Context, dir string, plan *preview.Plan, now time.
 		return nil
 	}
 	if trust.Version != plan.TrustVersion {
-		// Once merged they are judged by the policy in force, which may know other signers.
+		// After the merge, the nodes verify these commits with the current policy, which may list
+		// different signers.
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the signatures of the commits were not judged: this branch began at %s, under version %d of trust.yaml; merge what was accepted since into it",
 			base.Short(), trust.Version))
 		return nil
@@ -54,8 +55,9 @@ func judgeCommits(ctx context.Context, dir string, plan *preview.Plan, now time.
 	return nil
 }
 
-// judgeRange returns why a commit between a base and HEAD would be refused for itself, nil for
-// none, and the policy at the base. What a commit changes is judged by the plan.
+// judgeRange verifies the commits between base and HEAD. It returns the refusal, or nil, and the
+// trust policy at base. It reports only defects of a commit itself, such as a bad signature,
+// because the plan already checks the changed files.
 func judgeRange(ctx context.Context, dir string, head *head, base signing.Hash, now time.Time) (*signing.Refusal, *signing.Trust, error) {
 	tree, err := gitHash(ctx, dir, "rev-parse", base.String()+"^{tree}")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// recoverWord is what a person types who has read what is lost.
+// recoverWord is the word that the user must type to confirm a recovery.
 const recoverWord = "recover"
 
 func newRecover(global *globals) *cobra.Command {
@@ -58,7 +58,7 @@ func newRecover(global *globals) *cobra.Command {
 	return cmd
 }
 
-// confirm has a person type a word who has read what follows.
+// confirm prompts the user to type word, and returns an error for any other answer.
 func confirm(cmd *cobra.Command, word string) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "Type %s to go on: ", word)

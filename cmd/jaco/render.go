@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// splitTarget reads DEPLOYMENT or DEPLOYMENT/SERVICE.
+// splitTarget parses an argument of the form DEPLOYMENT or DEPLOYMENT/SERVICE.
 func splitTarget(argument string) (deployment, service string, err error) {
 	deployment, service, found := strings.Cut(argument, "/")
 	if deployment == "" || (found && service == "") || strings.Contains(service, "/") {
@@ -18,7 +18,7 @@ func splitTarget(argument string) (deployment, service string, err error) {
 	return deployment, service, nil
 }
 
-// renderStatus prints the overview.
+// renderStatus prints the overview of "jaco status".
 func renderStatus(out io.Writer, status *cluster.Status, wide bool) error {
 	c := status.Cluster
 	leader := c.Leader
@@ -55,7 +55,7 @@ func renderStatus(out io.Writer, status *cluster.Status, wide bool) error {
 		return err
 	}
 	for _, o := range status.Sync.Outdated {
-		if o.Deployment != signing.ClusterUnit { // cluster.yaml is among the warnings
+		if o.Deployment != signing.ClusterUnit { // the warnings already cover cluster.yaml
 			renderOutdated(out, o)
 		}
 	}
@@ -65,7 +65,8 @@ func renderStatus(out io.Writer, status *cluster.Status, wide bool) error {
 	return nil
 }
 
-// renderWarnings prints what endangers the cluster, whole: it is what to act on.
+// renderWarnings prints the cluster's warnings. They are never truncated, because the user must act
+// on them.
 func renderWarnings(out io.Writer, c *cluster.ClusterStatus) {
 	for _, w := range c.Warnings {
 		fmt.Fprintf(out, "Warning  %s\n", w)
@@ -83,7 +84,8 @@ func renderSyncLine(out io.Writer, s *cluster.SyncStatus) {
 	fmt.Fprintln(out)
 }
 
-// renderSync prints the repository's state with the way out of each refusal.
+// renderSync prints the repository's sync state, including pending changes and the advice for each
+// refusal.
 func renderSync(out io.Writer, status *cluster.Status, _ bool) error {
 	s := &status.Sync
 	renderSyncLine(out, s)
@@ -130,7 +132,7 @@ func renderOutdated(out io.Writer, o cluster.OutdatedStatus) {
 	renderCommand(out, o.Command)
 }
 
-// renderCommand prints a command, if there is one, on a line of its own.
+// renderCommand prints command on an indented line, unless it is empty.
 func renderCommand(out io.Writer, command string) {
 	if command != "" {
 		fmt.Fprintf(out, "  %s\n", command)
@@ -168,7 +170,8 @@ func renderDeployment(out io.Writer, d *cluster.DeploymentState, service string,
 	return nil
 }
 
-// replicaReason says also how often a replica was started again, and why the last time.
+// replicaReason returns a replica's reason, followed by its restart count and the cause of the last
+// restart, if any.
 func replicaReason(r cluster.ReplicaStatus) string {
 	if r.Restarts == nil {
 		return r.Reason
@@ -217,7 +220,7 @@ func phaseCell(p cluster.Phase) cell {
 	return cell{string(p), yellow}
 }
 
-// replicaCount is "healthy/desired" over all services.
+// replicaCount returns "healthy/desired", summed over all services.
 func replicaCount(services []cluster.ServiceStatus) string {
 	healthy, desired := 0, 0
 	for _, s := range services {
@@ -227,7 +230,8 @@ func replicaCount(services []cluster.ServiceStatus) string {
 	return fmt.Sprintf("%d/%d", healthy, desired)
 }
 
-// reasonCell keeps a reason on one line, and within 60 characters unless wide.
+// reasonCell returns a cell with the first line of reason. Unless wide is set, it truncates the
+// line to fit in 60 characters.
 func reasonCell(reason string, wide bool) cell {
 	line, _, more := strings.Cut(strings.TrimSpace(reason), "\n")
 	if !wide && len([]rune(line)) > 60 {

@@ -9,11 +9,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// mostIgnored is how many ignored fields of a deployment the overview names.
+// mostIgnored is how many ignored fields the overview lists per deployment.
 const mostIgnored = 3
 
-// renderIgnored prints the fields that have no effect: of a service its own, and without
-// wide the first few of each deployment.
+// renderIgnored prints the fields that JACO ignores. If service is set, it prints only that
+// service's fields. Unless wide is set, it prints at most mostIgnored per deployment.
 func renderIgnored(out io.Writer, deployments []cluster.DeploymentState, service string, wide bool) {
 	begin := "\n"
 	for i := range deployments {
@@ -32,7 +32,7 @@ func renderIgnored(out io.Writer, deployments []cluster.DeploymentState, service
 	}
 }
 
-// ignoredLine is "FILE:LINE: FIELD: why".
+// ignoredLine formats an ignored field as "FILE:LINE: FIELD: MESSAGE".
 func ignoredLine(file string, line int, field, message string) string {
 	if line > 0 {
 		file += ":" + strconv.Itoa(line)

@@ -10,9 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// renderNodes prints the nodes below what endangers the cluster. The wide form
-// has what is of use when something is wrong. A reason says what to do, and is
-// therefore never cut; it comes last, so that only its own line gets long.
+// renderNodes prints the cluster's warnings and the node table. With wide, it adds troubleshooting
+// columns and the peer table. Reasons contain advice, so they are not cut to a width. They are the
+// last column, so a long reason does not widen other rows.
 func renderNodes(out io.Writer, status *cluster.Status, wide bool) error {
 	renderWarnings(out, &status.Cluster)
 	if len(status.Cluster.Warnings) > 0 {
@@ -41,7 +41,7 @@ func renderNodes(out io.Writer, status *cluster.Status, wide bool) error {
 	return renderPeers(out, status)
 }
 
-// availability says of a node that is to be drained when it is.
+// availability returns a node's availability, or "drained" once its drain has finished.
 func availability(n *cluster.NodeStatus) string {
 	if n.Drain != nil && n.Drain.Done {
 		return "drained"
@@ -49,8 +49,8 @@ func availability(n *cluster.NodeStatus) string {
 	return n.Availability
 }
 
-// renderPeers prints what each node found of its connections to the others, as
-// far as that is known.
+// renderPeers prints each node's connections to its peers. It prints nothing if no node has
+// reported any.
 func renderPeers(out io.Writer, status *cluster.Status) error {
 	t := newTable(out, "NODE", "PEER", "WIREGUARD", "HANDSHAKE", "RTT", "MTU", "REASON")
 	for i := range status.Nodes {
@@ -66,8 +66,8 @@ func renderPeers(out io.Writer, status *cluster.Status) error {
 	return t.flush()
 }
 
-// firewallCell is the generation of a node's rules, or that they do not hold; its
-// reason is in the node's.
+// firewallCell shows the generation of a node's firewall rules, or "not ready". The node's reason
+// column gives the cause.
 func firewallCell(f *cluster.FirewallStatus) cell {
 	switch {
 	case f == nil:
@@ -78,7 +78,7 @@ func firewallCell(f *cluster.FirewallStatus) cell {
 	return cell{fmt.Sprintf("ready, %d", f.Generation), green}
 }
 
-// handshake is how long ago one was.
+// handshake formats the age of a WireGuard handshake, given in seconds. A negative age means never.
 func handshake(age float64) string {
 	if age < 0 {
 		return "never"
@@ -86,7 +86,8 @@ func handshake(age float64) string {
 	return (time.Duration(age) * time.Second).String() + " ago"
 }
 
-// roundTrip is "" where there was no answer.
+// roundTrip formats a round-trip time. It returns "" for 0, which means that the peer did not
+// respond.
 func roundTrip(ms float64) string {
 	if ms == 0 {
 		return ""
@@ -94,7 +95,7 @@ func roundTrip(ms float64) string {
 	return fmt.Sprintf("%.2f ms", ms)
 }
 
-// mtu is "" where no packet came through.
+// mtu formats a measured MTU. It returns "" for 0, which means that no probe got through.
 func mtu(bytes int) string {
 	if bytes == 0 {
 		return ""
@@ -113,7 +114,7 @@ func nodeCell(s cluster.NodeState) cell {
 	}
 }
 
-// lag is "" where it is not known.
+// lag formats a node's lag in raft entries, or returns "" if it is unknown.
 func lag(entries *uint64) string {
 	if entries == nil {
 		return ""
@@ -121,8 +122,8 @@ func lag(entries *uint64) string {
 	return fmt.Sprint(*entries)
 }
 
-// seconds is a number of seconds as people write it, with a sign before a
-// positive one; "" where it is not known.
+// seconds formats s as a duration, and prefixes a positive value with plus. It returns "" if s is
+// nil.
 func seconds(s *float64, plus string) string {
 	if s == nil {
 		return ""
@@ -134,7 +135,7 @@ func seconds(s *float64, plus string) string {
 	return plus + d.String()
 }
 
-// pressure shows what of the two is known.
+// pressure formats a node's CPU and memory pressure, omitting unknown values.
 func pressure(n *cluster.NodeStatus) string {
 	var parts []string
 	for _, p := range []struct {

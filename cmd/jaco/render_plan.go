@@ -10,8 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
-// renderPlan prints what would be refused first, then who must sign, then what
-// changes.
+// renderPlan prints a plan's refusals, then the required signatures, then the changes.
 func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	fmt.Fprintln(out, planTitle(p))
 	for _, w := range p.Warnings {
@@ -53,7 +52,7 @@ func planTitle(p *preview.Plan) string {
 
 func refusalLine(r preview.Refusal) string {
 	if strings.HasPrefix(r.Message, r.File) {
-		return r.Message // it names its place itself
+		return r.Message // the message already starts with the location
 	}
 	var b strings.Builder
 	b.WriteString(r.File)
@@ -68,7 +67,7 @@ func refusalLine(r preview.Refusal) string {
 	return b.String()
 }
 
-// renderUnits prints one line for each rule that a unit's files fall under.
+// renderUnits prints one line for each trust policy rule that applies to a unit's files.
 func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	if len(p.Units) == 0 {
 		return nil
@@ -109,7 +108,7 @@ func renderChanges(out io.Writer, p *preview.Plan, _ bool) error {
 	return t.flush()
 }
 
-// renderIgnoredFields prints what of the changed deployments has no effect.
+// renderIgnoredFields prints the fields that JACO ignores in the changed deployments.
 func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 	begin := "\nIgnored:\n"
 	for _, d := range p.Deployments {
@@ -123,8 +122,8 @@ func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 	return nil
 }
 
-// renderReplicaChanges prints how many replicas of each service come and go;
-// wide, each of them with its nodes.
+// renderReplicaChanges prints how many replicas of each service are created, replaced, moved and
+// removed. With wide, it lists each replica and its nodes instead.
 func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	if p.Offline {
 		return nil
@@ -155,7 +154,7 @@ func renderReplicaChanges(out io.Writer, p *preview.Plan, wide bool) error {
 	return t.flush()
 }
 
-// nodesOf names the nodes that the changes of a service touch.
+// nodesOf returns the sorted names of the nodes that a service's replica changes affect.
 func nodesOf(p *preview.Plan, deployment, service string) []string {
 	var nodes []string
 	for _, r := range p.Replicas {

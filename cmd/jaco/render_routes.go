@@ -8,8 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// renderRoutes prints the routes of the accepted revisions. The wide form has each
-// domain's certificate setting.
+// renderRoutes prints the routes of the accepted revisions. With wide, it adds the TLS setting.
 func renderRoutes(out io.Writer, status *cluster.Status, wide bool) error {
 	if len(status.Routes) == 0 {
 		_, err := fmt.Fprintln(out, "No route: a deployment's jaco.yaml makes some (docs/compose.md).")
@@ -32,7 +31,7 @@ func renderRoutes(out io.Writer, status *cluster.Status, wide bool) error {
 	return t.flush()
 }
 
-// routeName is where a route is reached from outside.
+// routeName returns a route's URL, or its listen address if it has no domain.
 func routeName(r *cluster.RouteStatus) string {
 	if r.Domain == "" {
 		return r.Listen
@@ -44,7 +43,7 @@ func routeName(r *cluster.RouteStatus) string {
 	return scheme + strings.TrimSuffix(r.Domain+r.Path, "/")
 }
 
-// routeCell says whether something answers.
+// routeCell returns the cell for a route's READY column.
 func routeCell(ready bool) cell {
 	if ready {
 		return cell{"yes", green}

@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// renderVolumes prints the recorded volumes. A reason says what to do, and is never cut.
+// renderVolumes prints the volumes that the cluster has recorded. Reasons contain advice, so they
+// are not cut to a width.
 func renderVolumes(out io.Writer, status *cluster.Status, _ bool) error {
 	if len(status.Volumes) == 0 {
 		_, err := fmt.Fprintln(out, "No volume: no node has one that this cluster knows (docs/data.md).")
@@ -28,9 +29,8 @@ func renderVolumes(out io.Writer, status *cluster.Status, _ bool) error {
 	return t.flush()
 }
 
-// volumeOwner is what the repository calls the volume: that of a deployment by its
-// declared name, one that no file names by its slot and path, "" for one that JACO
-// did not make.
+// volumeOwner returns "DEPLOYMENT/NAME" for a named volume, "DEPLOYMENT/SERVICE.SLOT:PATH" for an
+// anonymous volume, and "" for a volume that JACO did not create.
 func volumeOwner(v *cluster.VolumeStatus) string {
 	switch {
 	case v.Deployment == "":
@@ -63,7 +63,7 @@ func volumeCell(v *cluster.VolumeStatus) cell {
 	return cell{string(v.State), green}
 }
 
-// timeText is "" where no time is known.
+// timeText formats a time in UTC. It returns "" for a nil or zero time.
 func timeText(at *time.Time) string {
 	if at == nil || at.IsZero() {
 		return ""
@@ -71,7 +71,7 @@ func timeText(at *time.Time) string {
 	return at.UTC().Format(time.DateTime)
 }
 
-// sizeText is "" where the size is not known.
+// sizeText formats a size in bytes. It returns "" for nil.
 func sizeText(bytes *int64) string {
 	if bytes == nil {
 		return ""
@@ -79,7 +79,8 @@ func sizeText(bytes *int64) string {
 	return cluster.SizeText(*bytes)
 }
 
-// renderNotes prints what to know of services that are as they were asked for.
+// renderNotes prints the services' notes, which are informational and do not indicate a failure. If
+// service is set, it prints only that service's note.
 func renderNotes(out io.Writer, deployments []cluster.DeploymentState, service string) {
 	begin := "\n"
 	for i := range deployments {

@@ -9,7 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// accessFlags name the files with which a repository is fetched.
+// accessFlags holds the paths of the credentials and host keys for fetching a repository.
 type accessFlags struct {
 	sshKey     string
 	tokenFile  string

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// restoreWord is what a person types who has read what was found.
+	// restoreWord is the word that the user must type to confirm a restore.
 	restoreWord = "restore"
-	// maxTargetFile is far above any target with its keys.
+	// maxTargetFile limits the size of the --target file. It is far larger than any backup target
+	// with its keys.
 	maxTargetFile = 64 << 10
 )
 
@@ -74,7 +75,8 @@ func printLines(cmd *cobra.Command, lines []string) {
 	}
 }
 
-// readTarget reads the target's file, which nobody sees on a command line.
+// readTarget reads a backup target's definition from a file, or from stdin if path is "-". The
+// definition contains secrets, so it must not appear on the command line.
 func readTarget(path string, stdin io.Reader) ([]byte, error) {
 	if path == "" {
 		return nil, usagef("say where the backup is: --target FILE, with an entry of backup.targets and its secrets in clear (docs/disaster.md)")

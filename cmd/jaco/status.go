@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// statusFlags are those of `jaco status`.
+// statusFlags holds the flags of "jaco status".
 type statusFlags struct {
 	output   string
 	watch    bool
@@ -60,7 +60,7 @@ func newStatus(global *globals) *cobra.Command {
 	return cmd
 }
 
-// addTo adds the flags that are about deployments.
+// addTo registers the flags that apply to the status of deployments.
 func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&f.watch, "watch", "w", false, "redraw at every change")
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "ask the remote once, then wait until its head is converged, refused or failed")
@@ -69,7 +69,8 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "end with 3 unless everything shown is synced and healthy")
 }
 
-// target is what the positional argument selects; both empty: everything.
+// target is the deployment or service that the positional argument selects. The zero value selects
+// everything.
 type target struct {
 	deployment string
 	service    string
@@ -83,7 +84,7 @@ func parseTarget(args []string) (target, error) {
 	return target{deployment, service}, err
 }
 
-// statusOf is the command for deployments.
+// statusOf connects to the daemon and runs "jaco status" for t.
 func statusOf(cmd *cobra.Command, global *globals, t target, flags statusFlags) error {
 	return withClient(global, func(client *rpc.Client) error {
 		return runStatus(cmd.Context(), client, t, flags, cmd.OutOrStdout())
@@ -139,7 +140,8 @@ func showStatus(status *cluster.Status, t target, output string, out io.Writer) 
 	return renderStatus(out, status, output == "wide")
 }
 
-// selectTarget cuts the status down to one deployment, and to one service.
+// selectTarget returns a copy of the deployment that t names. If t names a service, the copy
+// contains only that service.
 func selectTarget(status *cluster.Status, t target) (*cluster.DeploymentState, error) {
 	for i := range status.Deployments {
 		d := status.Deployments[i]
@@ -193,8 +195,8 @@ func checkOutput(format string) error {
 	return usagef("--output %s: want table, wide, json or yaml", format)
 }
 
-// encodeOutput writes value as JSON or YAML and reports whether the format is
-// one of the two. YAML has the same keys in the same order as JSON.
+// encodeOutput writes value if format is "json" or "yaml", and reports whether it is one of those.
+// The YAML has the same keys in the same order as the JSON.
 func encodeOutput(out io.Writer, format string, value any) (bool, error) {
 	if format != "json" && format != "yaml" {
 		return false, nil
@@ -214,8 +216,8 @@ func encodeOutput(out io.Writer, format string, value any) (bool, error) {
 	return true, err
 }
 
-// jsonToYAML re-writes a JSON document in YAML's block style; JSON is YAML, so
-// a node tree keeps keys, order and types.
+// jsonToYAML converts a JSON document to block-style YAML. JSON is valid YAML, so parsing it into a
+// node tree preserves keys, order and types.
 func jsonToYAML(data []byte) ([]byte, error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal(data, &document); err != nil {
@@ -232,7 +234,7 @@ func jsonToYAML(data []byte) ([]byte, error) {
 func setBlockStyle(node *yaml.Node) {
 	node.Style &^= yaml.FlowStyle
 	if node.Kind == yaml.ScalarNode {
-		node.Style &^= yaml.DoubleQuotedStyle // the encoder quotes where the type asks for it
+		node.Style &^= yaml.DoubleQuotedStyle // the encoder adds quotes where they are needed
 	}
 	for _, child := range node.Content {
 		setBlockStyle(child)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 )
 
-// colour is an ANSI foreground colour; plain is none.
+// colour is an ANSI code for a text colour or style.
 type colour string
 
 const (
@@ -28,16 +28,16 @@ type cell struct {
 	colour colour
 }
 
-// table prints rows in aligned columns. Widths are counted before colours are
-// added, which is why text/tabwriter does not do.
+// table prints rows in aligned columns. It does not use text/tabwriter, which would count colour
+// codes towards the column width.
 type table struct {
 	out     io.Writer
 	colours bool
 	rows    [][]cell
 }
 
-// newTable makes a table with a header; colours are used when out is a
-// terminal and NO_COLOR is not set (no-color.org).
+// newTable returns a table with the given header. It uses colours if out is a terminal and NO_COLOR
+// is unset or empty (see no-color.org).
 func newTable(out io.Writer, header ...string) *table {
 	t := &table{out: out, colours: isTerminal(out) && os.Getenv("NO_COLOR") == ""}
 	row := make([]cell, len(header))
@@ -82,15 +82,15 @@ func paint(text string, c colour, on bool) string {
 	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
 }
 
-// isTerminal reports whether an input or output of the program is one.
+// isTerminal reports whether stream is a file that refers to a terminal.
 func isTerminal(stream any) bool {
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
-// text is a cell without colour; an empty one shows a dash, so that a column
-// can be told from a missing value. Much of it was written by others, such as a path in
-// an image: what would control the terminal is shown as a mark.
+// text returns an uncoloured cell for s, or a grey dash if s is empty so that the columns stay
+// recognizable. It replaces control characters with U+FFFD, because s may be untrusted, such as a
+// path from an image, and must not control the terminal.
 func text(s string) cell {
 	if s == "" {
 		return cell{"-", grey}
@@ -103,7 +103,7 @@ func text(s string) cell {
 	}, s), plain}
 }
 
-// short shortens a commit hash or container id to 12 digits.
+// short abbreviates a commit hash or container ID to 12 digits.
 func short(id string) string {
 	if len(id) > 12 {
 		return id[:12]

@@ -115,7 +115,8 @@ func explainToken(out io.Writer, issued *rpc.IssuedToken, server string) {
 		"The cluster's authority, for --ca-hash: sha256:%x\n", issued.Token.ID, until, server, issued.Token.Authority)
 }
 
-// serverOf finds a node to ask: the leader, else any that is ready.
+// serverOf returns a node address for the printed example commands. It prefers the leader, then any
+// ready node, and falls back to a placeholder.
 func serverOf(ctx context.Context, client *rpc.Client) string {
 	server := "HOST:7000"
 	status, err := client.Status(ctx)
@@ -171,14 +172,14 @@ func newJoin(global *globals) *cobra.Command {
 			})
 		},
 	}
-	// These hide the global flags of the same names, which are for readers.
+	// --server and --token-file shadow the global flags for remote read access.
 	cmd.Flags().StringVar(&server, "server", "", "HOST:PORT of any member's control port")
 	cmd.Flags().StringVar(&file, "token-file", "", "the file that holds the token, or - for a line of standard input")
 	cmd.Flags().StringVar(&text, "token", "", "the token itself; every user of this machine sees it on the command line")
 	return cmd
 }
 
-// joinToken takes the token from wherever it was given.
+// joinToken returns the join token from --token-file or --token.
 func joinToken(text, file string, stdin io.Reader) (rpc.Token, error) {
 	if file != "" {
 		return readToken(file, stdin, cluster.TokenJoin)

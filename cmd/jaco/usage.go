@@ -22,7 +22,7 @@ func newUsage(global *globals, flags *statusFlags) *cobra.Command {
 			if err := checkOutput(flags.output); err != nil {
 				return err
 			}
-			if len(args) == 0 { // a deployment may have that name; see newLaterPart
+			if len(args) == 0 { // show the deployment named "usage"; see newLaterPart
 				return statusOf(cmd, global, target{deployment: "usage"}, *flags)
 			}
 			if flags.watch || flags.wait || flags.exitCode || flags.revision != "" {
@@ -52,7 +52,7 @@ func newUsage(global *globals, flags *statusFlags) *cobra.Command {
 	return cmd
 }
 
-// renderUsage prints a line for each replica and route that there is a figure of.
+// renderUsage prints one line for each replica and route that has usage data.
 func renderUsage(out io.Writer, usage *cluster.Usage, now time.Time) error {
 	if len(usage.Missing) > 0 {
 		fmt.Fprintf(out, "Without what these nodes know, which did not say it: %s\n", strings.Join(usage.Missing, ", "))
@@ -81,7 +81,8 @@ func renderUsage(out io.Writer, usage *cluster.Usage, now time.Time) error {
 	return t.flush()
 }
 
-// present is the last value of a series, or -1 when it ended some minutes ago.
+// present returns the last value of a per-minute series, or -1 if the series ended more than three
+// minutes ago.
 func present[V int64 | float64](series []V, start, now time.Time) V {
 	if now.Sub(start.Add(time.Duration(len(series))*time.Minute)) > 3*time.Minute {
 		return -1

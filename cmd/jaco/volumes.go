@@ -9,15 +9,16 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// newVolumes is the part for volumes.
+// newVolumes returns the command "status volumes".
 func newVolumes(global *globals, flags *statusFlags) *cobra.Command {
 	return newLaterPart(global, flags, "volumes", "The volumes on all nodes: whose they are, who uses them, and which nobody needs", renderVolumes,
 		func(s *cluster.Status) any { return s.Volumes })
 }
 
-// newLaterPart is a part whose name was free for deployments before there was such a part, and
-// still is: a deployment of that name is shown as ever, and the list below its table. The flags
-// that are about deployments are about that one.
+// newLaterPart returns a status subcommand whose name is not reserved, so a deployment may have the
+// same name. If such a deployment exists, tables show it above the subcommand's own output, and
+// JSON and YAML show only the deployment. --watch, --wait, --revision and --exit-code always refer
+// to that deployment.
 func newLaterPart(global *globals, flags *statusFlags, name, help string,
 	list func(io.Writer, *cluster.Status, bool) error, part func(*cluster.Status) any,
 ) *cobra.Command {

@@ -12,15 +12,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// refreshInterval is how often --wait --revision asks for a head that holds
-// the revision; the leader itself asks the remote once each time.
+// refreshInterval is how often --wait polls for the branch head. Each poll makes the leader contact
+// the git remote.
 const refreshInterval = 2 * time.Second
 
-// errDone ends a watch that has its answer.
+// errDone stops a status watch once the outcome is known.
 var errDone = errors.New("done")
 
-// waitConverged makes the leader ask the remote, then watches until the head
-// is converged, refused or failed.
+// waitConverged implements --wait. It makes the leader poll the git remote, then watches the status
+// until the branch head has converged, been refused or failed.
 func waitConverged(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, flags.timeout, errTimeout)
 	defer cancel()
@@ -60,14 +60,15 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 var errTimeout = errors.New("timed out")
 
 func timeoutError(ctx context.Context, err error, after time.Duration, message string) error {
-	// The daemon may notice that the time is over before this side does.
+	// The daemon may notice the deadline before the local context does.
 	if !errors.Is(context.Cause(ctx), errTimeout) && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return &statusError{exitNotConverged, fmt.Errorf("not converged after %s: %s", after, message)}
 }
 
-// waitHead asks for the head once, or until it holds the revision.
+// waitHead returns the branch head. If revision is set, it polls until the head is that commit or a
+// descendant.
 func waitHead(ctx context.Context, client *rpc.Client, revision string) (string, error) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
@@ -84,18 +85,19 @@ func waitHead(ctx context.Context, client *rpc.Client, revision string) (string,
 	}
 }
 
-// awaitedHead is the head that is waited for.
+// awaitedHead tracks the commit that --wait is waiting for.
 type awaitedHead struct {
 	client interface {
 		Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
 	}
 	commit string
-	asked  time.Time // when the branch was last asked
+	asked  time.Time // time of the last Refresh call
 }
 
-// judge decides whether the wait is over. A status that knows neither of the head nor that
-// it was accepted is older than it, or the branch has gone on: then what descends from the
-// head is waited for.
+// judge decides whether the wait is over. If status shows the awaited commit neither as the head
+// nor as accepted, the status is stale or the branch has moved. In that case judge polls the branch
+// and waits for its current head instead. The wait fails if the branch no longer contains the
+// commit.
 func (a *awaitedHead) judge(ctx context.Context, status *cluster.Status, t target) (waitOutcome, error) {
 	outcome := judgeWait(status, a.commit, t)
 	if outcome.done || status.Sync.Accepted == a.commit || status.Sync.Head == a.commit {
@@ -118,15 +120,15 @@ func (a *awaitedHead) judge(ctx context.Context, status *cluster.Status, t targe
 	return judgeWait(status, head, t), nil
 }
 
-// waitOutcome is what one status says about the head that is waited for.
+// waitOutcome is the result of checking one status against the awaited commit.
 type waitOutcome struct {
 	done      bool
 	converged bool
-	message   string // why not
+	message   string // why the commit has not converged
 }
 
-// judgeWait decides whether the wait for head is over, by what that commit wants: a
-// deployment that it does not have is waited for until it is gone, however it stands.
+// judgeWait decides whether the wait for the commit head is over. If the commit removes a
+// deployment, the wait continues until the deployment is gone, regardless of its health.
 func judgeWait(status *cluster.Status, head string, t target) waitOutcome {
 	for _, r := range status.Sync.Refused {
 		if r.Head == head && status.Sync.Accepted != head {
@@ -157,7 +159,7 @@ func judgeWait(status *cluster.Status, head string, t target) waitOutcome {
 			behind = append(behind, d.Name+" is being removed")
 		case d.Sync == cluster.AxisInvalid:
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
-		case d.Sync == cluster.AxisPolicyOutdated || d.Sync == cluster.AxisSuspect: // waiting changes nothing about it
+		case d.Sync == cluster.AxisPolicyOutdated || d.Sync == cluster.AxisSuspect: // waiting cannot resolve these states
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", d.Name, d.Sync, d.Reason)}
 		case d.Sync == cluster.AxisHeld:
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
@@ -201,7 +203,8 @@ func describeBehind(d *cluster.DeploymentState) string {
 	return s
 }
 
-// convergedError is nil when everything selected is synced and healthy.
+// convergedError implements --exit-code. It returns nil if sync is not stalled and everything that
+// t selects is synced and healthy.
 func convergedError(status *cluster.Status, t target) error {
 	if status.Sync.State == cluster.SyncStalled {
 		return &statusError{exitNotConverged, fmt.Errorf("sync is stalled: %s", status.Sync.Reason)}
