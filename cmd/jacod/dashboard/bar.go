@@ -2,13 +2,13 @@ package dashboard
 
 import "github.com/jaco-sh/jaco/cluster"
 
-// bar shows replicas as a row of cells, those that are healthy first.
+// bar draws the health of replicas as a row of cells, with the healthy replicas first.
 type bar struct {
 	Healthy, Wanted int
 	Cells           []cell
 }
 
-// cell is a part of a bar, in its own units.
+// cell is one segment of a bar. X and Width are in SVG units, of which the bar has barWidth.
 type cell struct {
 	Tone     string
 	X, Width int
@@ -16,11 +16,12 @@ type cell struct {
 
 const (
 	barWidth = 60
-	// maxCells replicas have a cell each; of more those that are alike share one.
+	// maxCells is the largest replica count at which each replica gets its own cell. Above it,
+	// replicas with the same tone share one cell.
 	maxCells = 12
 )
 
-// barOf is that of all services given.
+// barOf returns one bar for the replicas of all the given services.
 func barOf(services []cluster.ServiceStatus) bar {
 	counts := map[string]int{}
 	b := bar{}

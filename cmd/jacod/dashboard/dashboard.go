@@ -1,6 +1,7 @@
-// Package dashboard is the page that shows everything and can change nothing: what runs on which
-// node, why, and who approved it. It reads what a read token may read, by GET alone, and is made
-// on the server, so that it works without its script too; that only keeps it live.
+// Package dashboard serves the read-only web UI, which shows what runs on each node, why, and who
+// approved it. It exposes only data that a read token may read, and apart from login and logout it
+// accepts only GET requests. Pages are rendered on the server and work without JavaScript. The
+// script adds live updates and keeps the session on the loopback listener.
 package dashboard
 
 import (
@@ -23,42 +24,42 @@ import (
 //go:embed assets pages
 var files embed.FS
 
-// Source is the node that answers.
+// Source provides the data of the node that serves the dashboard.
 type Source interface {
-	// Status is nil before there is a cluster.
+	// Status returns the cluster status, or nil if the node is not in a cluster yet.
 	Status() *cluster.Status
-	// Changed returns two channels: a status taken afterwards holds until one of them is closed.
-	// Both are nil before there is a cluster.
+	// Changed returns channels that are closed when the cluster state or the view changes. A status
+	// read after the call is current until then. Both are nil if the node is not in a cluster yet.
 	Changed() (state, view <-chan struct{})
-	// Audit calls each for every record that passes the filter.
+	// Audit calls each for every audit record that matches the filter.
 	Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error
 	History
 	Tokens
 }
 
-// History is how things came to be as they are. Errors wrap cluster.ErrNotFound for what is
-// not known.
+// History provides past revisions, audit proofs, usage and logs. Errors wrap cluster.ErrNotFound if
+// the requested object is unknown.
 type History interface {
-	// Revisions are those that a deployment had, the newest first.
+	// Revisions returns a deployment's revisions, newest first.
 	Revisions(deployment string) []cluster.DeploymentRevision
 	TraceRevision(revision string, nodes []cluster.NodeStatus) (*cluster.RevisionTrace, error)
 	ProveEntry(number uint64) (*cluster.EntryProof, error)
-	// Usage is what a deployment used over the last day, LastLines what its replicas wrote last:
-	// so many lines of each, in the order of their times.
+	// Usage returns a deployment's resource usage over the last day. LastLines calls each for the
+	// last tail log lines of every replica, merged in time order.
 	Usage(ctx context.Context, deployment string) (*cluster.Usage, error)
 	LastLines(ctx context.Context, deployment, service string, tail int, each func(LogLine) error) error
 }
 
-// statusAge is how old a status may get that nothing in the log has changed: heartbeats do not
-// stand there.
+// statusAge is how long a status is cached while the state and the view are unchanged. It must
+// expire because it includes heartbeats, which are not in the raft log.
 const statusAge = 5 * time.Second
 
-// Dashboard serves the pages. Close ends its streams.
+// Dashboard serves the web UI. Call Close to end its event streams.
 type Dashboard struct {
 	source  Source
 	clock   func() time.Time
 	pages   map[string]*template.Template
-	streams chan struct{} // a place for each
+	streams chan struct{} // semaphore that limits the open event streams
 	closed  chan struct{}
 	close   sync.Once
 
@@ -69,10 +70,11 @@ type Dashboard struct {
 	usages      map[string]knownUsage // by deployment
 }
 
-// maxStreams bounds how many pages are kept live at a time. More are shown, and stay as they are.
+// maxStreams limits the number of open event streams. Further pages are still served, but without
+// live updates.
 const maxStreams = 256
 
-// New makes the pages of a node.
+// New parses the page templates and returns a Dashboard that reads from source.
 func New(source Source, clock func() time.Time) (*Dashboard, error) {
 	d := &Dashboard{source: source, clock: clock, pages: map[string]*template.Template{}, usages: map[string]knownUsage{}, streams: make(chan struct{}, maxStreams), closed: make(chan struct{})}
 	layout, err := template.New("layout.html").Funcs(d.functions()).ParseFS(files, "pages/layout.html")
@@ -96,10 +98,11 @@ func New(source Source, clock func() time.Time) (*Dashboard, error) {
 	return d, nil
 }
 
-// Close ends the streams; the pages are still served.
+// Close ends the event streams. Pages are still served afterwards.
 func (d *Dashboard) Close() { d.close.Do(func() { close(d.closed) }) }
 
-// register adds the pages behind one guard, and what is the same in every cluster behind another.
+// register adds the handlers to mux. It wraps the pages with guard, and the static assets, which
+// contain no cluster data, with open.
 func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFunc) http.Handler) {
 	for pattern, serve := range map[string]http.HandlerFunc{
 		"/{$}": d.fleet, "/deployments/{name}": d.deployment, "/deployments/{name}/logs": d.logs, "/revisions/{id}": d.revision,
@@ -108,11 +111,12 @@ func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFu
 		mux.Handle("GET "+pattern, guard(serve))
 	}
 	for _, asset := range []string{"/assets/style.css", "/assets/live.js", "/assets/icon.svg"} {
-		mux.Handle("GET "+asset, open(http.FileServerFS(files).ServeHTTP)) // they are below that name in files too
+		mux.Handle("GET "+asset, open(http.FileServerFS(files).ServeHTTP)) // the URL path is also the path in files
 	}
 }
 
-// policy lets a page load what it came with, send nothing, and stand in no frame.
+// policy is the Content Security Policy. A page may load resources from and send data to only its
+// own origin, and may not be framed.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 func secure(h http.Header) {
@@ -123,8 +127,9 @@ func secure(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// onlyLocal refuses requests by a name: a site on the internet can have its own name lead to the
-// loopback address, and would read the pages of whoever visits it.
+// onlyLocal rejects requests whose Host is not localhost or a loopback address. This prevents DNS
+// rebinding, in which a website points its own name at the loopback address to read its visitors'
+// dashboards.
 func onlyLocal(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := r.Host
@@ -140,7 +145,8 @@ func onlyLocal(next http.HandlerFunc) http.Handler {
 	})
 }
 
-// current is the status, as it was worked out a moment ago where nothing has changed since.
+// current returns the cluster status. It reuses the last status for up to statusAge if nothing has
+// changed.
 func (d *Dashboard) current() *cluster.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -161,20 +167,20 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// page is what every template gets.
+// page is the data passed to every template.
 type page struct {
 	Title    string
-	Here     string // path of the entry of the menu
+	Here     string // path of the active menu entry
 	LoggedIn bool
 	Status   *cluster.Status
 	At       time.Time
-	// Soft is after how many seconds the page asks again, for figures that change without an
-	// entry of the log; 0: never.
+	// Soft is the refresh interval in seconds for pages whose data changes without a raft log
+	// entry. Zero disables periodic refresh.
 	Soft int
 	Data any
 }
 
-// show renders a page whole, or says why it cannot.
+// show renders the named template, or the "No cluster" page if there is no status.
 func (d *Dashboard) show(w http.ResponseWriter, r *http.Request, name string, p page) {
 	if p.Status == nil {
 		p.Title = "No cluster"
@@ -184,7 +190,8 @@ func (d *Dashboard) show(w http.ResponseWriter, r *http.Request, name string, p 
 	d.render(w, r, http.StatusOK, name, p)
 }
 
-// missing says that there is no such page, in one that shows it when there is.
+// missing renders a 404 page with the given text. The page updates live, so it shows the object
+// once it exists.
 func (d *Dashboard) missing(w http.ResponseWriter, r *http.Request, p page, text string) {
 	p.Data = text
 	d.render(w, r, http.StatusNotFound, "message.html", p)
@@ -204,11 +211,11 @@ func (d *Dashboard) render(w http.ResponseWriter, r *http.Request, code int, nam
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
-	_, _ = w.Write(bytes.Map(visible, out.Bytes())) // whoever asked may be gone
+	_, _ = w.Write(bytes.Map(visible, out.Bytes())) // the client may have disconnected
 }
 
-// visible replaces what cannot be seen and changes how the text around it reads: control
-// characters, and those that turn the direction of writing.
+// visible replaces control characters other than newline and tab, and bidirectional controls, with
+// U+FFFD. They are invisible but can change how the surrounding text reads.
 func visible(r rune) rune {
 	if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
 		return unicode.ReplacementChar

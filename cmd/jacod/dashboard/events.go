@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// settle is how long changes are waited for that come together.
+	// settle delays each event so that a burst of changes causes only one refresh.
 	settle = 200 * time.Millisecond
-	// keepAlive is how often a quiet stream says something, so that one whose reader is gone ends.
+	// keepAlive is how often an idle stream sends a comment line, which detects a disconnected
+	// client.
 	keepAlive = 30 * time.Second
 
 	changedEvent = "data: changed\n\n"
 )
 
-// events sends an event whenever a page may have changed. The stream ends with the request's
-// session, after a last event that makes the page show the login form.
+// events streams a server-sent event whenever a page may have changed. The stream ends with the
+// request's session, after a last event that makes the page show the login form.
 func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	select {
 	case d.streams <- struct{}{}:

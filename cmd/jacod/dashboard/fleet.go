@@ -11,17 +11,17 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// fleetPage is a part of the deployments, with what needs somebody first.
+// fleetPage is the data of fleet.html: one page of the deployment list, most urgent first.
 type fleetPage struct {
 	Find    string
 	Filters []fleetFilter
 	Rows    []cluster.DeploymentState
-	Matches int // of which Rows are a part
-	// Earlier and Later are the addresses of the parts before and after; "" for none.
+	Matches int // number of matching deployments on all pages
+	// Earlier and Later are the URLs of the previous and next page, or "" if there is none.
 	Earlier, Later string
 }
 
-// fleetFilter is one choice of which deployments are shown.
+// fleetFilter is a link that filters the deployment list by state.
 type fleetFilter struct {
 	Name, Address string
 	Count         int
@@ -31,7 +31,7 @@ type fleetFilter struct {
 // maxRows is how many deployments a page shows.
 const maxRows = 100
 
-// fleet is the first page: each deployment, what needs somebody first.
+// fleet serves the start page, which lists the deployments.
 func (d *Dashboard) fleet(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Fleet", Here: "/", Status: d.current()}
 	if p.Status != nil {
@@ -75,7 +75,7 @@ func fleetOf(all []cluster.DeploymentState, query url.Values) fleetPage {
 		f.Filters = append(f.Filters, fleetFilter{choice.name, address(choice.show, 0), counts[choice.show], show == choice.show})
 	}
 	slices.SortStableFunc(matches, func(a, b *cluster.DeploymentState) int { return cmp.Compare(urgency(b), urgency(a)) })
-	from, _ := strconv.Atoi(query.Get("from")) // what is no number is the beginning
+	from, _ := strconv.Atoi(query.Get("from")) // an invalid number selects the first page
 	from = min(max(from, 0), max(len(matches)-1, 0)) / maxRows * maxRows
 	if from > 0 {
 		f.Earlier = address(show, from-maxRows)
@@ -90,7 +90,8 @@ func fleetOf(all []cluster.DeploymentState, query url.Values) fleetPage {
 	return f
 }
 
-// finds reports whether a deployment has a text in what its row shows.
+// finds reports whether a deployment's name, health, sync state, revision, reason or signers
+// contain text, ignoring case.
 func finds(d *cluster.DeploymentState, text string) bool {
 	text = strings.ToLower(text)
 	return slices.ContainsFunc(append([]string{d.Name, string(d.Health), string(d.Sync), d.Revision, d.Reason}, d.Signers...), func(field string) bool {
@@ -98,7 +99,8 @@ func finds(d *cluster.DeploymentState, text string) bool {
 	})
 }
 
-// urgency is how much a deployment needs somebody; 0: not at all.
+// urgency ranks a deployment by health and then by sync state. Higher is more urgent, and 0 means
+// healthy and synced.
 func urgency(d *cluster.DeploymentState) int {
 	return rank(tone(string(d.Health)))*4 + rank(tone(string(d.Sync)))
 }

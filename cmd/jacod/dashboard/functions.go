@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// functions are what templates can call.
+// functions returns the functions that templates can call.
 func (d *Dashboard) functions() template.FuncMap {
 	return template.FuncMap{
 		"tone": tone, "short": short, "size": size, "ago": d.ago, "clock": clock, "stamp": stamp, "took": took,
@@ -32,7 +32,7 @@ func (d *Dashboard) functions() template.FuncMap {
 	}
 }
 
-// tone is how a state is shown: good, busy, warn or bad.
+// tone returns the CSS class for a state: "good", "busy", "warn" or "bad".
 func tone(state string) string {
 	switch state {
 	case string(cluster.HealthHealthy), string(cluster.AxisSynced), string(cluster.Running), string(cluster.Complete), string(cluster.NodeReady),
@@ -49,13 +49,13 @@ func tone(state string) string {
 	return "bad"
 }
 
-// short is the beginning of a commit's or container's id.
+// short abbreviates a commit hash or container ID.
 func short(id string) string {
 	const digits = 12
 	return id[:min(len(id), digits)]
 }
 
-// size is a number of bytes.
+// size formats a byte count, given as an int64 or *int64, in binary units.
 func size(bytes any) string {
 	var n float64
 	switch v := bytes.(type) {
@@ -77,7 +77,8 @@ func size(bytes any) string {
 	return fmt.Sprintf("%.4g TiB", n)
 }
 
-// moment is a time, or none.
+// moment converts a time.Time or *time.Time to a time. It returns the zero time for nil and for
+// other types.
 func moment(v any) time.Time {
 	switch t := v.(type) {
 	case time.Time:
@@ -90,7 +91,7 @@ func moment(v any) time.Time {
 	return time.Time{}
 }
 
-// clock is a time for people who look at a log beside it.
+// clock formats an absolute time in UTC, for comparison with log timestamps.
 func clock(v any) string {
 	if t := moment(v); !t.IsZero() {
 		return t.UTC().Format("2006-01-02 15:04:05")
@@ -98,7 +99,7 @@ func clock(v any) string {
 	return "–"
 }
 
-// stamp is a time for the script, which keeps what is beside it up to date.
+// stamp formats a time as RFC 3339 for live.js, which keeps the displayed relative time up to date.
 func stamp(v any) string {
 	if t := moment(v); !t.IsZero() {
 		return t.UTC().Format(time.RFC3339)
@@ -106,7 +107,7 @@ func stamp(v any) string {
 	return ""
 }
 
-// ago is how long it is since a time, or until it.
+// ago formats a time relative to now, such as "5 min ago" or "in 3 h".
 func (d *Dashboard) ago(v any) string {
 	t := moment(v)
 	if t.IsZero() {
@@ -119,7 +120,7 @@ func (d *Dashboard) ago(v any) string {
 	return span(since) + " ago"
 }
 
-// span is a duration in its largest unit.
+// span formats a duration as a whole number of seconds, minutes, hours or days.
 func span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -133,7 +134,8 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%d days", int(d/day))
 }
 
-// took is the time between two.
+// took formats the duration between two times, or returns a dash if either is missing or to is
+// before from.
 func took(from, to any) string {
 	a, b := moment(from), moment(to)
 	if a.IsZero() || b.Before(a) {
@@ -142,7 +144,7 @@ func took(from, to any) string {
 	return span(b.Sub(a))
 }
 
-// percent is a share that may not be known.
+// percent formats a percentage, or returns a dash for nil.
 func percent(share *float64) string {
 	if share == nil {
 		return "–"
@@ -150,7 +152,7 @@ func percent(share *float64) string {
 	return fmt.Sprintf("%.0f %%", *share)
 }
 
-// signers names who approved something, each once.
+// signers returns the distinct signers of the approvals, separated by commas.
 func signers(approvals []signing.Approval) string {
 	var names []string
 	for i := range approvals {
@@ -161,28 +163,29 @@ func signers(approvals []signing.Approval) string {
 	return strings.Join(names, ", ")
 }
 
-// offset is how far a clock is off, in seconds.
+// offset formats a clock offset in seconds, or returns a dash for nil.
 func offset(seconds *float64) string {
 	if seconds == nil {
 		return "–"
 	}
-	if math.Abs(*seconds) < 0.05 { // what is rounded away has no sign
+	if math.Abs(*seconds) < 0.05 { // avoid "+0.0 s" and "-0.0 s"
 		return "0 s"
 	}
 	return fmt.Sprintf("%+.1f s", *seconds)
 }
 
-// auditTypes are the types of records that people look for.
+// auditTypes lists the common record types, which the audit page suggests in its filter.
 var auditTypes = []string{
 	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan), string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
 	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventTakenBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected), string(cluster.EventJobFailed), string(cluster.EventDrained),
 }
 
-// way is one way out of a refusal: what it does, and the command for it.
+// way is one remedy for a refusal: a description and its command.
 type way struct{ Text, Command string }
 
-// adviceOf takes an advice apart, whose commands are indented.
+// adviceOf splits a refusal's advice into remedies. An unindented line starts a remedy, and the
+// indented lines after it are its command.
 func adviceOf(advice string) []way {
 	var ways []way
 	for line := range strings.Lines(advice) {

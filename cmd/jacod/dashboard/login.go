@@ -18,7 +18,8 @@ const (
 	maxClients = 10_000
 )
 
-// routedLogin is the login of the routed dashboard, where every page requires a session.
+// routedLogin handles logins when the dashboard is served through an ingress route. There, every
+// page requires a session.
 type routedLogin struct {
 	dashboard *Dashboard
 	sessions  *sessionStore
@@ -33,7 +34,8 @@ type tries struct {
 	since time.Time
 }
 
-// Remote returns the handler of the routed dashboard. Without a session it serves only the login form.
+// Remote returns the handler for requests that arrive through the ingress. Without a session it
+// serves only the login form and the static assets.
 func (d *Dashboard) Remote() http.Handler {
 	l := &routedLogin{dashboard: d, sessions: d.newSessionStore(), tries: map[netip.Prefix]tries{}}
 	mux := http.NewServeMux()
@@ -81,7 +83,8 @@ func (l *routedLogin) showForm(w http.ResponseWriter, r *http.Request, code int,
 
 // loginForm is the data of login.html.
 type loginForm struct {
-	// Deployment is set on the loopback listener, to the deployment whose log was requested.
+	// Deployment is the deployment whose log was requested. It is set only on the loopback
+	// listener.
 	Deployment string
 	Problem    string
 }
@@ -126,15 +129,15 @@ func (l *routedLogin) mayTry(client netip.Prefix) bool {
 		return false
 	}
 	if len(l.tries) >= maxClients {
-		clear(l.tries) // a token cannot be guessed: this only spares the node work
+		clear(l.tries) // safe to forget: tokens cannot be guessed, so the limit only reduces load
 	}
 	t.count++
 	l.tries[client] = t
 	return true
 }
 
-// clientOf is who asks, as the ingress says, which replaces what clients write there: an
-// address, or a /64 of IPv6.
+// clientOf returns the client's IPv4 address or IPv6 /64 prefix. It trusts X-Forwarded-For, because
+// the ingress overwrites any value that a client sends.
 func clientOf(r *http.Request) netip.Prefix {
 	all := strings.Split(r.Header.Get("X-Forwarded-For"), ",")
 	address, err := netip.ParseAddr(strings.TrimSpace(all[len(all)-1]))

@@ -12,7 +12,7 @@ import (
 // prevents that. live.js keeps the key in sessionStorage instead, which is private to the port.
 const sessionHeader = "Jaco-Session"
 
-// localLogin is the login of the loopback listener, where only log lines require a session.
+// localLogin handles logins on the loopback listener, where only log lines require a session.
 //
 // Failed logins are not rate limited. All clients have the same address, so a limit would let one
 // local user lock out the others, and a token is too long to guess.
@@ -30,7 +30,7 @@ func (d *Dashboard) Register(mux *http.ServeMux) {
 	mux.Handle("POST /logout", sameOrigin.Handler(onlyLocal(l.logout)))
 }
 
-// identify serves a page with or without a session.
+// identify attaches the request's session, if it has one, and calls next in either case.
 func (l localLogin) identify(next http.HandlerFunc) http.Handler {
 	return onlyLocal(func(w http.ResponseWriter, r *http.Request) {
 		l.sessions.serve(w, r, r.Header.Get(sessionHeader), next)

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// deploymentPage is one deployment with all that belongs to it.
+// deploymentPage is the data of deployment.html.
 type deploymentPage struct {
 	*cluster.DeploymentState
 	Services  []serviceView
@@ -22,29 +22,29 @@ type deploymentPage struct {
 	Backups   []cluster.BackupStatus
 	Pending   []cluster.PendingStatus
 	Revisions []cluster.DeploymentRevision
-	Records   []cluster.AuditRecord // the newest first
-	Lines     []LogLine             // the last ones
-	LinesOf   string                // why there may be more; "" for no reason
+	Records   []cluster.AuditRecord // newest first
+	Lines     []LogLine             // most recent log lines
+	LinesOf   string                // why Lines may be incomplete, or ""
 }
 
-// serviceView is a service with the replicas that are shown at first.
+// serviceView is one service on a deployment's page.
 type serviceView struct {
 	*cluster.ServiceStatus
-	Shown []cluster.ReplicaStatus // those with trouble first
-	More  int                     // how many are left out
-	Usage []chart                 // of the last day
+	Shown []cluster.ReplicaStatus // unhealthy replicas first
+	More  int                     // number of replicas omitted from Shown
+	Usage []chart                 // covers the last day
 }
 
 const (
-	maxRecords = 15  // of the audit log on a deployment's page
-	maxLines   = 12  // of its log
-	maxLog     = 300 // on the page of the log
-	// searchedLines are those of each replica that are looked through.
+	maxRecords = 15  // audit records on a deployment's page
+	maxLines   = 12  // log lines on a deployment's page
+	maxLog     = 300 // log lines on the log page
+	// searchedLines is how many recent log lines of each replica a search covers.
 	searchedLines = 5000
-	// maxWait is how long the page of the log waits for the nodes.
+	// maxWait is how long the log page waits for other nodes.
 	maxWait     = 5 * time.Second
-	maxAudit    = 200 // on the page of the audit log
-	maxReplicas = 50  // of a service at first
+	maxAudit    = 200 // records on the audit page
+	maxReplicas = 50  // replicas shown per service by default
 )
 
 func (d *Dashboard) deployment(w http.ResponseWriter, r *http.Request) {
@@ -90,7 +90,7 @@ func (d *Dashboard) deployment(w http.ResponseWriter, r *http.Request) {
 	d.show(w, r, "deployment.html", p)
 }
 
-// logPage is the end of a deployment's log.
+// logPage is the data of logs.html.
 type logPage struct {
 	Deployment, Service, Find string
 	Services                  []string
@@ -128,7 +128,8 @@ func (d *Dashboard) logs(w http.ResponseWriter, r *http.Request) {
 	d.show(w, r, "logs.html", p)
 }
 
-// viewOf puts the replicas with trouble first.
+// viewOf sorts a service's replicas with the unhealthy ones first. Unless all is set, it keeps at
+// most maxReplicas.
 func viewOf(s *cluster.ServiceStatus, all bool) serviceView {
 	v := serviceView{ServiceStatus: s, Shown: slices.Clone(s.Replicas)}
 	slices.SortStableFunc(v.Shown, func(a, b cluster.ReplicaStatus) int {
@@ -140,7 +141,7 @@ func viewOf(s *cluster.ServiceStatus, all bool) serviceView {
 	return v
 }
 
-// only is the part of a list that is wanted.
+// only returns the elements of all for which wanted is true.
 func only[T any](all []T, wanted func(*T) bool) (out []T) {
 	for i := range all {
 		if wanted(&all[i]) {
@@ -166,7 +167,7 @@ func (d *Dashboard) records(r *http.Request, filter cluster.AuditFilter) (out []
 
 var errEnough = errors.New("enough records")
 
-// revision is the way of one commit.
+// revision serves the page that traces a commit from its approval to the nodes.
 func (d *Dashboard) revision(w http.ResponseWriter, r *http.Request) {
 	id, status := r.PathValue("id"), d.current()
 	p := page{Title: "Revision " + short(id), Here: "/", Status: status}
@@ -185,13 +186,13 @@ func (d *Dashboard) revision(w http.ResponseWriter, r *http.Request) {
 	d.show(w, r, "revision.html", p)
 }
 
-// nodesPage is the nodes and the connections of all pairs.
+// nodesPage is the data of nodes.html.
 type nodesPage struct {
 	Nodes []cluster.NodeStatus
-	// Mesh has a row for each node that says how it reaches the others, in the order of
-	// Nodes; nil where there are too many for a table.
+	// Mesh is the connection matrix, with one row per node in the order of Nodes. It is nil if
+	// there is only one node or more than maxMesh.
 	Mesh []meshRow
-	// Broken are the connections that do not work.
+	// Broken lists the connections that report a problem.
 	Broken []link
 }
 
@@ -200,14 +201,14 @@ type meshRow struct {
 	Links []link
 }
 
-// link is the connection of a pair as the node at one end sees it.
+// link is the connection between two nodes, as reported by From.
 type link struct {
 	From, To string
 	Self     bool
 	*cluster.PeerStatus
 }
 
-// maxMesh is the most nodes whose pairs fit into a table.
+// maxMesh is the largest number of nodes for which the connection matrix is shown.
 const maxMesh = 16
 
 func (d *Dashboard) nodes(w http.ResponseWriter, r *http.Request) {
@@ -250,7 +251,7 @@ func (d *Dashboard) jobs(w http.ResponseWriter, r *http.Request) {
 	d.show(w, r, "jobs.html", page{Title: "Jobs", Here: "/jobs", Status: d.current()})
 }
 
-// auditPage is a part of the audit log.
+// auditPage is the data of audit.html.
 type auditPage struct {
 	Filter  cluster.AuditFilter
 	Since   string
@@ -262,7 +263,7 @@ func (d *Dashboard) audit(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Audit", Here: "/audit", Status: d.current()}
 	value := func(name string) string { return strings.TrimSpace(r.URL.Query().Get(name)) }
 	filter := cluster.AuditFilter{Type: value("type"), Deployment: value("deployment"), Revision: value("revision"), Actor: value("actor"), NewestFirst: true, Limit: maxAudit}
-	// What is no duration yet, as somebody types it, leaves nothing out.
+	// Ignore an invalid duration, because the user may still be typing it.
 	if age, err := time.ParseDuration(value("since")); err == nil && age > 0 {
 		filter.Since = d.clock().Add(-age)
 	}
@@ -277,7 +278,7 @@ func (d *Dashboard) audit(w http.ResponseWriter, r *http.Request) {
 	d.show(w, r, "audit.html", p)
 }
 
-// entry is the proof of one entry of the audit log.
+// entry serves the page with the proof of one audit entry.
 func (d *Dashboard) entry(w http.ResponseWriter, r *http.Request) {
 	p := page{Title: "Audit entry " + r.PathValue("number"), Here: "/audit", Status: d.current()}
 	if p.Status != nil {

@@ -10,19 +10,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// chart is a day of one figure of a service, as a picture and in words.
+// chart shows one metric of a service over the last day, with its latest and peak values.
 type chart struct {
 	Name, Now, Most string
-	Line, Area      string // of an SVG path, chartWidth by chartHeight
+	Line, Area      string // SVG path data, chartWidth by chartHeight
 }
 
 const (
 	chartWidth, chartHeight = 240, 44
-	// chartStep is how many minutes a point stands for.
+	// chartStep is the number of minutes averaged into one point.
 	chartStep = 6
 )
 
-// series is a figure for each minute of the last day; NaN where it is not known.
+// series holds one value for each minute of the last day. Unknown values are NaN.
 type series []float64
 
 func newSeries() series {
@@ -33,7 +33,8 @@ func newSeries() series {
 	return s
 }
 
-// add adds what a replica or a node knows; below 0 is what it does not.
+// add adds per-minute values that begin at start to s. It skips negative values, which mean
+// unknown.
 func add[N int64 | float64](s series, now, start time.Time, values []N) {
 	first := len(s) - 1 - int(now.Truncate(time.Minute).Sub(start)/time.Minute)
 	for i, value := range values {
@@ -46,7 +47,7 @@ func add[N int64 | float64](s series, now, start time.Time, values []N) {
 	}
 }
 
-// chartsOf draws what each service used.
+// chartsOf returns the usage charts by service name.
 func chartsOf(u *cluster.Usage, now time.Time) map[string][]chart {
 	figures := []struct {
 		name string
@@ -88,7 +89,7 @@ func chartsOf(u *cluster.Usage, now time.Time) map[string][]chart {
 	return out
 }
 
-// draw makes the chart of a series; false when nothing is known.
+// draw returns the chart of a series, or false if all its values are unknown.
 func draw(s series, text func(float64) string) (c chart, known bool) {
 	points, most, last := make([]float64, 0, len(s)/chartStep), 0.0, math.NaN()
 	for from := 0; from < len(s); from += chartStep {
@@ -98,7 +99,7 @@ func draw(s series, text func(float64) string) (c chart, known bool) {
 				sum, n, last, most = sum+v, n+1, v, max(most, v)
 			}
 		}
-		points = append(points, sum/float64(n)) // NaN without any
+		points = append(points, sum/float64(n)) // NaN if n is 0
 	}
 	if math.IsNaN(last) {
 		return c, false
@@ -130,7 +131,7 @@ func draw(s series, text func(float64) string) (c chart, known bool) {
 	return chart{Now: text(last), Most: text(most), Line: line.String(), Area: area.String()}, true
 }
 
-// LogLine is one line that a replica wrote.
+// LogLine is one line of a replica's log.
 type LogLine struct {
 	Time    time.Time
 	Service string
@@ -140,21 +141,23 @@ type LogLine struct {
 }
 
 const (
-	// patience is how long a page waits for what other nodes have. It is shown without.
+	// patience is how long a deployment's page waits for usage or logs from other nodes before it
+	// renders without them.
 	patience = 400 * time.Millisecond
-	// usageAge is how old figures may be that have a value a minute.
+	// usageAge is how long usage data is cached. The data changes once a minute.
 	usageAge = 30 * time.Second
-	// maxUsages is of how many deployments they are kept.
+	// maxUsages limits the number of deployments in the usage cache.
 	maxUsages = 200
 )
 
-// knownUsage is what was told of a deployment's usage a moment ago.
+// knownUsage is an entry of the usage cache.
 type knownUsage struct {
 	usage *cluster.Usage
 	at    time.Time
 }
 
-// usage is what a deployment used, nil when nobody says so in time.
+// usage returns a deployment's usage, from the cache if that is fresh. If the request fails or
+// times out, it returns the stale cached value, or nil.
 func (d *Dashboard) usage(ctx context.Context, deployment string) *cluster.Usage {
 	now := d.clock()
 	d.mu.Lock()
@@ -178,7 +181,8 @@ func (d *Dashboard) usage(ctx context.Context, deployment string) *cluster.Usage
 	return usage
 }
 
-// lines are the last that a deployment wrote, and that have a text in them.
+// lines returns a deployment's latest log lines that contain find, ignoring case. It returns no
+// more than most lines.
 func (d *Dashboard) lines(ctx context.Context, deployment, service, find string, most int) ([]LogLine, error) {
 	tail := most
 	if find != "" {
