@@ -1,3 +1,3 @@
-// Package tests holds the rules that the whole tree must follow, as tests; the
-// suites on real engines are the packages below it.
+// Package tests checks repository-wide rules, such as the allowed imports. The suites
+// that run against real Docker engines are in its subdirectories.
 package tests

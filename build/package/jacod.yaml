@@ -1,25 +1,26 @@
-# What this machine must know before it can read git; the rest is in cluster.yaml of the
-# fleet repository. What is commented out is the default. Both services read this file:
+# Settings for this machine. Cluster-wide settings are in cluster.yaml in the fleet repository.
+# The commented values are the defaults, except for the examples in name, advertise_address
+# and webhook. Both services read this file, so after a change run:
 # systemctl restart jacod-edge jacod
 
-# name: node-1                    # default: the host name's first label
+# name: node-1                    # default: the host name up to the first dot
 # advertise_address: 10.0.0.5     # default: the first private address
-# data_dir: /var/lib/jaco         # keys, log, trust store, repository or mirror
-# socket: /run/jaco/jaco.sock     # the operator's socket
-# group: jaco                     # who may open it
-# listen: ":7000"                 # control port, for the other nodes
+# data_dir: /var/lib/jaco         # keys, raft log, trust store and git repository
+# socket: /run/jaco/jaco.sock     # socket for the jaco command
+# group: jaco                     # group that may use the socket
+# listen: ":7000"                 # control port; other nodes connect to it
 # http_listen: 127.0.0.1:7080     # health, metrics, webhook; loopback only
 # engine: unix:///var/run/docker.sock
 
 # webhook:
-#   listen: ":9000"               # for a git host elsewhere
+#   listen: ":9000"               # extra listener for an external git host
 #   secret_file: /etc/jaco/webhook.secret
 
 # wireguard:
 #   mode: auto                    # auto | kernel | userspace
 #   interface: jaco0
-#   port: 51820                   # UDP, for the other nodes
-#   mtu: 0                        # 0: from the way to the peers
+#   port: 51820                   # UDP; other nodes connect to it
+#   mtu: 0                        # 0: detect from the network path to the peers
 
 # log:
 #   format: auto                  # auto | journal | json | text

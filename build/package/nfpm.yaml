@@ -1,5 +1,5 @@
-# The packages of one architecture. build/package.sh fills the directory that the paths
-# are relative to, and the variables.
+# nfpm configuration for the deb, rpm and apk packages of one architecture. build/package.sh
+# sets the variables and prepares the directory that the source paths are relative to.
 name: jaco
 arch: ${ARCH}
 platform: linux
