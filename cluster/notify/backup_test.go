@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestFailoverNotice tells once that data goes on from a backup: of what was left behind, and neither of
-// the volume that took its place nor of one that was moved.
+// TestFailoverNotice checks that a failover causes one notice, for the superseded copy. The
+// restored copy and a moved volume cause none.
 func TestFailoverNotice(t *testing.T) {
 	from := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	status := &cluster.Status{Volumes: []cluster.VolumeStatus{
@@ -25,7 +25,8 @@ func TestFailoverNotice(t *testing.T) {
 	}
 }
 
-// TestBackupWarningNotice reports a warning once, even though its details change with each backup.
+// TestBackupWarningNotice checks that a warning is reported only once, even though its details
+// change with each backup.
 func TestBackupWarningNotice(t *testing.T) {
 	warned := func(message string) fact {
 		f, _ := backupFact(&cluster.BackupStatus{Deployment: "shop", Volume: "data", State: cluster.BackupOK,

@@ -19,8 +19,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestWebhookChannel: what is posted verifies as Standard Webhooks says, by the
-// receiver of this project.
+// TestWebhookChannel checks a webhook's payload, and verifies its Standard Webhooks signature with
+// the receiver in gitsync.
 func TestWebhookChannel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URLSecret: "ops-url", Secret: "signing", Events: desired.NoticeKinds()}))
@@ -56,7 +56,7 @@ func TestWebhookChannel(t *testing.T) {
 	})
 }
 
-// TestNoSecretIsSaid looks for secrets in logs and events when everything fails.
+// TestNoSecretIsSaid checks that logs and events contain no secrets when every delivery fails.
 func TestNoSecretIsSaid(t *testing.T) {
 	for name, answer := range map[string]func(recorded) *http.Response{
 		"connection": func(recorded) *http.Response { return nil },
@@ -90,7 +90,7 @@ func TestNoSecretIsSaid(t *testing.T) {
 	}
 }
 
-// server is a real one with TLS, and a client that trusts it.
+// server starts a TLS server and returns it with a transport that trusts it.
 func server(t *testing.T, handler http.HandlerFunc) (*httptest.Server, *http.Transport) {
 	t.Helper()
 	s := httptest.NewTLSServer(handler)
@@ -167,7 +167,7 @@ func TestClient(t *testing.T) {
 	}
 }
 
-// TestClientGivesUp: a receiver that says nothing is left after the timeout.
+// TestClientGivesUp checks that a request to an unresponsive receiver fails after requestTimeout.
 func TestClientGivesUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		silent := roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -196,7 +196,8 @@ func TestSecretLine(t *testing.T) {
 	}
 }
 
-// TestEncryptedSecretIsNotRepeated: it is long, and says nothing to people.
+// TestEncryptedSecretIsNotRepeated checks that errors do not quote an encrypted secret, which is
+// long and unreadable.
 func TestEncryptedSecretIsNotRepeated(t *testing.T) {
 	const encrypted = "-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n-----END AGE ENCRYPTED FILE-----\n"
 	if _, err := newClient(nil, noSecrets{}).secret(t.Context(), encrypted); err == nil || err.Error() != "open the secret in cluster.yaml: none" {

@@ -19,7 +19,8 @@ func forge(kind desired.Forge, api string) *desired.Notifications {
 	}}
 }
 
-// wantStatuses compares what was written, as "state context revision".
+// wantStatuses checks the commit statuses written since the last call. Each has the form "state
+// context revision description", with the revision cut to two digits.
 func (r *rig) wantStatuses(when string, want ...string) {
 	r.t.Helper()
 	var got []string
@@ -32,7 +33,7 @@ func (r *rig) wantStatuses(when string, want ...string) {
 	}
 }
 
-// TestCommitStatuses follows a deployment through the statuses of its commits.
+// TestCommitStatuses checks the commit statuses over the life of a deployment.
 func TestCommitStatuses(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
@@ -60,7 +61,7 @@ func TestCommitStatuses(t *testing.T) {
 		stop = r.lead()
 		r.wantStatuses("another leader")
 		stop()
-		// A later revision comes, while nobody leads.
+		// A later revision arrives while there is no leader.
 		r.set(func(status *cluster.Status, _ *cluster.View) { status.Sync.Pending = nil })
 		r.deployment(shop(revisionA, revisionC, cluster.HealthProgressing, ""))
 		stop = r.lead()
@@ -76,8 +77,8 @@ func TestCommitStatuses(t *testing.T) {
 	})
 }
 
-// TestWaitingThroughOtherPushes: the commit of what waits moves on with every
-// push. It is told once for each content, also across leaders.
+// TestWaitingThroughOtherPushes checks that a change that awaits approval is reported once per
+// content, even when unrelated pushes change its revision or the leader changes.
 func TestWaitingThroughOtherPushes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		settings := forge(desired.GitHub, "https://api.github.com")
@@ -113,8 +114,8 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 	})
 }
 
-// TestApprovedAfterOtherPushes: the status of a change belongs to the commit that brought it,
-// also when somebody pushed something else before it was approved, and across leaders.
+// TestApprovedAfterOtherPushes checks that a change's status stays on the commit that introduced
+// it, even if another push precedes the approval or the leader changes.
 func TestApprovedAfterOtherPushes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
@@ -145,7 +146,7 @@ func TestApprovedAfterOtherPushes(t *testing.T) {
 	})
 }
 
-// TestForges: each is called as its documentation says.
+// TestForges checks that the request to each forge matches that forge's API documentation.
 func TestForges(t *testing.T) {
 	for _, test := range []struct {
 		kind    desired.Forge
@@ -194,8 +195,8 @@ func TestForges(t *testing.T) {
 	}
 }
 
-// TestGitLabHasItAlready: what GitLab refuses because it is so is done; the same
-// answer of another forge is not.
+// TestGitLabHasItAlready checks that GitLab's rejection of an unchanged state counts as success,
+// and that the same response from another forge is a failure.
 func TestGitLabHasItAlready(t *testing.T) {
 	for kind, failures := range map[desired.Forge]int{desired.GitLab: 0, desired.Gitea: 1} {
 		bubble.Test(t, func(t *testing.T) {
@@ -214,7 +215,8 @@ func TestGitLabHasItAlready(t *testing.T) {
 	}
 }
 
-// TestMissingSecret is told in the log, and mended without a restart.
+// TestMissingSecret checks that a missing secret causes an audit event, and that delivery resumes
+// without a restart once the secret exists.
 func TestMissingSecret(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
@@ -234,13 +236,13 @@ func TestMissingSecret(t *testing.T) {
 	})
 }
 
-// TestRefusedToken says which right is missing, where the forge's answer does not.
+// TestRefusedToken checks the advice that is added when a forge rejects the token.
 func TestRefusedToken(t *testing.T) {
 	for name, test := range map[string]struct {
 		kind desired.Forge
 		code int
 		body string
-		want string // "": no advice
+		want string // "" means no advice
 	}{
 		"GitLab":              {desired.GitLab, http.StatusForbidden, `{"message":"403 Forbidden"}`, "needs the scope api, and the role Developer in acme/fleet; where the branch is protected, a role that may push or merge to it"},
 		"GitLab, scope":       {desired.GitLab, http.StatusForbidden, `{"error":"insufficient_scope"}`, "needs the scope api"},

@@ -8,7 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestJobFailed tells of each run that fails, and of the first that succeeds after it.
+// TestJobFailed checks that each failed run is reported, and so is the first successful run after a
+// failure.
 func TestJobFailed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))

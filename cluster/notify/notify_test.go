@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestLifeOfADeployment follows one through what people are told of it.
+// TestLifeOfADeployment checks the notifications over the life of a deployment.
 func TestLifeOfADeployment(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -48,8 +48,8 @@ func TestLifeOfADeployment(t *testing.T) {
 	})
 }
 
-// TestCertificates: one that is had and renewed is no news, unless something was
-// wrong before.
+// TestCertificates checks that certificate problems are reported, and that issuance and renewal are
+// reported only after a problem.
 func TestCertificates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -78,13 +78,13 @@ func TestCertificates(t *testing.T) {
 		say(cluster.CertificateValid, "")
 		r.want("renewed after all", "*certificate* [prod] shop.example.com has a certificate until 2026-12-01T08:00:00Z")
 		say(cluster.CertificateFailing, "it leads elsewhere")
-		after(settleCertificate - 15*time.Second) // and ten seconds pass with each look
+		after(settleCertificate - 15*time.Second) // each call of want advances the clock by 10 s
 		r.want("none for a moment")
 		r.want("none for long", "*certificate* [prod] there is no certificate for shop.example.com: it leads elsewhere")
 	})
 }
 
-// TestDrained: when a node may be stopped, and when it is back.
+// TestDrained checks the notifications that a node is drained and that it is active again.
 func TestDrained(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -112,7 +112,8 @@ func TestDrained(t *testing.T) {
 	})
 }
 
-// TestWhatIsTold: each kind, once, with what to do about it.
+// TestWhatIsTold checks that refusals, pending approvals, invalid revisions, down nodes and drift
+// are each reported once, with their command if they have one.
 func TestWhatIsTold(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -121,7 +122,7 @@ func TestWhatIsTold(t *testing.T) {
 		r.set(func(status *cluster.Status, _ *cluster.View) {
 			status.Sync = cluster.SyncStatus{Head: revisionB, Refused: []cluster.RefusalStatus{
 				{Revision: revisionB, Head: revisionB, Code: "unsigned", Reason: "commit bb is not signed", Advice: "git commit --amend -S"},
-				{Revision: revisionA, Head: revisionA, Code: "foxtrot-merge"}, // mended
+				{Revision: revisionA, Head: revisionA, Code: "foxtrot-merge"}, // an earlier refusal, already fixed
 			}}
 		})
 		r.want("refused", "*refused* [prod] commit bb0000000000 is refused (unsigned): commit bb is not signed\n```git commit --amend -S```")
@@ -163,8 +164,8 @@ func TestWhatIsTold(t *testing.T) {
 	})
 }
 
-// TestNewLeaderDoesNotRepeat: what one leader told, the next does not, nor what
-// was fine before anybody was to be told.
+// TestNewLeaderDoesNotRepeat checks that a new leader does not repeat earlier notifications, and
+// that the first leader does not report deployments that were already healthy.
 func TestNewLeaderDoesNotRepeat(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -181,7 +182,7 @@ func TestNewLeaderDoesNotRepeat(t *testing.T) {
 		r.want("the second leader: nothing")
 		stop()
 
-		// What changed while nobody led is told.
+		// Changes that happen while there is no leader are reported.
 		r.deployment(shop(revisionC, revisionC, cluster.HealthHealthy, ""))
 		r.apply(&cluster.UpdateNode{Node: node("node-2", cluster.NodeDown)})
 		stop = r.lead()
@@ -196,9 +197,8 @@ func TestNewLeaderDoesNotRepeat(t *testing.T) {
 	})
 }
 
-// TestSameIDFromTwoLeaders: a leader that fell before the log kept what it told
-// is followed by one that tells it again, with the same id; what happens twice has
-// two.
+// TestSameIDFromTwoLeaders checks that a new leader resends an unrecorded message with the same ID,
+// and that a recurring problem gets a new ID.
 func TestSameIDFromTwoLeaders(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(desired.Channel{Name: "pager", Type: desired.WebhookChannel, URL: "https://pager.example.com", Secret: "signing", Events: desired.NoticeKinds()}))
@@ -228,7 +228,7 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 		if again := id("degraded again"); again == first {
 			t.Error("a second failure has the id of the first: a receiver would drop it")
 		}
-		// Also while nothing can be recorded.
+		// The IDs must also differ while recording fails.
 		r.mu.Lock()
 		r.failed = errors.New("not the leader any more")
 		r.mu.Unlock()
@@ -246,7 +246,8 @@ func TestSameIDFromTwoLeaders(t *testing.T) {
 	})
 }
 
-// TestChannelHearsWhatItWants: the others count as told.
+// TestChannelHearsWhatItWants checks that a channel receives only the kinds that it subscribes to.
+// Other kinds still count as sent, so a recurring problem is reported again.
 func TestChannelHearsWhatItWants(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops", desired.NoticeDegraded)))
@@ -261,8 +262,8 @@ func TestChannelHearsWhatItWants(t *testing.T) {
 	})
 }
 
-// TestReceiversFollowClusterYAML: a channel that is added learns what is wrong,
-// one that is gone hears nothing, and one that changes hears nothing twice.
+// TestReceiversFollowClusterYAML checks that a new channel receives the current problems, a changed
+// channel receives no duplicates, and a removed channel receives nothing.
 func TestReceiversFollowClusterYAML(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -289,8 +290,8 @@ func TestReceiversFollowClusterYAML(t *testing.T) {
 	})
 }
 
-// TestFailureIsRetried: with longer and longer waits, the newest of a subject
-// alone, and one audit entry for a receiver that stays away.
+// TestFailureIsRetried checks that retries back off, that only the newest message of a subject is
+// delivered, and that a lasting outage causes only one audit event.
 func TestFailureIsRetried(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops"), slack("other")))
@@ -308,7 +309,7 @@ func TestFailureIsRetried(t *testing.T) {
 		for _, c := range r.took() {
 			perURL[c.url]++
 		}
-		// 1, 2, 4 … 256 s, and every 5 minutes from then on.
+		// The delays are 1, 2, 4 … 256 s, and then 5 minutes each.
 		if n := perURL["https://hooks.example.com/ops"]; n < 15 || n > 22 {
 			t.Errorf("%d attempts in an hour", n)
 		}
@@ -321,14 +322,15 @@ func TestFailureIsRetried(t *testing.T) {
 		r.calls, r.answer = nil, func(recorded) *http.Response { return respond(http.StatusOK, "") }
 		r.mu.Unlock()
 		after(6 * time.Minute)
-		r.want("when it is back", "*degraded*") // and not that it had converged
+		r.want("when it is back", "*degraded*") // replaced the queued "converged" message
 		if n := r.events(cluster.EventNotNotified); len(n) != 1 || !strings.Contains(n[0], "ops was not told deployment/shop converged "+revisionA+": connection refused") {
 			t.Errorf("events %q", n)
 		}
 	})
 }
 
-// TestDriftIsNotReplaced: what drifted stays true when something else does.
+// TestDriftIsNotReplaced checks that a new drift message does not replace an older one in the
+// queue.
 func TestDriftIsNotReplaced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -347,7 +349,7 @@ func TestDriftIsNotReplaced(t *testing.T) {
 	})
 }
 
-// events are the messages of the events of a type.
+// events returns the messages of all recorded events of the given type.
 func (r *rig) events(kind cluster.EventType) (messages []string) {
 	r.t.Helper()
 	for e, err := range r.state.Read().Events(0, false) {
@@ -381,7 +383,7 @@ func TestFinalFailureIsNotRetried(t *testing.T) {
 	})
 }
 
-// TestRetryAfter: a receiver that says when is not asked before.
+// TestRetryAfter checks that retries honour the Retry-After header, up to one hour.
 func TestRetryAfter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
@@ -407,7 +409,8 @@ func TestRetryAfter(t *testing.T) {
 	}
 }
 
-// TestQueueIsBounded: the oldest is dropped, and nothing waits.
+// TestQueueIsBounded checks that a blocked receiver's queue drops messages beyond maxQueue instead
+// of blocking the notifier.
 func TestQueueIsBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))

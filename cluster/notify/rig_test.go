@@ -26,7 +26,8 @@ var (
 	revisionC = signing.Hash{0xcc}.String()
 )
 
-// rig is a leader with a real state, and receivers that are recorded.
+// rig provides a Notifier's dependencies. It has a real cluster.State and records outgoing
+// requests.
 type rig struct {
 	t       *testing.T
 	state   *cluster.State
@@ -38,22 +39,23 @@ type rig struct {
 	view   *cluster.View
 	status *cluster.Status
 	news   chan struct{} // closed when the view is replaced
-	// calls are the requests that came, as text; answer is what they get.
+	// calls holds the recorded requests. answer returns the response to a request, or nil to
+	// simulate a refused connection.
 	calls  []recorded
 	answer func(recorded) *http.Response
-	failed error // of Record
-	// content is that of every unit.
+	failed error // returned by Config.Record if not nil
+	// content is the result of Config.Content for every unit.
 	content string
 }
 
-// recorded is one request.
+// recorded is a captured HTTP request.
 type recorded struct {
 	method, url string
 	header      http.Header
 	body        string
 }
 
-// fields are those of a body in JSON.
+// fields decodes the request's JSON body.
 func (c recorded) fields(t *testing.T) map[string]any {
 	t.Helper()
 	var fields map[string]any
@@ -90,12 +92,12 @@ func node(name string, state cluster.NodeState) cluster.Node {
 	return cluster.Node{Name: name, Address: name + ":7000", CertificateKey: [32]byte{byte(len(name))}, State: state}
 }
 
-// respond makes an answer.
+// respond returns an HTTP response with the given status and body.
 func respond(code int, body string) *http.Response {
 	return &http.Response{StatusCode: code, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}
 }
 
-// apply puts a command into the log.
+// apply applies a command to the state and returns its index.
 func (r *rig) apply(command cluster.Command) uint64 {
 	r.t.Helper()
 	r.mu.Lock()
@@ -112,7 +114,7 @@ func (r *rig) apply(command cluster.Command) uint64 {
 	return r.index
 }
 
-// set changes what status and view say, and tells the Notifier.
+// set changes the status and the view, and wakes the Notifier.
 func (r *rig) set(change func(status *cluster.Status, view *cluster.View)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,7 +126,7 @@ func (r *rig) set(change func(status *cluster.Status, view *cluster.View)) {
 	r.news = make(chan struct{})
 }
 
-// deployment changes the one of that name, or adds it.
+// deployment adds d to the status, replacing any deployment with the same name.
 func (r *rig) deployment(d cluster.DeploymentState) {
 	r.set(func(status *cluster.Status, _ *cluster.View) {
 		if i := slices.IndexFunc(status.Deployments, func(old cluster.DeploymentState) bool { return old.Name == d.Name }); i >= 0 {
@@ -135,7 +137,7 @@ func (r *rig) deployment(d cluster.DeploymentState) {
 	})
 }
 
-// shop is a deployment: it runs one revision and wants another.
+// shop returns the state of the deployment "shop" with the given current and target revisions.
 func shop(runs, wants string, health cluster.HealthAxis, reason string) cluster.DeploymentState {
 	return cluster.DeploymentState{Name: "shop", Revision: runs, Target: wants, Health: health, Reason: reason}
 }
@@ -182,8 +184,7 @@ func (r *rig) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// took returns the requests that came since the last call, after 10 s of the
-// bubble's time.
+// took advances the fake clock by 10 s and returns the requests received since the last call.
 func (r *rig) took() []recorded {
 	r.t.Helper()
 	after(10 * time.Second)
@@ -194,13 +195,13 @@ func (r *rig) took() []recorded {
 	return calls
 }
 
-// after waits in a bubble, whose time passes when nobody has anything to do.
+// after advances the synctest clock by d and waits until all other goroutines are blocked.
 func after(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// lead runs a Notifier, as one term of a leader, until what it returns is called.
+// lead runs a Notifier, simulating one leader's term, until stop is called.
 func (r *rig) lead() (stop func()) {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(r.t.Context())
@@ -229,7 +230,7 @@ func (r *rig) lead() (stop func()) {
 	})
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	synctest.Wait() // until it has looked once
+	synctest.Wait() // wait for the first pass
 	return func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -238,7 +239,7 @@ func (r *rig) lead() (stop func()) {
 	}
 }
 
-// slack is a channel for everything.
+// slack returns a Slack channel that subscribes to kinds, or to all kinds if none are given.
 func slack(name string, kinds ...desired.NoticeKind) desired.Channel {
 	if len(kinds) == 0 {
 		kinds = desired.NoticeKinds()
@@ -250,7 +251,7 @@ func channels(list ...desired.Channel) *desired.Notifications {
 	return &desired.Notifications{Channels: list}
 }
 
-// texts are the texts of calls to chat.
+// texts returns the message text of each Slack request.
 func (r *rig) texts(calls []recorded) []string {
 	r.t.Helper()
 	var texts []string
@@ -261,7 +262,7 @@ func (r *rig) texts(calls []recorded) []string {
 	return texts
 }
 
-// want compares the texts that came with beginnings.
+// want checks that the messages sent since the last call start with the given prefixes, in order.
 func (r *rig) want(when string, beginnings ...string) {
 	r.t.Helper()
 	got := r.texts(r.took())

@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// TestUpgradeFailed tells of a version that does not come to run on a node, and of the one that
-// does after it.
+// TestUpgradeFailed checks that failed upgrades are reported, and so is the next successful
+// upgrade.
 func TestUpgradeFailed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
