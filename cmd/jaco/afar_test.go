@@ -16,8 +16,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// noPeers stands for what a control port answers to nodes: the scripts are
-// readers alone, and never ask.
+// noPeers stubs the node-to-node services of the control port. The scripts act only as readers and
+// never call them.
 type noPeers struct {
 	rpc.PeerLog
 	rpc.PeerLiveness
@@ -26,13 +26,13 @@ type noPeers struct {
 	rpc.PeerRecovery
 }
 
-// noSync stands for the rest of it.
+// noSync stubs rpc.PeerSync.
 type noSync struct{ rpc.PeerSync }
 
-// noDoor stands for what it answers to joining nodes.
+// noDoor stubs the service for joining nodes.
 type noDoor struct{ rpc.JoinServer }
 
-// readTokens are the tokens that a cluster knows.
+// readTokens holds the fake cluster's tokens by ID.
 type readTokens map[string]*cluster.Token
 
 var _ rpc.ReadTokens = readTokens(nil)
@@ -52,8 +52,8 @@ func (readTokens) WaitRevoked(ctx context.Context, _ string) error {
 	return nil
 }
 
-// cmdListen opens a control port over real TLS. Its certificates are of the
-// present, because jaco judges them by this machine's clock.
+// cmdListen opens a control port with real TLS. Its certificates use the real time, because jaco
+// verifies them against this machine's clock.
 func cmdListen(ts *testscript.TestScript, _ bool, _ []string) {
 	member := memberOf(ts)
 	authority, err := identity.NewAuthority("0123456789abcdef", time.Now(), rand.Reader)

@@ -11,8 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestVerifyClone compares a verified bundle with clones that agree with it and
-// that do not.
+// TestVerifyClone compares a verified bundle with matching and mismatching clones.
 func TestVerifyClone(t *testing.T) {
 	signed := newSignedCluster(t)
 	ctx, repo := t.Context(), signed.repo
@@ -32,7 +31,7 @@ func TestVerifyClone(t *testing.T) {
 	}
 	verify("")
 
-	// A tag that a claim relies on: there, gone, and moved.
+	// A tag that a claim relies on is first present, then deleted, then moved.
 	id := rig.Must[string](t)(repo.Tag(ctx, "approve/shop/1", "HEAD", rig.CommitOptions{Message: "approve"}))
 	report.Claims[0].Tags = []cluster.BundleTag{{ID: rig.Must[signing.Hash](t)(signing.ParseHash(id)), Name: "approve/shop/1"}}
 	verify("")
@@ -44,7 +43,8 @@ func TestVerifyClone(t *testing.T) {
 	verify("it was moved")
 	rig.Must[string](t)(repo.Git(ctx, "tag", "-d", "approve/shop/1"))
 
-	// What is ahead of the cluster agrees; what is behind, or elsewhere, does not.
+	// A clone that is ahead of the cluster passes. A clone that is behind or lacks the commit
+	// fails.
 	tip := report.Accepted.String()
 	rig.Must[string](t)(repo.CommitFiles(ctx, map[string]string{"README": "newer"}, rig.CommitOptions{Message: "newer"}))
 	verify("")

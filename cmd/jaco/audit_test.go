@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestRefusedClaimsAreNamed: who reads the table of claims sees which of them
-// nobody followed, and why.
+// TestRefusedClaimsAreNamed checks that the table of claims marks refused claims and gives the
+// reason.
 func TestRefusedClaimsAreNamed(t *testing.T) {
 	var out strings.Builder
 	err := showBundleReport(&out, &cluster.BundleReport{RootChecked: true, Claims: []cluster.BundleClaim{

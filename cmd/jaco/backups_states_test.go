@@ -6,7 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// withBackups has a volume that is backed up, and one whose backups cannot be relied on.
+// withBackups adds backups of the cluster's state, a volume whose backups have a warning, and a
+// volume whose backup failed.
 func withBackups(s *cluster.Status) {
 	at := func(d time.Duration) *time.Time { t := noon.Add(d); return &t }
 	s.Backups = []cluster.BackupStatus{

@@ -10,7 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestRestoreLineSelectsItsBackup compiles the line of each backup of one minute.
+// TestRestoreLineSelectsItsBackup checks that each restore line selects exactly its own backup when
+// several backups started in the same minute.
 func TestRestoreLineSelectsItsBackup(t *testing.T) {
 	minute := time.Date(2026, 12, 27, 5, 16, 0, 0, time.UTC)
 	var entries []cluster.BackupEntry

@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// withJobs has jobs that run by a schedule, once for each version, and on demand.
+// withJobs adds scheduled jobs, a job that runs once per version, and on-demand jobs.
 func withJobs(s *cluster.Status) {
 	at := func(d time.Duration) *time.Time { t := noon.Add(d); return &t }
 	code := func(n int) *int { return &n }

@@ -23,20 +23,22 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"jaco": main})
 }
 
-// TestScripts plays the scripts of testdata/script: the real program against a
-// real server on a socket, whose cluster is in memory. Beside the usual
-// commands they have
+// TestScripts runs the scripts in testdata/script. They run the real jaco against a real RPC server
+// on a socket, backed by an in-memory cluster. In addition to testscript's own commands, they can
+// use:
 //
-//	serve STATE      start the daemon of a cluster in a state of states
-//	serve uninitialized
-//	change STATE     have the cluster get into another state
-//	exits CODE ARGS  run jaco, want the exit code
-//	bundle FILE      write the bundle of a cluster with a signed history
-//	flip FILE N      change one bit of byte N, counted from the end when negative
-//	anchor NAME      put that cluster's anchor into an environment variable
-//	listen           open the daemon's control port for readers: its address is
-//	                 in $SERVER, its authority's hash in $CA_HASH, and tokens
-//	                 are in read.token, expired.token, foreign.token, join.token
+//	serve STATE          start the daemon with the cluster in STATE, a key of states
+//	serve uninitialized  start the daemon without a cluster
+//	change STATE         switch the cluster to another state
+//	asked                wait until the status has been requested
+//	exits CODE ARGS      run jaco and check its exit code
+//	bundle FILE          write the bundle of a cluster with a signed history
+//	flip FILE N          flip one bit of byte N; a negative N counts from the end
+//	anchor NAME          set the environment variable NAME to that cluster's anchor
+//	listen               open the control port for remote readers
+//
+// The listen command sets $SERVER to the port's address and $CA_HASH to the CA's hash. It writes
+// read.token, expired.token, revoked.token, foreign.token and join.token.
 func TestScripts(t *testing.T) {
 	signed := newSignedCluster(t)
 	testscript.Run(t, testscript.Params{
@@ -61,7 +63,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// memberKey finds a script's fake member.
+// memberKey is the key of a script's fakeMember in testscript.Env.Values.
 type memberKey struct{}
 
 func memberOf(ts *testscript.TestScript) *fakeMember {

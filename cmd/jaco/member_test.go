@@ -26,10 +26,10 @@ var (
 	commitC = strings.Repeat("c3", 20)
 )
 
-// fakeMember answers for a cluster in memory, which is in one of states.
+// fakeMember serves an in-memory cluster whose status is selected from states.
 type fakeMember struct {
 	signed *signedCluster
-	asked  chan struct{} // holds a value once somebody has asked for the status
+	asked  chan struct{} // holds a value once Status has been called
 
 	mu      sync.Mutex // guards the fields below
 	state   string
@@ -50,7 +50,7 @@ func newFakeMember(signed *signedCluster) *fakeMember {
 	return &fakeMember{signed: signed, asked: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// run serves until the end of the script.
+// run calls serve in a goroutine and stops it when the script ends.
 func (m *fakeMember) run(ts *testscript.TestScript, serve func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -61,7 +61,7 @@ func (m *fakeMember) run(ts *testscript.TestScript, serve func(context.Context) 
 	})
 }
 
-// enter brings the cluster into a state.
+// enter switches the cluster to the named state.
 func (m *fakeMember) enter(state string) error {
 	if states[state] == nil {
 		return fmt.Errorf("no state %s", state)
@@ -101,7 +101,7 @@ func (m *fakeMember) Restore(_ context.Context, _ string, r *rpc.RestoreRequest)
 	return &rpc.RestoreResult{Backup: "k1", Lines: []string{fmt.Sprintf("Found %s, target of %d bytes", r, len(r.Target))}}, nil
 }
 
-// newFakeToken makes the same token in every run.
+// newFakeToken returns a token that is the same in every test run.
 func newFakeToken(kind cluster.TokenKind, authority [32]byte) (rpc.Token, error) {
 	return rpc.NewToken(rand.NewChaCha8([32]byte{1}), kind, authority, [32]byte{0xc4})
 }
@@ -170,8 +170,8 @@ func (m *fakeMember) Changed() (state, view <-chan struct{}) {
 	return m.changed, nil
 }
 
-// Refresh implements rpc.Member: commits are equal to their heads, and only
-// commitB is in the history.
+// Refresh implements rpc.Member. The branch contains a revision only if it is a prefix of the head.
+// In the state "leaderless", Refresh blocks until ctx is done.
 func (m *fakeMember) Refresh(ctx context.Context, revision string) (string, bool, error) {
 	if m.present() == "leaderless" {
 		<-ctx.Done()
@@ -186,7 +186,7 @@ func (m *fakeMember) MoveRepository(_ context.Context, _ string, request *rpc.Mo
 	return []string{fmt.Sprintf("url %q key %q token %q hosts %q", request.URL, request.SSHKey, request.Token, request.KnownHosts)}, nil
 }
 
-// Recover implements rpc.Member: node-1 and node-2 are lost.
+// Recover implements rpc.Member. It reports node-1 and node-2 as lost.
 func (m *fakeMember) Recover(_ context.Context, _ string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	lost := []string{"node-1", "node-2"}
 	if !request.Confirmed {
@@ -203,7 +203,7 @@ func (m *fakeMember) BackupKeys(context.Context, string) ([]rpc.BackupKey, error
 	return []rpc.BackupKey{{Target: "main", Password: "abc"}, {Target: "nas", Password: "def", Previous: []string{"old"}}}, nil
 }
 
-// Reanchor implements rpc.Member: the commit must be known.
+// Reanchor implements rpc.Member. It accepts only commitB.
 func (m *fakeMember) Reanchor(_ context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
 	if commit.String() != commitB {
 		return nil, fmt.Errorf("reanchor at %s: %w", commit.Short(), rpc.ErrNotFound)
@@ -225,7 +225,7 @@ func (m *fakeMember) Trace(id string) (*cluster.TraceReport, error) {
 	}, nil
 }
 
-// Plan implements rpc.Member: it plans on a cluster that runs the deployment web.
+// Plan implements rpc.Member. It plans against a cluster that has accepted acceptedFiles.
 func (m *fakeMember) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	return planFor(ctx, files)
 }
@@ -259,7 +259,7 @@ func (m *fakeMember) Audit(_ context.Context, f cluster.AuditFilter, _ bool, eac
 			return err
 		}
 	}
-	return nil // a followed log ends here too, which spares the scripts a kill
+	return nil // return even when following, so that scripts need not kill jaco
 }
 
 // Usage implements rpc.Log.

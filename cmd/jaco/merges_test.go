@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// TestAskMerges answers as people do.
+// TestAskMerges checks the prompt with valid, invalid and missing answers, and with cancellation.
 func TestAskMerges(t *testing.T) {
 	for typed, want := range map[string]rpc.Merges{
 		"\n": rpc.SignedCommits, "1\n": rpc.SignedCommits, "2\r\n": rpc.SignedMerges, "merge-button\n": rpc.MergeButton,
@@ -44,7 +44,8 @@ func TestAskMerges(t *testing.T) {
 	}
 }
 
-// newTerminal makes a terminal, and the end at which a person sits.
+// newTerminal opens a pseudo-terminal. The program uses terminal, and the test types and reads as
+// the user through person.
 func newTerminal(t *testing.T) (terminal, person *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -67,8 +68,8 @@ func newTerminal(t *testing.T) (terminal, person *os.File) {
 	return terminal, person
 }
 
-// TestOnlyPeopleAreAsked: the question is for a terminal on both sides, and for who gave no
-// flag. Anything else gets the policy that it always got.
+// TestOnlyPeopleAreAsked checks that init prompts only if both stdin and stdout are terminals and
+// no merge flag is set. Otherwise it uses the flag or the default.
 func TestOnlyPeopleAreAsked(t *testing.T) {
 	terminal, person := newTerminal(t)
 	file, err := os.Create(t.TempDir() + "/out")

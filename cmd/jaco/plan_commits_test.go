@@ -9,8 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestCommitsOfAnOlderPolicy: who signs may have changed since a branch began, so that nothing
-// is said of its signatures.
+// TestCommitsOfAnOlderPolicy checks that a branch that forked under an older trust policy gets a
+// warning instead of a refusal, because the signers may have changed since.
 func TestCommitsOfAnOlderPolicy(t *testing.T) {
 	s := newSignedCluster(t)
 	accepted := rig.Must[signing.Hash](t)(gitHash(t.Context(), s.repo.Dir, "rev-parse", "HEAD"))

@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// planFor does what a node does, over a cluster in memory: two nodes, and
-// whatever stands below accepted/ in the files is what was accepted.
+// planFor computes a plan as a node would, for an in-memory cluster of two nodes that has accepted
+// acceptedFiles.
 func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	var tree []preview.File
 	for _, f := range files {
@@ -67,7 +67,7 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	return json.Marshal(plan)
 }
 
-// acceptedObjects is a tree and the commit that holds it.
+// acceptedObjects is a signing.Source for one commit and its tree.
 type acceptedObjects struct {
 	*preview.Tree
 	id     signing.Hash
@@ -82,7 +82,7 @@ func (a acceptedObjects) Object(id signing.Hash) (signing.Object, error) {
 	return a.Tree.Object(id)
 }
 
-// acceptedFiles is what the fake cluster runs.
+// acceptedFiles is the content of the fake cluster's accepted commit.
 var acceptedFiles = []preview.File{
 	{Path: "trust.yaml", Mode: preview.Plain, Data: []byte(planTrust)},
 	{Path: "deployments/web/compose.yaml", Mode: preview.Plain, Data: []byte("services:\n  web:\n    image: web:1\n    deploy: {replicas: 3}\n" +
@@ -90,7 +90,7 @@ var acceptedFiles = []preview.File{
 	{Path: "deployments/misc/compose.yaml", Mode: preview.Plain, Data: []byte("services: {misc: {image: \"misc:1\"}}\n")},
 }
 
-// planTrust lets two people sign.
+// planTrust is a trust policy in which deployments need the approval of both alice and bob.
 const planTrust = `version: 4
 root: {threshold: 1, signers: [alice]}
 signers:

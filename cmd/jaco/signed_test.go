@@ -18,8 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// signedCluster is the history of a cluster whose commits git itself signed:
-// an anchor and one claim.
+// signedCluster is a cluster history with an anchor and one claim, whose commits were signed by the
+// real git program.
 type signedCluster struct {
 	anchor signing.Hash
 	bundle []byte
@@ -34,7 +34,7 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// bundleSigner signs as jacod does.
+// bundleSigner signs bundles in the same way as jacod.
 type bundleSigner struct{ *identity.Identity }
 
 // Sign implements cluster.BundleSigner.
@@ -87,7 +87,7 @@ func newSignedCluster(t *testing.T) *signedCluster {
 	return &signedCluster{anchor: anchor, bundle: bundle.Bytes(), repo: repo}
 }
 
-// allObjects reads a repository by git cat-file.
+// allObjects returns every object in a git repository.
 func allObjects(t *testing.T, dir string) []cluster.StoredObject {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "git", "-C", dir, "cat-file", "--batch-all-objects", "--batch").Output()

@@ -6,8 +6,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// fullStatus has a value in every field, so that the golden file shows all of
-// them. Everything in it is converged.
+// fullStatus returns the status of a converged cluster. It sets as many fields as possible, so that
+// the golden file covers them.
 func fullStatus() *cluster.Status {
 	at := noon
 	cpu, memory, disk, age, offset := 12.5, 40.25, 61.0, 0.4, -1.25
@@ -63,7 +63,8 @@ func fullStatus() *cluster.Status {
 	}
 }
 
-// fullVolumes has one volume of every kind, and what a bad image could call a path.
+// fullVolumes returns volumes in several states. One has a path with control characters, as a
+// malicious image could declare.
 func fullVolumes(at time.Time) []cluster.VolumeStatus {
 	size, more := int64(1536<<20), int64(512)
 	return []cluster.VolumeStatus{
@@ -86,8 +87,7 @@ func shopAPI(at time.Time) cluster.ServiceStatus {
 	}
 }
 
-// states are what the cluster of a script may be in, each as a change to
-// fullStatus.
+// states holds the cluster states that scripts can select. Each modifies the result of fullStatus.
 var states = map[string]func(*cluster.Status){
 	"converged": func(*cluster.Status) {},
 	"signed":    func(*cluster.Status) {},
@@ -119,7 +119,7 @@ var states = map[string]func(*cluster.Status){
 			Command: "git tag -s approve/shop/1 b2b2b2b2b2b2", Reason: "needs one more",
 		}}
 	},
-	"removing": func(s *cluster.Status) { // shop, whose rollout was paused
+	"removing": func(s *cluster.Status) { // shop is removed while its rollout is paused
 		pause(s)
 		shop(s).Target, shop(s).Reason = "", "api: is being removed"
 	},
@@ -142,7 +142,7 @@ var states = map[string]func(*cluster.Status){
 		n.State, n.Availability, n.Reason = cluster.NodeDown, "removed", "does not answer since 2026-11-23T11:58:00Z, nor to node n3; its replicas run elsewhere"
 		n.ClockOffset, n.MemoryPressure = &offset, &memory
 	},
-	"broken": func(s *cluster.Status) { // a pair of nodes
+	"broken": func(s *cluster.Status) { // a node has firewall and peer failures
 		s.Nodes[1].WireGuard, s.Nodes[1].Firewall = "kernel", &cluster.FirewallStatus{Reason: "table inet jaco: operation not permitted"}
 		s.Nodes[1].Peers = []cluster.PeerStatus{
 			{Node: "node-1", HandshakeAge: 75, RTT: 1.5, MTU: 1280, Mode: "kernel", Reason: "packets of 1420 bytes are lost; set wireguard.mtu"},
@@ -158,7 +158,7 @@ var states = map[string]func(*cluster.Status){
 	"deployment-volumes": func(s *cluster.Status) { shop(s).Name = "volumes" },
 	"without-volumes":    func(s *cluster.Status) { s.Volumes = []cluster.VolumeStatus{} },
 	"draining":           func(s *cluster.Status) { s.Nodes[0].Drain = &cluster.DrainStatus{Moving: 2} },
-	"behind": func(s *cluster.Status) { // a head is fetched and not judged yet
+	"behind": func(s *cluster.Status) { // the head is fetched but not verified yet
 		s.Sync.Accepted, s.Sync.State = commitA, cluster.SyncFetching
 	},
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestStatusJSON pins every field of the status document by name: the golden
-// file may gain lines, and must never lose one.
+// TestStatusJSON pins the field names of the JSON status. For compatibility, the golden file may
+// gain fields but must never lose any.
 func TestStatusJSON(t *testing.T) {
 	status := fullStatus()
 	states["refused"](status)
@@ -73,7 +73,7 @@ func TestStatusFieldsAreDocumented(t *testing.T) {
 	}
 }
 
-// fieldsOfType lists the JSON paths of a struct's fields, a list's with [].
+// fieldsOfType returns the JSON paths of a struct's fields. The path of a slice ends in "[]".
 func fieldsOfType(kind reflect.Type, prefix string) []string {
 	var fields []string
 	for i := range kind.NumField() {
@@ -97,8 +97,8 @@ func fieldsOfType(kind reflect.Type, prefix string) []string {
 	return fields
 }
 
-// fieldsOfText reads the notation of docs/json.md: "name{…}" is an object,
-// "name[]" a list, "name[{…}]" a list of objects.
+// fieldsOfText parses the field notation of docs/json.md into JSON paths. "name{…}" is an object,
+// "name[]" is a list, and "name[{…}]" is a list of objects.
 func fieldsOfText(t *testing.T, text string) []string {
 	t.Helper()
 	text = strings.NewReplacer(" ", "", "\n", "", ":", "").Replace(text)
@@ -137,7 +137,7 @@ func fieldsOfText(t *testing.T, text string) []string {
 			name += text[i : i+1]
 		}
 	}
-	for i := range fields { // the document itself has no name
+	for i := range fields { // the root object has no name
 		fields[i] = strings.TrimPrefix(fields[i], ".")
 	}
 	return fields
@@ -210,13 +210,13 @@ func TestYAMLKeepsTypes(t *testing.T) {
 	}
 }
 
-// TestJudgeWait tries the head against what is accepted and refused; the
-// states of deployments are tried by the scripts.
+// TestJudgeWait checks the awaited head against accepted and refused commits. The scripts cover
+// deployment states.
 func TestJudgeWait(t *testing.T) {
 	for _, test := range []struct {
 		name                   string
 		head, accepted, newest string
-		refused                string // head of a refusal
+		refused                string // the refused head, if any
 		want                   waitOutcome
 	}{
 		{"accepted", commitB, commitB, commitB, "", waitOutcome{done: true, converged: true}},
@@ -239,7 +239,7 @@ func TestJudgeWait(t *testing.T) {
 	}
 }
 
-// branch answers like a repository whose head is what it says.
+// branch is a fake client whose Refresh returns fixed values.
 type branch struct {
 	head     string
 	contains bool
@@ -249,7 +249,8 @@ func (b branch) Refresh(context.Context, string) (string, bool, error) {
 	return b.head, b.contains, nil
 }
 
-// TestAwaitedHead asks the branch where a status knows nothing of the head that is waited for.
+// TestAwaitedHead checks that the wait polls the branch when the status does not mention the
+// awaited commit.
 func TestAwaitedHead(t *testing.T) {
 	for _, test := range []struct {
 		name     string
