@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// luminance is that of WCAG 2 for "#rgb" or "#rrggbb".
+// luminance returns the WCAG 2 relative luminance of a "#rgb" or "#rrggbb" colour.
 func luminance(t *testing.T, colour string) float64 {
 	t.Helper()
 	digits := strings.TrimPrefix(colour, "#")
@@ -32,7 +32,8 @@ func luminance(t *testing.T, colour string) float64 {
 	return sum
 }
 
-// TestContrast holds all text in both schemes at 4.5:1 (WCAG 2 AA) on every ground that it stands on.
+// TestContrast checks that each text colour has a contrast of at least 4.5:1 (WCAG 2 AA) against
+// its backgrounds, in both the light and the dark scheme.
 func TestContrast(t *testing.T) {
 	style, err := files.ReadFile("assets/style.css")
 	if err != nil {

@@ -22,13 +22,13 @@ import (
 
 var noon = time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 
-// source is a cluster in memory.
+// source is an in-memory Source.
 type source struct {
 	status  *cluster.Status
 	changed chan struct{}
 	records []cluster.AuditRecord
 	asked   cluster.AuditFilter
-	// What History answers.
+	// Results of the History methods.
 	revisions []cluster.DeploymentRevision
 	trace     cluster.RevisionTrace
 	proof     cluster.EntryProof
@@ -36,7 +36,7 @@ type source struct {
 	lines     []LogLine
 
 	checks  atomic.Int32 // calls of CheckToken
-	revoked atomic.Bool  // the token "right" is revoked
+	revoked atomic.Bool  // whether the token "right" is revoked
 }
 
 func (s *source) CheckToken(_ context.Context, text string) (string, time.Time, error) {
@@ -84,7 +84,8 @@ func (s *source) Audit(_ context.Context, filter cluster.AuditFilter, each func(
 	return nil
 }
 
-// example is a status with everything in it: that of the command line's tests.
+// example returns a source with data for every page. Its status is based on the golden file of
+// cmd/jaco.
 func example(t testing.TB) *source {
 	t.Helper()
 	data, err := os.ReadFile("../../jaco/testdata/status.json")
@@ -145,7 +146,7 @@ func get(handler http.Handler, method, path string) *httptest.ResponseRecorder {
 
 var paths = []string{"/", "/deployments/shop", "/deployments/shop/logs", "/revisions/" + (signing.Hash{0xb2}).String(), "/nodes", "/routes", "/data", "/jobs", "/audit", "/audit/7"}
 
-// TestPages finds on each page what it is for.
+// TestPages checks that each page shows its main content.
 func TestPages(t *testing.T) {
 	s := example(t)
 	handler := serve(t, s)
@@ -181,8 +182,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestNothingChanges: only questions are answered, and only to who asks this machine by its own
-// address.
+// TestNothingChanges checks that pages reject methods that could modify state, and requests whose
+// Host is not localhost or a loopback address.
 func TestNothingChanges(t *testing.T) {
 	handler := serve(t, example(t))
 	key := logInLocally(t, handler)
@@ -194,7 +195,7 @@ func TestNothingChanges(t *testing.T) {
 		}
 		for host, want := range map[string]int{"localhost:1": 0, "[::1]:7080": 0, "rebound.example": http.StatusMisdirectedRequest, "10.0.0.1:7080": http.StatusMisdirectedRequest} {
 			if path == "/events" {
-				continue // does not end
+				continue // the stream would never end
 			}
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
 			r.Host = host
@@ -210,7 +211,8 @@ func TestNothingChanges(t *testing.T) {
 	}
 }
 
-// TestTextStaysText puts markup into every text that there is.
+// TestTextStaysText injects markup into the strings of the status and the audit records, and checks
+// that the pages escape it.
 func TestTextStaysText(t *testing.T) {
 	const evil = `"><script>alert(1)</script><img src=x onerror=alert(1)>`
 	s := example(t)
@@ -239,7 +241,7 @@ func TestTextStaysText(t *testing.T) {
 	}
 }
 
-// poison replaces every string below a value.
+// poison sets the strings in v to text, recursing through pointers, structs and slices.
 func poison(v reflect.Value, text string) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -264,7 +266,7 @@ func poison(v reflect.Value, text string) {
 	}
 }
 
-// TestEvents tells an open page of each change, and ends with the node.
+// TestEvents checks that the event stream reports a change, and ends when the dashboard is closed.
 func TestEvents(t *testing.T) {
 	s := example(t)
 	d, err := New(s, time.Now)

@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// large is a cluster of 1,000 deployments with 10 replicas each.
+// large returns a cluster of 1,000 deployments with 10 replicas each.
 func large(t testing.TB) *source {
 	s := example(t)
 	one := s.status.Deployments[slices.IndexFunc(s.status.Deployments, func(d cluster.DeploymentState) bool { return d.Name == "shop" })]
@@ -31,7 +31,8 @@ func large(t testing.TB) *source {
 	return s
 }
 
-// TestLarge holds the first page's size and work, and says how long it takes.
+// TestLarge checks the start page of a large cluster: its size, allocations, order, search and
+// pagination. It also logs the rendering time.
 func TestLarge(t *testing.T) {
 	handler := serve(t, large(t))
 	body := get(handler, http.MethodGet, "/").Body.String()
@@ -60,7 +61,7 @@ func TestLarge(t *testing.T) {
 	t.Logf("the first page has %d bytes and takes %s and %d allocations", len(body), time.Duration(result.NsPerOp()), result.AllocsPerOp())
 }
 
-// counted counts how often the status is worked out.
+// counted is a source that counts the calls of Status.
 type counted struct {
 	*source
 	statuses int
@@ -71,7 +72,8 @@ func (c *counted) Status() *cluster.Status {
 	return c.source.Status()
 }
 
-// TestIdle has 50 people look at a large cluster while nothing happens for an hour.
+// TestIdle checks that 50 open event streams cause no status computation and no events while a
+// large cluster is idle for an hour.
 func TestIdle(t *testing.T) {
 	status := large(t).status
 	bubble.Test(t, func(t *testing.T) {

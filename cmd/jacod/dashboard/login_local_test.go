@@ -41,7 +41,8 @@ func sendWithSession(handler http.Handler, method, path, key string) *httptest.R
 	return w
 }
 
-// wantNoLogLines checks that a session key shows no log line, and that the other pages are open.
+// wantNoLogLines checks that requests with the session key get no log lines, but can read all other
+// pages.
 func wantNoLogLines(t *testing.T, handler http.Handler, key string) {
 	t.Helper()
 	for _, path := range append([]string{logPath + "?find=paper"}, paths...) {

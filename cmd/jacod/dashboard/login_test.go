@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// visitor comes by the route, with what its browser keeps.
+// visitor simulates a browser that connects through the ingress and keeps its cookie.
 type visitor struct {
 	handler http.Handler
 	address string
@@ -78,7 +78,8 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// TestLoginIsLimited: many wrong tokens of one client keep out that client alone, for a minute.
+// TestLoginIsLimited checks that too many failed logins lock out that client, and no other, for a
+// minute.
 func TestLoginIsLimited(t *testing.T) {
 	now, s := noon, example(t)
 	d, err := New(s, func() time.Time { return now })
@@ -90,7 +91,7 @@ func TestLoginIsLimited(t *testing.T) {
 	for range 2 * maxTries {
 		v.ask("POST", "/login", "wrong")
 	}
-	v.address = "2001:db8::2" // the same network
+	v.address = "2001:db8::2" // same /64 prefix
 	if w := v.ask("POST", "/login", "wrong"); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") == "" || s.checks.Load() != maxTries {
 		t.Errorf("after %d tries, %d of which were judged: %d", 2*maxTries, s.checks.Load(), w.Code)
 	}
@@ -103,7 +104,7 @@ func TestLoginIsLimited(t *testing.T) {
 	}
 }
 
-// TestForeignForms: another site cannot log anybody in.
+// TestForeignForms checks that a cross-site login request is rejected.
 func TestForeignForms(t *testing.T) {
 	d, err := New(example(t), time.Now)
 	if err != nil {
