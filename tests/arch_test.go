@@ -63,14 +63,14 @@ var heavy = map[string][]string{
 	"github.com/mholt/caddy-l4":              {"ingress"},
 	"github.com/spf13/cobra":                 {"cmd/jaco", "cmd/jacod"},
 	"github.com/prometheus/":                 {"cmd/jacod/edge", "cmd/jacod/node"},
-	"github.com/docker/docker":               {}, // succeeded by github.com/moby/moby/client
+	"github.com/docker/docker":               {}, // replaced by github.com/moby/moby/client
 }
 
-// pure are the packages whose results must depend only on their arguments.
+// pure lists the packages whose results must depend only on their arguments.
 var pure = []string{"signing", "desired", "desired/sops", "cluster"}
 
-// impure lists, by import path, the identifiers that pure packages must not
-// use; "*" is the whole package.
+// impure lists, by import path, the identifiers that pure packages must not use. "*" forbids the
+// whole package.
 var impure = map[string][]string{
 	"time":         {"Now", "Since", "Until", "Sleep", "After", "Tick", "NewTimer", "NewTicker"},
 	"math/rand":    {"*"},
@@ -87,7 +87,7 @@ const maxFunctionLines = 100
 
 // source is one parsed file of the module.
 type source struct {
-	path      string // slash-separated, from the module's root
+	path      string // slash-separated, relative to the module root
 	directory string
 	file      *ast.File
 	test      bool
@@ -138,8 +138,8 @@ func parseModule(t *testing.T) (*token.FileSet, []source) {
 	return fset, files
 }
 
-// ours reports whether the rules on imports apply: the suites and examples may
-// import what they test.
+// ours reports whether the import and context rules apply to the file. Test suites and examples are
+// exempt.
 func (s source) ours() bool {
 	return !strings.HasPrefix(s.path, "tests/") && !strings.HasPrefix(s.path, "examples/")
 }
@@ -301,7 +301,7 @@ type use struct {
 	name string
 }
 
-// uses finds the identifiers of forbidden, by import path, in one file.
+// uses returns the uses of forbidden identifiers in file. forbidden has the same form as impure.
 func uses(file *ast.File, forbidden map[string][]string) []use {
 	names := map[string]string{} // local name to import path
 	var found []use
@@ -341,8 +341,7 @@ func uses(file *ast.File, forbidden map[string][]string) []use {
 	return found
 }
 
-// TestRulesCatch breaks each rule on purpose: a rule that cannot fail guards
-// nothing.
+// TestRulesCatch checks that the identifier and import checks detect deliberate violations.
 func TestRulesCatch(t *testing.T) {
 	const text = `package p
 import (

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestInstallCommandsAgree holds the commands of the README against those of the page
-// that explains them.
+// TestInstallCommandsAgree checks that each install command in the README also appears in
+// docs/install.md.
 func TestInstallCommandsAgree(t *testing.T) {
 	read := func(name string) string {
 		t.Helper()

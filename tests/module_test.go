@@ -6,8 +6,8 @@ import (
 	"golang.org/x/mod/zip"
 )
 
-// TestModuleCanBePacked packs the module as the go command does for "go install
-// …@VERSION": one name that no module may have fails it for everybody.
+// TestModuleCanBePacked checks that the repository is valid as a module zip. A single invalid file
+// name would break "go install …@VERSION".
 func TestModuleCanBePacked(t *testing.T) {
 	checked, err := zip.CheckDir("..")
 	if err != nil {

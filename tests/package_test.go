@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestPackageKeepsWhatCannotBeRead runs what a package does before it replaces the
-// programs, on data of this version and of a newer one.
+// TestPackageKeepsWhatCannotBeRead checks that the package's pre-install script refuses to install
+// over a data directory in a newer format, and accepts the current format.
 func TestPackageKeepsWhatCannotBeRead(t *testing.T) {
 	script, err := os.ReadFile("../build/package/scripts/before.sh")
 	if err != nil {

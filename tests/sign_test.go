@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestReleaseIsSigned signs checksums with the key of releases, with another one, and
-// without any that is named.
+// TestReleaseIsSigned checks that build/sign.sh signs the checksums only with a key that
+// build/release_signers lists, and that the signature verifies.
 func TestReleaseIsSigned(t *testing.T) {
 	dir := t.TempDir()
 	run := func(stdin, name string, args ...string) (string, error) {
