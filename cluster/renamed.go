@@ -33,8 +33,10 @@ func (r Renaming) Left(known []LeftVolume) []LeftVolume {
 	return all[max(0, len(all)-maxLeftVolumes):]
 }
 
-// Keeps reports whether a volume that a deployment no longer declares must survive x-jaco-prune:
-// its folder was renamed, or the file switches that name to or from other data.
+// Keeps reports whether a volume that a deployment no longer uses must be kept despite
+// x-jaco-prune. That is the case if the deployment's folder may have been renamed, or if the
+// compose file still declares the name and has x-jaco-from or x-jaco-restore on it before or after
+// the claim.
 func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
 	switches := func(d *desired.Deployment) bool {
 		v := volumeOf(d, volume)
@@ -130,8 +132,8 @@ func folderOf(u signing.Unit) signing.Hash {
 	return u.Waits
 }
 
-// missingFolders returns the sorted names of the deployments that are on the branch in there but
-// not in here.
+// missingFolders returns the sorted names of the deployments that have a folder in the first map
+// but not in the second.
 func missingFolders(there, here map[string]signing.Unit) []string {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(there)) {

@@ -105,9 +105,10 @@ func (t *tx) requestRun(c *RequestRun) error {
 	return runRequests().put(t.Txn, q)
 }
 
-// makeRoom drops the oldest request when there are too many. A dropped request must not be served
-// again, so requests are ordered by the time in their tags, and a tag that is no newer than every
-// kept request is refused. Node clocks play no part.
+// makeRoom drops the oldest request if the limit for accepted or refused requests is reached. A
+// dropped request must not be served again. Accepted requests are therefore ordered by the time in
+// their tags, and at the limit q is refused unless it is newer than the oldest of them. Node clocks
+// play no part.
 func (t *tx) makeRoom(q *RunRequest) error {
 	var taken, refused []RunRequest
 	for _, known := range runRequests().list(t.Txn, keyIndex) {

@@ -5,7 +5,7 @@ import "time"
 // Silence describes how long the leader has been unable to reach a node that is Down.
 type Silence struct {
 	// Since is the time of the last sign of life: a heartbeat, or a connection that the machine
-	// accepted or refused.
+	// accepted or refused. If there was none, it is when the leader started counting.
 	Since time.Time
 	// For is the time from Since to the latest unanswered probe. It is 0 if there has been none.
 	For time.Duration

@@ -22,7 +22,8 @@ type Snapshot struct {
 // Index returns the raft index of the last applied entry, or 0 if there is none.
 func (s *Snapshot) Index() uint64 { return readPosition(s.tx).Index }
 
-// Time returns the applied time of the last entry.
+// Time returns the applied time of the last entry. That is the proposer's timestamp, raised if
+// necessary so that it never goes backwards.
 func (s *Snapshot) Time() time.Time { return readPosition(s.tx).Time }
 
 // AuditHead returns the number and hash of the newest audit entry.

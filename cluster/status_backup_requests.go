@@ -15,7 +15,7 @@ type BackupRequestState string
 const (
 	BackupRequestWaiting BackupRequestState = "waiting" // queued or running
 	BackupRequestDone    BackupRequestState = "done"
-	BackupRequestFailed  BackupRequestState = "failed"
+	BackupRequestFailed  BackupRequestState = "failed" // Reason has the cause; the backup may still be retried
 )
 
 // BackupRequestStatus is an unscheduled backup of one volume. Either Tag or Revision is set.

@@ -60,11 +60,12 @@ const (
 	BackupFailed   BackupState = "failed"   // the last run failed
 	BackupOverdue  BackupState = "overdue"  // a backup that was due has not been made
 	BackupUnproved BackupState = "unproved" // the last verification failed or could not run
-	BackupWaits    BackupState = "waits"    // no backup has been due yet
+	BackupWaits    BackupState = "waits"    // there is no backup yet, and none is overdue
 	BackupOK       BackupState = "ok"
 )
 
-// backupPatience is how long after its due time a missing backup counts as overdue.
+// backupPatience is how long after its scheduled time and jitter a missing backup counts as
+// overdue.
 const backupPatience = time.Hour
 
 // backupStatuses describes every volume with x-jaco-backup and each voter's state backups, ordered by
@@ -130,8 +131,8 @@ func stateBackupStatus(in StatusInput, node string, plan *desired.VolumeBackup) 
 	return backupStatus(in, &record, plan, record.Saved)
 }
 
-// backupStatus builds the status for a backup record. The status is overdue if a backup was
-// scheduled after since and is later than the plan's jitter plus backupPatience.
+// backupStatus builds the status for a backup record. A backup is overdue if it was scheduled after
+// since, and more than the plan's jitter plus backupPatience ago.
 func backupStatus(in StatusInput, record *Backup, plan *desired.VolumeBackup, since time.Time) BackupStatus {
 	s := BackupStatus{
 		Deployment: record.Deployment, Volume: record.Volume, Node: record.Node, Target: cmp.Or(plan.Target, record.Target), Schedule: plan.Schedule.String(), State: BackupOK,

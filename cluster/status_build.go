@@ -69,8 +69,8 @@ type SoftStatus struct {
 	Misled string
 }
 
-// BuildStatus computes the status document. It is a pure function of its input. Every list is
-// sorted and is never null.
+// BuildStatus computes the status document from its input only. Lists have a fixed order and are
+// never null in JSON.
 func BuildStatus(in StatusInput) *Status {
 	uses := newVolumeUses(VolumeInput{
 		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),

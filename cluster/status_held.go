@@ -23,8 +23,9 @@ func heldJobStatuses(in StatusInput, runs map[ServiceKey][]Replica, listed []Job
 	return out
 }
 
-// viewOfRollout returns the view against which to compare the revision of a service's rollout. In
-// a held deployment, that is the view in force.
+// viewOfRollout returns the view against which to compare the revision of a service's rollout. For
+// a paused rollout that is the view in force, because the deployment may have been rolled back.
+// Otherwise it is the accepted view.
 func viewOfRollout(in StatusInput, record *Service) *View {
 	recorded, found := in.Snapshot.DeploymentStatus(record.Deployment)
 	if !found || record.Rollout.State != RolloutPaused {

@@ -52,8 +52,8 @@ type RunStatus struct {
 	Reason    string     `json:"reason"`
 }
 
-// jobStatuses lists the jobs in force and those that a held revision has run, sorted by deployment
-// and name.
+// jobStatuses lists the jobs in force and the one-shot jobs that a rolled-back revision has run,
+// sorted by deployment and name.
 func jobStatuses(in StatusInput) []JobStatus {
 	out := []JobStatus{}
 	if in.View == nil {

@@ -214,7 +214,7 @@ func (u *volumeUses) statuses() []VolumeStatus {
 		if !v.GivenUp.IsZero() { // the slot has moved on to another volume
 			s.UsedBy = []string{}
 		}
-		if s.Deployment == "" { // the volume was created manually
+		if s.Deployment == "" { // created manually, or inferred from replicas
 			s.Deployment, s.Name = u.declared[v.Engine].deployment, u.declared[v.Engine].name
 		}
 		if v.Size > 0 {

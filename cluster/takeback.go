@@ -58,7 +58,7 @@ func (a *Accepted) CanRollBack(s DeploymentStatus) bool {
 	return a.Good(s) != nil && !slices.ContainsFunc(s.Kept, func(k KeptService) bool { return a.Runnable(k.Revision()) == nil })
 }
 
-// TakenBack reports whether a is held and RollbackTarget runs instead.
+// TakenBack reports whether a was rolled back, so that its RollbackTarget runs instead.
 func (a *Accepted) TakenBack(s DeploymentStatus) bool {
 	return a != nil && !s.TakenBack.IsZero() && s.TakenBack == a.Revision && a.CanRollBack(s)
 }
@@ -71,11 +71,12 @@ func (a *Accepted) RevisionOf(service string) signing.Hash {
 	return a.Revision
 }
 
-// takenBack is the NoReturn of a held revision in the view in force.
+// takenBack is the NoReturn of a rolled-back revision in the view in force.
 const takenBack = "it failed"
 
-// InForce returns a view with the revisions that should actually run. A held revision is replaced
-// by its RollbackTarget, which is also the predecessor of the next revision.
+// InForce returns the view with rollbacks applied. A rolled-back revision is replaced by its
+// RollbackTarget, which is also the predecessor of the next revision. A revision that is held for a
+// backup is not replaced; see BackupHolds.
 func (v *View) InForce(statuses []DeploymentStatus) *View {
 	if v == nil {
 		return nil

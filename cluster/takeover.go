@@ -39,7 +39,7 @@ func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired
 		if name == deployment {
 			return nil
 		}
-		owner = name // this deployment took the volume over from its original owner
+		owner = name // the current holder, which may have taken the volume over itself
 	}
 	r := t.Trust.AlsoApproves("deployments/"+owner+"/compose.yaml", need.File, unit, t.Now)
 	return &r

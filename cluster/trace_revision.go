@@ -270,7 +270,7 @@ func ProveEntry(s *Snapshot, number uint64) (*EntryProof, error) {
 	if err != nil {
 		return nil, err
 	}
-	record, _ := Describe(e) // the record itself says so if this version cannot decode the entry
+	record, _ := Describe(e) // an entry that this version cannot decode still gets a record
 	p := &EntryProof{Record: record, Previous: e.Previous, Hash: e.Hash, Size: len(e.Received), Head: s.AuditHead()}
 	if e.Hash != e.sum() {
 		p.Problem = fmt.Errorf("%w: entry %d does not match its hash", ErrCorrupt, number)

@@ -212,8 +212,9 @@ type Replica struct {
 	Stop bool
 	// StopIndex is the raft index at which Stop was set.
 	StopIndex uint64
-	// Attempt counts the preceding short-lived starts in this slot. It is 0 for the first start,
-	// and returns to 0 after a replica was healthy for 10 minutes.
+	// Attempt counts the preceding short-lived starts in this slot. It is 0 for the first start. It
+	// returns to 0 after a replica ran for the restart policy's window or, except for jobs, was
+	// healthy for 10 minutes.
 	Attempt   int
 	CreatedAt time.Time
 	Restarts  Restarts
@@ -280,7 +281,7 @@ const (
 // Rollout is the progress of a service towards one spec.
 type Rollout struct {
 	State     RolloutState
-	Revision  signing.Hash // the revision that introduced the spec
+	Revision  signing.Hash // the newest revision under which the rollout was progressing
 	SpecHash  string
 	Reason    string // for display: why the rollout is paused, or which replica moves
 	Failures  int    // number of replicas of the new spec that failed within the monitor period

@@ -259,7 +259,7 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 // reported returns the record of a volume after a node's report. The labels in the report determine
 // the owner only if there is no record yet.
 //
-// UsedAt is set for a new volume in a partial report, because that volume is about to be used. A
+// UsedAt is set for a new volume if c.Complete is false, because that volume is about to be used. A
 // new volume in a complete report was used at an unknown time, and must not appear newer than a
 // copy that is in use.
 func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
@@ -317,9 +317,10 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	return v
 }
 
-// missVolumes handles the node's recorded volumes that are absent from its complete report, whose
-// names are in told. It marks them as missing, or deletes their records if they were given up,
-// superseded or abandoned. Planned volumes and copies in progress are left unchanged.
+// missVolumes handles the recorded volumes that are absent from a node's complete report. told
+// holds the reported names. A volume is marked as missing, or its record is deleted if the copy was
+// given up, superseded or abandoned. Copies in progress are left unchanged, and so are planned
+// volumes that were not given up.
 func (t *tx) missVolumes(node string, told map[string]bool) error {
 	for _, v := range volumes().list(t.Txn, "node", node) {
 		var err error
