@@ -78,8 +78,8 @@ type Views interface {
 }
 
 // Reporter sends the agent's reports to the cluster. Each call blocks until its log entry is
-// committed or refused, and the agent retries failed calls. Report, Record and NodeState are called
-// from a single goroutine. The other methods may be called concurrently.
+// committed or refused. The agent retries failed calls, except Backup. Report, Record and NodeState
+// are called from a single goroutine. The other methods may be called concurrently.
 type Reporter interface {
 	// Report proposes a report on this node's replicas.
 	Report(ctx context.Context, r *cluster.ReportReplicas) error
@@ -173,14 +173,16 @@ type Config struct {
 	// More gains little, because the engine is CPU-bound.
 	Workers int
 	// RejectAfter is how long an assignment that exceeds the accepted replica count may wait for
-	// other replicas to end before it is rejected. It does not start while it exceeds the count.
-	// The default is 30 s.
+	// other replicas to end before it is rejected. If an honest leader could have made the
+	// assignment, it keeps waiting instead. It never starts while it exceeds the count. The default
+	// is 30 s.
 	RejectAfter time.Duration
 	// Coalesce is the minimum interval between reports. The first report after an idle period is
 	// sent immediately. The default is 20 ms.
 	Coalesce time.Duration
 	// Transient is how long a replica must be Preparing, Starting or Stopping before that phase is
-	// reported, so that a quick start or stop costs only one log entry. The default is 1 s.
+	// reported, so that a quick start or stop costs only one log entry. A report that has a reason
+	// is not delayed. The default is 1 s.
 	Transient time.Duration
 	// CallTimeout limits each engine call except pulls. A stop also gets the container's grace
 	// period. If a responsive engine does not start a container in this time, the replica fails.

@@ -23,9 +23,9 @@ const (
 	writerPollInterval = 100 * time.Millisecond
 )
 
-// GiveVolume calls give with the directory of a volume that another node is copying. That node must be
-// named by a revision that this node accepted. For the last pass, GiveVolume waits until the volume has
-// no writer, and starts none until give returns.
+// GiveVolume calls give with the directory of a volume that another node is copying. A revision
+// that this node accepted must place the volume on that node. For the last pass, GiveVolume waits
+// until the volume has no writer, and keeps the agent from starting a writer until give returns.
 func (a *Agent) GiveVolume(ctx context.Context, node, engine string, generation uint64, last bool, give func(directory string) error) error {
 	if a.Data == nil {
 		return errors.New("this node's volumes cannot be read")
@@ -156,8 +156,8 @@ func (a *Agent) writerOf(ctx context.Context, engine string) (name string, ours 
 }
 
 // movedAway returns why no container may start on the volumes, or "" if one may. It refuses copies
-// that are incomplete, superseded, or being handed over to another node. The caller holds the
-// volumes' locks.
+// that are incomplete, superseded, or being handed over to another node. Only a result obtained
+// under the volumes' locks can authorize a start.
 func (x *executor) movedAway(volumes []string) string {
 	named := map[string]bool{}
 	for _, name := range volumes {

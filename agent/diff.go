@@ -163,8 +163,8 @@ func (d *differ) planWithoutContainer(r cluster.Replica) {
 	d.planStart(r, nil)
 }
 
-// planStart plans the start of a replica. c is a container that an earlier attempt created, or nil. If
-// the last attempt failed, begin also reports why.
+// planStart plans the start of a replica. c is a container that an earlier attempt created, or nil.
+// If the last attempt failed, planStart also reports why.
 func (d *differ) planStart(r cluster.Replica, c *Container) {
 	if !d.mayStart(r) {
 		return

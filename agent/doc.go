@@ -24,7 +24,7 @@
 //     and the scheduler creates a new replica.
 //   - An exited container is removed only after the state has the replica's final phase, so that
 //     the exit reason cannot be lost. If the scheduler requested the stop, the container is removed
-//     immediately.
+//     as soon as its traffic has drained.
 //   - Container output stays on the node. Reasons and events never quote it.
 //   - A volume has one writer, unless an accepted revision shares it deliberately. Before every
 //     start, the agent asks the engine which containers mount the volume, regardless of the plan or
@@ -34,7 +34,7 @@
 //     this node (guarantee G6). This never affects running containers or delays a stop. The mesh
 //     creates and removes networks. The agent only checks that external networks exist.
 //   - An image is removed only if the agent pulled it, it has no other tags, no container uses it,
-//     and no accepted revision needs it.
-//   - Containers are not polled. They are listed when the engine's event stream opens, and
+//     and neither the current nor the previous revision of any deployment needs it.
+//   - The loop does not poll containers. They are listed when the engine's event stream opens, and
 //     inspected when an event names them. Disk usage is polled once a minute.
 package agent

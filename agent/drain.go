@@ -41,8 +41,8 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *Container) (drainPolicy, bo
 		if !r.Drift || spec == nil || cluster.LimitOf(spec).Slot < 2 {
 			return drainPolicy{}, false
 		}
-		// The scheduler's next plan deletes the replica's record, and with it the knowledge of who
-		// resolved its name, so use a fixed delay.
+		// The scheduler's next plan deletes the replica's record, and with it the knowledge of
+		// whether clients resolved its address, so use a fixed delay.
 		return drainPolicy{delay: spec.DrainTime()}, true
 	case !d.wanted(r):
 		return drainPolicy{}, true // there is no replacement, so only wait for requests in flight

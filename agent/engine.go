@@ -16,15 +16,16 @@ var (
 	// does not exist on the engine.
 	ErrNotFound = errors.New("not found on the engine")
 	// ErrConflict is returned by Create if the name is taken, by Remove if the container is
-	// running, and by RemoveVolume if a container uses the volume.
+	// running, and by RemoveVolume and Images.RemoveImage if a container uses the volume or image.
 	ErrConflict = errors.New("conflict on the engine")
 	// ErrUnavailable is returned when the engine is not running, the connection broke, or the call
 	// timed out. The operation may or may not have taken effect.
 	ErrUnavailable = errors.New("engine does not answer")
 )
 
-// Engine is this node's container engine, scoped to one cluster by the label sh.jaco.cluster.
-// Unless a method says otherwise, it neither lists nor changes objects without that label.
+// Engine is this node's container engine. List and the container events are limited to one cluster
+// by the label sh.jaco.cluster. Methods that take an ID or a name do not check that label, so the
+// caller must make sure that the object is its own.
 //
 // All methods may be called concurrently, even for the same object, although the loop runs only one
 // action per replica at a time. Each method blocks until it is done or ctx ends. A cancelled call

@@ -46,8 +46,8 @@ func (x *executor) postStart(ctx context.Context, a *action, id string) error {
 	return nil
 }
 
-// preStop runs the pre_stop commands within the container's stop grace period. A failure does not
-// delay the stop.
+// preStop runs the pre_stop commands, which together may take the container's stop grace period. A
+// failure is logged, and does not prevent the stop.
 func (x *executor) preStop(ctx context.Context, a *action) {
 	c := a.container
 	hooks, privileges, err := x.preStopHooks(ctx, a.view, c)

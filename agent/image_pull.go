@@ -55,9 +55,9 @@ type preparer struct {
 	images map[imageKey]*imageJob
 }
 
-// imageKey identifies an image for one revision. With pull policy "always", the image is pulled
-// once per revision, so that the revision's replicas run the same image and a restart does not
-// depend on the registry.
+// imageKey identifies an image for one revision. With pull policy "always", this process pulls the
+// image once per revision, so that the revision's replicas on this node run the same image, and
+// replacing a replica does not depend on the registry.
 type imageKey struct {
 	reference string
 	policy    desired.PullPolicy

@@ -91,9 +91,9 @@ func logsHint(r cluster.Replica) string {
 	return "see jaco status logs " + r.Deployment + "/" + r.Service
 }
 
-// Logs calls line for each line of a replica's log, followed by the output of its failed
-// healthcheck. If the container was removed, it uses the saved log or the last lines. It returns
-// ErrNotFound if no log exists.
+// Logs calls line for each line of a replica's log. Unless o.Follow is set, the output of its
+// failed healthcheck comes last. If the container was removed, Logs uses the saved log or the last
+// lines. It returns ErrNotFound if no log exists.
 func (a *Agent) Logs(ctx context.Context, r cluster.Replica, o LogOptions, line func(LogLine) error) error {
 	name := ContainerName(r)
 	var lines []LogLine

@@ -117,7 +117,7 @@ type outcome struct {
 	code      cluster.ReplicaReason // the kind of reason; may be empty
 	exitCode  int
 	event     cluster.EventType // the audit event to record, or ""
-	blameless bool              // the replica was not at fault, and may be replaced without backoff
+	blameless bool              // the replica was not at fault; reported as ReplicaReport.Drift
 }
 
 // plan is the result of diff.

@@ -44,7 +44,8 @@ type reporter struct {
 	ackNode *NodeStatus
 }
 
-// pendingReport is a pending report.
+// pendingReport is a report that the state does not reflect yet. since is when its replica began to
+// have a pending report.
 type pendingReport struct {
 	report cluster.ReplicaReport
 	since  time.Time

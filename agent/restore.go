@@ -61,9 +61,9 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []Volume) 
 	return unlock, nil
 }
 
-// restoreVolume creates a volume from the backup that its file or its record selects, and returns
-// that backup. It returns nil if this node has restored and used the volume already, so that its
-// record is out of date. After a failure the volume does not exist.
+// restoreVolume creates a volume from the backup that x-jaco-restore or a failover selects, and
+// returns that backup. It returns nil if this node has already restored and used the volume, which
+// means that the record is out of date. After a failure, it removes the volume that it created.
 func (x *executor) restoreVolume(ctx context.Context, a *action, v *Volume, record *cluster.Volume) (*SavedData, error) {
 	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
 	switch {
@@ -127,8 +127,8 @@ func (x *executor) fill(ctx context.Context, v *Volume, generation uint64, r *re
 }
 
 // clearForRestore removes the volume that an earlier attempt left behind, but only if it is empty
-// or its mark shows that no replica ever started on it. inUseError is true if the requested restore has
-// already succeeded and a replica has used the result.
+// or its mark shows that no replica ever started on it. inUse is true if the requested restore has
+// already succeeded and a replica has used the result. Any other existing volume is a *finalError.
 func (x *executor) clearForRestore(ctx context.Context, name string, record *cluster.Volume) (inUse bool, err error) {
 	all, err := call(ctx, x.cfg.CallTimeout, x.engine.ListVolumes)
 	if err != nil {

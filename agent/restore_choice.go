@@ -72,8 +72,9 @@ func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, s
 	return !at.IsZero() && c.saved[i].Cluster == from && !c.saved[i].At.Before(at.Truncate(time.Second))
 }
 
-// listCandidates lists the backups of a volume under its current and former names. A backup
-// counts as failed if either the repository or the cluster's record says so.
+// listCandidates lists the backups of a volume under its current and former names. If the
+// repository has no verification result for a backup, a failure in the cluster's record counts, but
+// a success does not.
 func (x *executor) listCandidates(ctx context.Context, view *cluster.View, target *desired.BackupTarget, name DataName) (candidates, error) {
 	var c candidates
 	records := x.state.Read().Backups()

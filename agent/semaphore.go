@@ -10,8 +10,8 @@ import (
 // third of a second. A slower start is waiting for something, and does not load the engine's CPU.
 const maxStartHold = 3 * time.Second
 
-// withSemaphore acquires the semaphore slots and runs f. It releases the semaphore when f returns or, if
-// hold is positive, after hold at the latest.
+// withSemaphore runs f while holding one slot of a semaphore. It releases the slot when f returns
+// or, if hold is positive, after hold at the latest.
 func withSemaphore(ctx context.Context, slots chan struct{}, hold time.Duration, f func() error) error {
 	select {
 	case <-ctx.Done():
@@ -38,7 +38,7 @@ type deploymentLimiter struct {
 // deploymentSemaphore is the semaphore of one deployment.
 type deploymentSemaphore struct {
 	slots chan struct{}
-	users int // holders and waiters; guarded by shares.mu
+	users int // holders and waiters; guarded by deploymentLimiter.mu
 }
 
 func newDeploymentLimiter(size int) *deploymentLimiter {

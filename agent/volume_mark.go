@@ -51,8 +51,9 @@ func MarkOf(labels map[string]string, mark CopyMark) CopyMark {
 func (m CopyMark) discardable() bool { return m.Restoring || m.Unused }
 
 // markInUse updates the mark of a volume before a replica starts on it, so that nothing in the mark
-// allows discarding the replica's writes. It refuses a volume that this node knows to be incomplete.
-// Neither depends on the record, which is nil if the log has none.
+// allows discarding the replica's writes. It refuses a volume that is marked Partial, unless the
+// copy is Whole and the record has the same generation. The record alone can never override the
+// mark. record is nil if the state has none.
 func (x *executor) markInUse(ctx context.Context, view *cluster.View, engine string, record *cluster.Volume) error {
 	if x.data == nil {
 		return nil

@@ -47,14 +47,15 @@ func (s *sizeMemory) schedule(name string, at time.Time) {
 	}
 }
 
-// used measures a volume now, unless its size is recent.
+// used schedules an immediate measurement of a volume, unless its size is recent.
 func (s *sizeMemory) used(name string) {
 	if time.Since(s.last[name].at) >= measureInterval {
 		s.schedule(name, time.Now())
 	}
 }
 
-// writerStarted measures a volume soon if a writer has started since its last measurement.
+// writerStarted schedules an early measurement of a volume that was measured before, if the writer
+// has started since then or no measurement is scheduled.
 func (s *sizeMemory) writerStarted(name string, started time.Time) {
 	last, ok := s.last[name]
 	if _, scheduled := s.due[name]; ok && (!scheduled || !started.Before(last.at)) {

@@ -105,13 +105,15 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 	return found
 }
 
-// belongsToSlot reports whether the record of an unnamed volume can be true. Otherwise a leader could
-// mount any volume of this node into a container by recording it for that container's slot.
+// belongsToSlot reports whether an unnamed volume may belong to the slot that its record names.
+// Without this check, a leader could mount any volume of this node into a container by recording it
+// for that container's slot.
 func (in *input) belongsToSlot(v *cluster.Volume) bool {
 	if !isAnonymousVolume(v.Engine) {
 		return v.Engine == unnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
 	}
-	// Commit 813dd17 let the engine choose the name, so only a container shows the volume's owner.
+	// Earlier releases let the engine choose the name, so only a container shows the volume's
+	// owner.
 	for slot, volumes := range in.unnamed {
 		for _, name := range volumes {
 			if name == v.Engine && (slot.deployment != v.Deployment || slot.service != v.Service) {
