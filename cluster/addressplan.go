@@ -117,7 +117,8 @@ func (p *AddressPlan) Free(node string) int {
 
 // Slice allocates a network's next slice on a node, sized for the number of containers but no
 // larger than MaxSliceBits allows. If no free range is that large, it allocates a smaller slice. If
-// the node's blocks are full, it allocates a new block and returns that block as given.
+// the node's blocks are full, it also allocates a new block. The result given is that block, and is
+// otherwise nil.
 //
 // The error wraps ErrNoAddresses if the pool is exhausted, and ErrNotFound if the node is not in
 // the mesh.

@@ -53,10 +53,10 @@ func (a Agreement) Outvoted(led time.Duration) bool {
 	return led >= AgreementPatience && a.Against > 0 && !a.MayPlan(led)
 }
 
-// ClocksAgreeAgain reports whether a leader that refused the newest claim for its timestamp should
-// claim the same commit again. That is the case if another node accepted the claim and the clocks
-// of both nodes are now close, so that both can accept a new claim. Without a new claim, their
-// views would differ until the next commit.
+// ClocksAgreeAgain reports whether the node that syncs the repository (self), having refused the
+// newest claim for its timestamp, should claim the same commit again. That is the case if another
+// node accepted the claim and the clocks of both nodes are now close to the leader's, so that both
+// can accept a new claim. Without a new claim, their views would differ until the next commit.
 func ClocksAgreeAgain(view *View, self string, heard map[string]NodeSoft) bool {
 	agrees := func(n NodeSoft) bool { return n.ClockOffset.Abs() < ClockTolerance/2 }
 	if own, found := heard[self]; !view.Untimely() || !found || !agrees(own) {

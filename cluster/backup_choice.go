@@ -151,7 +151,8 @@ func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, no
 //
 // It selects the newest backup of this cluster that did not fail verification and that either
 // belongs to the lost copy's branch or is the backup from which that copy was restored. A backup
-// without a recorded branch qualifies if it is not older than notBefore.
+// without a recorded branch qualifies if it is not older than notBefore. Backups dated more than
+// futureSlack after now are skipped.
 func ChooseFailover(entries []BackupEntry, lost *Volume, notBefore, now time.Time) int {
 	return slices.IndexFunc(entries, func(e BackupEntry) bool {
 		switch {

@@ -82,7 +82,8 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 // CanRestart reports whether new replicas of the running revision may start.
 func (h *BackupHold) CanRestart() bool { return h.Running != nil && h.Running.NoReturn == "" }
 
-// WithoutHeld returns the view with each held revision replaced by the running revision.
+// WithoutHeld returns the view with each held revision replaced by the running revision. A
+// deployment is left unchanged if its hold's CanRestart is false.
 func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
 	if len(holds) == 0 {
 		return v

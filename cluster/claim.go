@@ -16,7 +16,7 @@ import (
 const MaxClaimTags = 1000
 
 // ClockTolerance is the maximum difference between a claim's timestamp and the clock of a node that
-// receives the claim live, as opposed to replaying it. See "Time" in docs/architecture.md.
+// receives the claim live, as opposed to replaying it. See docs/design/time.md.
 const ClockTolerance = 5 * time.Minute
 
 // recentClaims is the number of recent claims that Date considers.
@@ -36,8 +36,8 @@ func lastClaim(tx *memdb.Txn) *Claim {
 	return c
 }
 
-// Date returns the timestamp for a command that is proposed at now. It differs from now only if an
-// earlier leader's clock was ahead of this leader's.
+// Date returns the timestamp for a command that is proposed at now. It can be later than now for a
+// plan or a claim, for example if an earlier leader's clock was ahead of this leader's.
 //
 // A plan is dated after every applied entry, because its replicas are distinguished from earlier
 // replicas by their timestamps. A claim is dated no earlier than any recent claim that a node with

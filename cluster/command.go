@@ -15,9 +15,10 @@ import (
 //   - ErrConflict: the state has changed since the command was prepared.
 //   - ErrExists: the record that the command creates already exists.
 //
-// Apply also returns ErrInvalid for an entry without a time or an actor, and for any command but
-// InitCluster before the cluster is initialized. A refused command changes only the audit log. So
-// does a command that repeats the current state, which counts as applied.
+// Apply also returns ErrInvalid for an entry without a time or an actor, and ErrConflict for a
+// command that needs a log format that is not in force. It refuses every command but InitCluster
+// until the cluster is initialized. A refused command changes only the audit log. So does a command
+// that repeats the current state, which counts as applied.
 //
 // Names of nodes, deployments, services and sealed items have at most 128 characters from A-Z, a-z,
 // 0-9, "_", "-" and ".". They must not start with "-" or ".".
@@ -114,8 +115,8 @@ type ReportMesh struct {
 	Port      uint16
 	Mode      string
 	// Clean is a raft index as of which all containers on the node belong to its own non-final
-	// replicas, or 0 if the report does not include it. It clears MeshNode.UncleanSince unless that
-	// index is greater.
+	// replicas, or 0 if the report does not include it. Apply clears MeshNode.UncleanSince if Clean
+	// is at least that index.
 	Clean uint64
 }
 
@@ -176,8 +177,8 @@ type SetSync struct {
 //   - a block is for a node that is not in the mesh, or overlaps an allocated block;
 //   - a new slice already exists, is outside its node's blocks, overlaps another slice, or contains
 //     the node's own address;
-//   - a slice to drop does not exist, or contains an address of one of the node's non-final
-//     replicas.
+//   - a slice to drop does not exist, contains an address of one of the node's non-final replicas,
+//     or is on a node whose MeshNode.UncleanSince is set.
 //
 // It returns ErrInvalid if:
 //   - a new replica has an id that is not in ReplicaID's format, a slot below 1, a phase other than

@@ -16,11 +16,13 @@ type Heartbeat struct {
 	Version string `json:"version"` // the version of jacod
 	Index   uint64 `json:"index"`   // the last applied raft index
 	// Commit is the newest commit that the node accepted, and Claim is the number of the newest
-	// claim that it processed. Refusal is why the node refuses that claim, or "" if it does not.
+	// claim that it processed. Refusal is why the node refuses that claim or cannot verify claims
+	// at all, and is otherwise "".
 	Commit  signing.Hash `json:"commit"`
 	Claim   uint64       `json:"claim"`
 	Refusal string       `json:"refusal,omitempty"`
-	// Ready and Reason describe the node's Docker engine.
+	// Ready reports whether the node can run replicas, which needs a working Docker engine and
+	// edge. Reason is why it cannot. A ready node may also have a Reason, such as a disk warning.
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason,omitempty"`
 	// CPU (in billionths of a core) and Memory (in bytes) are the engine's capacity.
@@ -33,7 +35,7 @@ type Heartbeat struct {
 	// DiskUsed is the usage of the data directory's file system in percent, or nil if it is
 	// unknown.
 	DiskUsed *float64 `json:"disk_used,omitempty"`
-	// Fault is the error that prevents the node from writing to its disk.
+	// Fault is why the node cannot write to its disk or has stopped applying the log, or "".
 	Fault string `json:"fault,omitempty"`
 	// SentAt is the send time on the node's own clock.
 	SentAt time.Time `json:"sent_at"`

@@ -21,7 +21,7 @@ type Limit struct {
 
 // LimitOf returns the limit for a service. The scheduler never exceeds it, even after failures: a
 // slot holds one replica plus, with start-first updates, its replacement, and a rollout replaces at
-// most the declared number of replicas at a time.
+// most Update.Parallelism replicas at a time.
 func LimitOf(spec *desired.Service) Limit {
 	l := Limit{Global: spec.Mode == desired.Global, Replicas: max(spec.Replicas, 0), Slot: 1}
 	if l.Global {

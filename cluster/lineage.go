@@ -78,8 +78,9 @@ func LiveCopy(all []Volume, engine string) *Volume {
 	return live
 }
 
-// LastUsed returns the most recently used copy among a volume and its restores, or nil. It is not a
-// copy of engine itself if the revision that declared engine was held, or its restore did not finish.
+// LastUsed returns the most recently used copy among a volume and its restores, or nil. The copy's
+// Engine can differ from engine, for example if the revision that declared engine was held, or its
+// restore did not finish.
 func LastUsed(all []Volume, engine string) *Volume {
 	var last *Volume
 	for i := range all {

@@ -206,7 +206,8 @@ type EdgeSlice struct {
 type EdgeService struct {
 	Deployment string `json:"deployment"`
 	Name       string `json:"name"`
-	// Networks lists the networks that the service is attached to, with its aliases in each.
+	// Networks lists the networks on this node that the service is attached to, with its
+	// aliases in each.
 	Networks []EdgeAttachment `json:"networks"`
 	// Published is set if the service publishes ports and is attached to a non-internal network.
 	// The ports are then open, whichever of the service's networks the engine forwards them to.

@@ -14,8 +14,9 @@ const SealedRepoCredential = "repo-credential"
 const KindMoveRepo CommandKind = "repository-moved"
 
 // MoveRepo changes the fleet repository's URL or credential. The branch cannot change, because each
-// node has pinned it. Apply returns ErrInvalid if the URL is missing, or if the credential is
-// empty, has no recipients or is not named SealedRepoCredential.
+// node has pinned it. Apply clears Repo.Owner, so the leader polls the repository from then on. It
+// returns ErrInvalid if the URL is missing, or if the credential is empty, has no recipients or is
+// not named SealedRepoCredential.
 type MoveRepo struct {
 	URL        string
 	KnownHosts []byte
