@@ -145,7 +145,7 @@ func TestBeforeUpdateCanBeTurnedOff(t *testing.T) {
 func TestBeforeUpdateWhileTheNodeIsLost(t *testing.T) {
 	lose := func(t *testing.T) (m holdSim, revision signing.Hash, node string) {
 		m = newHoldSim(t)
-		m.promise()
+		m.reportFencing()
 		node = m.get(t, "shop", "db", 1).Node
 		m.powerOff(node)
 		revision = m.commit("v2", "v1", "v1")
@@ -208,7 +208,7 @@ func TestBeforeUpdateAfterAPartialRollback(t *testing.T) {
 			m.fate["v2-web"] = hangs
 			m.result(m.commit("v2", "v1", "v2"), "")
 			m.expect("with web starting", "v1-blog:1 v1-web:1 v2-db:1 v2-web:1")
-			m.fate["v2-web"] = sickens
+			m.fate["v2-web"] = turnsUnhealthy
 			if !failsDuringHold {
 				m.expect("after the rollback", "v1-blog:1 v1-web:1 v2-db:1")
 			}

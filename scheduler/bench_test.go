@@ -8,14 +8,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// The size of DESIGN.md section 11.
+// The cluster size that the scheduler is designed for.
 const (
 	benchNodes    = 1000
 	benchServices = 1000
-	benchReplicas = 10 // of each service
+	benchReplicas = 10 // per service
 )
 
-// fleet is a cluster of that size that wants everything and has nothing.
+// fleet returns a cluster of that size in which all deployments are accepted and nothing runs yet.
 func fleet(tb testing.TB) *sim {
 	m := newSim(tb)
 	for i := range benchNodes {
@@ -40,7 +40,7 @@ func fleet(tb testing.TB) *sim {
 	return m
 }
 
-// atRest is the fleet with every replica healthy and converged.
+// atRest returns the same cluster once it has converged.
 func atRest(tb testing.TB) *sim {
 	m := fleet(tb)
 	m.plan()
@@ -65,8 +65,8 @@ func BenchmarkComputeFull(b *testing.B) {
 	}
 }
 
-// BenchmarkComputePreferences places as many, each service over half as many racks as there
-// are nodes.
+// BenchmarkComputePreferences places 10,000 replicas with a spread preference over racks of two
+// nodes.
 func BenchmarkComputePreferences(b *testing.B) {
 	m := fleet(b)
 	for i, name := range sortedKeys(m.nodes) {
@@ -84,7 +84,7 @@ func BenchmarkComputePreferences(b *testing.B) {
 	}
 }
 
-// BenchmarkComputeOne answers one failed replica among 10,000.
+// BenchmarkComputeOne replaces one failed replica among 10,000.
 func BenchmarkComputeOne(b *testing.B) {
 	m := atRest(b)
 	m.now = m.now.Add(time.Hour)
@@ -98,8 +98,7 @@ func BenchmarkComputeOne(b *testing.B) {
 	}
 }
 
-// BenchmarkComputeLoss answers the loss of one node among 1,000, and of what it
-// ran among 10,000.
+// BenchmarkComputeLoss handles the loss of one node among 1,000.
 func BenchmarkComputeLoss(b *testing.B) {
 	m := atRest(b)
 	ran := 0
@@ -118,7 +117,7 @@ func BenchmarkComputeLoss(b *testing.B) {
 	}
 }
 
-// BenchmarkComputeIdle looks at a fleet that needs nothing.
+// BenchmarkComputeIdle computes a pass for a cluster that needs no change.
 func BenchmarkComputeIdle(b *testing.B) {
 	in := atRest(b).input()
 	b.ReportAllocs()
@@ -129,7 +128,7 @@ func BenchmarkComputeIdle(b *testing.B) {
 	}
 }
 
-// BenchmarkComputeRebalance looks for a better place for replicas of such a fleet.
+// BenchmarkComputeRebalance searches a converged cluster for a rebalancing move.
 func BenchmarkComputeRebalance(b *testing.B) {
 	m := atRest(b)
 	m.view.Cluster.NoRebalance, m.now = false, m.now.Add(time.Hour)
@@ -140,8 +139,8 @@ func BenchmarkComputeRebalance(b *testing.B) {
 	}
 }
 
-// BenchmarkComputeStuck looks at a full fleet in which half of the services are to grow and
-// as many new ones are to come, and no node has room.
+// BenchmarkComputeStuck computes a pass for a full cluster in which half of the services scale up
+// and as many are added, so that no new replica fits.
 func BenchmarkComputeStuck(b *testing.B) {
 	m := newSim(b)
 	for i := range benchNodes {

@@ -10,10 +10,10 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestNoUpdateWaitsForItsOwnEnd changes services that do not fit beside each other, or not
-// beside what the others have until they are updated: every update ends by itself, and no
-// reason calls for help on the way.
-func TestNoUpdateWaitsForItsOwnEnd(t *testing.T) {
+// TestUpdatesDoNotDeadlock updates services whose new replicas do not fit next to their own or
+// other services' old replicas. Every update must finish without intervention and without reporting
+// a fault.
+func TestUpdatesDoNotDeadlock(t *testing.T) {
 	for _, test := range []struct {
 		name          string
 		before, after []desired.Service
@@ -98,8 +98,9 @@ func TestNoUpdateWaitsForItsOwnEnd(t *testing.T) {
 	}
 }
 
-// TestOrderIsKeptWhereItIsGiven: who asks for start-first waits for room, and is told.
-func TestOrderIsKeptWhereItIsGiven(t *testing.T) {
+// TestExplicitOrderIsKept checks that an explicit start-first update waits for room and reports
+// why.
+func TestExplicitOrderIsKept(t *testing.T) {
 	m := newSim(t, "n1")
 	given := updates(func(u *desired.Update) { u.OrderGiven = true })
 	m.accept("shop", svc("web", "v1", 1, memory(5*gib)))
@@ -114,9 +115,9 @@ func TestOrderIsKeptWhereItIsGiven(t *testing.T) {
 	}
 }
 
-// TestRoomThatComesIsWaitedFor updates two services at once for whose second replicas there
-// is room one after the other: neither has a gap.
-func TestRoomThatComesIsWaitedFor(t *testing.T) {
+// TestUpdateWaitsForEndingReplicas updates two services when there is room for only one extra
+// replica at a time. Neither may have an outage.
+func TestUpdateWaitsForEndingReplicas(t *testing.T) {
 	m := newSim(t, "n1")
 	both := func(v string) []desired.Service {
 		return []desired.Service{svc("a", v, 1, memory(5*gib/2)), svc("b", v, 1, memory(5*gib/2))}
@@ -139,8 +140,9 @@ func TestRoomThatComesIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestRoomIsKept: nobody takes the place of a replica that makes room for its successor.
-func TestRoomIsKept(t *testing.T) {
+// TestFreedResourcesAreReserved checks that no other replica takes the resources that an old
+// replica frees for its replacement.
+func TestFreedResourcesAreReserved(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, memory(6*gib)))
 	m.settled(t)
@@ -153,8 +155,8 @@ func TestRoomIsKept(t *testing.T) {
 	}
 }
 
-// TestExchangeElsewhere: that one replica has nothing to exchange on its node holds up no
-// other of the service.
+// TestExchangeElsewhere checks that a slot whose deadlock cannot be resolved does not block the
+// service's other slots.
 func TestExchangeElsewhere(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	on := func(node string) func(*desired.Service) { return constraint("node.hostname", true, node) }

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestClockSetBack has a leader's clock be set right in the middle of an update: what was dated
-// by the wrong one neither holds the update up nor has it planned again and again.
+// TestClockSetBack corrects a leader's clock during an update. The resulting future timestamps must
+// neither block the update nor cause endless replanning.
 func TestClockSetBack(t *testing.T) {
 	const ahead = 10 * time.Minute
 	begun := func(t *testing.T, change func(*desired.Update)) *sim {
@@ -87,8 +87,8 @@ func TestClockSetBack(t *testing.T) {
 	})
 }
 
-// TestClockSetBackBeforeMove has a node join after a leader's clock was set back: replicas that
-// are dated ahead of it move there like others.
+// TestClockSetBackBeforeMove adds a node after a leader's clock was set back. Replicas with future
+// timestamps must be rebalanced like any others.
 func TestClockSetBackBeforeMove(t *testing.T) {
 	for name, change := range map[string]func(*desired.Service){"start first": func(*desired.Service) {}, "stop first": stopFirst} {
 		t.Run(name, func(t *testing.T) {

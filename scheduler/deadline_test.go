@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestClockSetAhead: an image is waited for, and the leader's clock, which was an hour behind, is
-// set right. The time that nobody has waited does not end the rollout.
+// TestClockSetAhead advances the leader's clock by an hour while a rollout waits for an image. The
+// jump must not count towards the rollout's deadline.
 func TestClockSetAhead(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst))
@@ -37,8 +37,8 @@ func TestClockSetAhead(t *testing.T) {
 	}
 }
 
-// TestLeaderBehind: a rollout begins while the leader's clock is an hour behind. The next leader,
-// whose clock is right, gives it its time, and knows which replicas are older.
+// TestLeaderBehind starts a rollout while the leader's clock is an hour behind. The next leader,
+// whose clock is correct, must allow the full deadline and still recognise the old replicas.
 func TestLeaderBehind(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst))

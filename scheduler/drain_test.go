@@ -14,8 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// avail is a commit that says what a node is there for.
-func (m *sim) avail(node string, a desired.NodeAvailability) {
+// setAvailability simulates a commit that sets a node's availability.
+func (m *sim) setAvailability(node string, a desired.NodeAvailability) {
 	settings := m.view.Cluster.Nodes[node]
 	settings.Availability = a
 	m.view.Cluster.Nodes[node] = settings
@@ -23,12 +23,12 @@ func (m *sim) avail(node string, a desired.NodeAvailability) {
 
 func (w *world) drawAvailability(t *rapid.T) {
 	if name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node"); !w.isRemoved(name) {
-		w.avail(name, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
+		w.setAvailability(name, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
 	}
 }
 
-// followsWhatStays reports whether a plan does no more than begin global services on drained
-// nodes, beside what was started there again by the plan before.
+// followsWhatStays reports whether a plan only starts global services on drained nodes on which the
+// previous plan restarted a replica.
 func (w *world) followsWhatStays(plan *cluster.ApplyPlan) bool {
 	return len(plan.Stop)+len(plan.Lose) == 0 && !slices.ContainsFunc(plan.Create, func(c cluster.Replica) bool {
 		spec, _ := w.spec(c.Deployment, c.Service, c.SpecHash)
@@ -36,16 +36,16 @@ func (w *world) followsWhatStays(plan *cluster.ApplyPlan) bool {
 	})
 }
 
-// checkNew checks that a node which takes nothing new gets only what was there, or what has
-// to be there: while a service waits for another one, its slots run the spec before where the
-// data of the present one is.
+// checkNew checks that a paused or drained node gets only replicas whose slot was already there or
+// is pinned there. While a service waits for a dependency, its slots run the previous spec on the
+// node that has the current spec's data.
 func (w *world) checkNew(t *rapid.T, r Result) {
 	for _, c := range r.Plan.Create {
 		a := w.view.Cluster.Nodes[c.Node].Availability
 		spec, _ := w.spec(c.Deployment, c.Service, c.SpecHash)
 		wanted := w.inForce().Deployments[c.Deployment].Desired.Service(c.Service)
 		if a != desired.NodePause && a != desired.NodeDrain || spec.Mode == desired.Global || hasVolume(spec) || hasVolume(wanted) || spec.Container.Isolation.Network.Service() != "" ||
-			c.Service == "owner" { // who has its network may have data
+			c.Service == "owner" { // a service that uses its network namespace may have data
 			continue
 		}
 		known := slices.ContainsFunc(slices.Collect(maps.Values(w.replicas)), func(o *cluster.Replica) bool {
@@ -57,7 +57,8 @@ func (w *world) checkNew(t *rapid.T, r Result) {
 	}
 }
 
-// stays lists what stays on a node, and why; nil while it is not drained.
+// stays lists the replicas that stay on a drained node, with their reasons. It returns nil if the
+// node is not drained.
 func (m *sim) stays(node string) []string {
 	d := Drains(m.input())[node]
 	if d == nil || !d.Done {
@@ -70,14 +71,14 @@ func (m *sim) stays(node string) []string {
 	return out
 }
 
-// TestDrain empties a node, takes it for a reboot, and brings it back.
+// TestDrain drains a node, reboots it, and makes it active again.
 func TestDrain(t *testing.T) {
 	const volumeStays = "its volume jaco_shop_data is here: it starts again with the node; to move it, name the other node with x-jaco-node"
 	once := restarts(desired.Restart{Condition: desired.RestartNone})
 	for name, tt := range map[string]struct {
 		services []desired.Service
-		on       string   // what n1 runs in the end
-		stays    []string // why
+		on       string   // what runs on n1 at the end
+		stays    []string // the reasons for staying
 	}{
 		"start first":   {[]desired.Service{svc("web", "v1", 3)}, "", []string{}},
 		"stop first":    {[]desired.Service{svc("web", "v1", 3, stopFirst)}, "", []string{}},
@@ -95,7 +96,7 @@ func TestDrain(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
 			m.accept("shop", tt.services...)
 			m.settled(t)
-			m.avail("n1", desired.NodeDrain)
+			m.setAvailability("n1", desired.NodeDrain)
 			m.settled(t)
 			check := func(when string) {
 				t.Helper()
@@ -125,7 +126,7 @@ func TestDrain(t *testing.T) {
 			m.reboot("n1")
 			m.settled(t)
 			check("rebooted")
-			m.avail("n1", desired.NodeActive)
+			m.setAvailability("n1", desired.NodeActive)
 			m.settled(t)
 			if got := m.perNode("log"); tt.services[0].Name == "log" && tt.on == "" && got != "n1:1 n2:1 n3:1" {
 				t.Errorf("active again, log runs on %s", got)
@@ -134,8 +135,8 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// TestDrainKeepsServing drains nodes while their agents work in any order: no service
-// falls below what an update of it allows.
+// TestDrainKeepsServing drains nodes while their agents act in random order. No service may have
+// fewer serving replicas than an update allows.
 func TestDrainKeepsServing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newSim(t, "n1", "n2", "n3", "n4")
@@ -153,7 +154,7 @@ func TestDrainKeepsServing(t *testing.T) {
 			case 2:
 				n = min(n, 3)
 				least[name] = max(0, n-parallel)
-			case 3: // those on drained nodes are not wanted in the end
+			case 3: // replicas on drained nodes are eventually removed
 				least[name] = 1
 			}
 			services = append(services, svc(name, "v1", n, shape, updates(func(u *desired.Update) { u.Parallelism = parallel })))
@@ -164,7 +165,7 @@ func TestDrainKeepsServing(t *testing.T) {
 		}
 		drained := []string{"n1", "n2"}[:rapid.IntRange(1, 2).Draw(t, "nodes")]
 		for _, name := range drained {
-			m.avail(name, desired.NodeDrain)
+			m.setAvailability(name, desired.NodeDrain)
 		}
 		check := func() {
 			serving := map[string]int{}
@@ -201,8 +202,8 @@ func TestDrainKeepsServing(t *testing.T) {
 	})
 }
 
-// TestDrainFails leaves what runs where it is when its replacement does not come up, and
-// lets it go on as before once the node is active again.
+// TestDrainFails checks that a replica keeps running if its replacement fails, and that the service
+// returns to normal once the node is active again.
 func TestDrainFails(t *testing.T) {
 	for _, action := range []desired.FailureAction{desired.Rollback, desired.Pause, desired.Continue} {
 		t.Run(string(action), func(t *testing.T) {
@@ -215,7 +216,7 @@ func TestDrainFails(t *testing.T) {
 			m.accept("shop", web("v2"))
 			m.settled(t)
 			old := m.get(t, "shop", "web", 1)
-			m.avail(old.Node, desired.NodeDrain)
+			m.setAvailability(old.Node, desired.NodeDrain)
 			m.fate["v2-web"] = crashes
 			m.settle(300)
 			if old.Phase != cluster.Healthy || old.Stop {
@@ -237,10 +238,10 @@ func TestDrainFails(t *testing.T) {
 			m.accept("shop", svc("web", "v1", 1, updates(func(u *desired.Update) { u.FailureAction = action })))
 			m.settled(t)
 			old := m.get(t, "shop", "web", 1)
-			m.avail(old.Node, desired.NodeDrain)
+			m.setAvailability(old.Node, desired.NodeDrain)
 			m.fate["v1-web"] = crashes
 			m.settle(300)
-			m.avail(old.Node, desired.NodeActive)
+			m.setAvailability(old.Node, desired.NodeActive)
 			m.settled(t)
 			if got := m.get(t, "shop", "web", 1); got != old || Health(m.input())[0].State != cluster.HealthHealthy {
 				t.Errorf("it runs %+v and is %+v", got, Health(m.input())[0])
@@ -249,13 +250,13 @@ func TestDrainFails(t *testing.T) {
 	}
 }
 
-// TestDrainedIsUpdated updates what has no place elsewhere where it is.
+// TestDrainedIsUpdated checks that a replica that fits nowhere else is updated on its drained node.
 func TestDrainedIsUpdated(t *testing.T) {
 	for _, a := range []desired.NodeAvailability{desired.NodePause, desired.NodeDrain} {
 		m := newSim(t, "n1", "n2")
 		m.accept("shop", svc("web", "v1", 2, memory(5*gib)))
 		m.settled(t)
-		m.avail("n1", a)
+		m.setAvailability("n1", a)
 		m.accept("shop", svc("web", "v2", 2, memory(5*gib)))
 		m.settled(t)
 		if h := Health(m.input())[0]; m.perNode("") != "n1:1 n2:1" || h.State != cluster.HealthHealthy || m.get(t, "shop", "web", 1).SpecHash != "v2-web" {
@@ -264,12 +265,12 @@ func TestDrainedIsUpdated(t *testing.T) {
 	}
 }
 
-// TestPause keeps what a node runs, restarts included, and places nothing new there.
+// TestPause checks that a paused node keeps and restarts its replicas, but gets no new ones.
 func TestPause(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2), svc("db", "v1", 1, volume("data")))
 	m.settled(t)
-	m.avail("n1", desired.NodePause)
+	m.setAvailability("n1", desired.NodePause)
 	m.settled(t)
 	before := m.perNode("")
 	for _, id := range m.byAge() {
@@ -289,7 +290,7 @@ func TestPause(t *testing.T) {
 	if r := m.get(t, "shop", "db", 1); r.Node != "n1" || r.SpecHash != "v2-db" {
 		t.Errorf("the update left its data: %+v", r)
 	}
-	m.avail("n2", desired.NodePause)
+	m.setAvailability("n2", desired.NodePause)
 	m.accept("shop", svc("web", "v2", 5))
 	m.settled(t)
 	if got, want := m.services["shop/web"].Reason, "no node: 2 are paused"; got != want || m.get(t, "shop", "web", 1).SpecHash != "v2-web" {
@@ -297,15 +298,15 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// TestDrainLeavesJobs: a job that runs on a drained node ends there, and is not begun elsewhere.
-// Until then the node may not be stopped.
+// TestDrainLeavesJobs checks that a job on a drained node finishes there instead of starting again
+// elsewhere, and that the drain is not done until then.
 func TestDrainLeavesJobs(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("migrate", "v1", 1, job))
 	for range 20 {
 		m.round()
 	}
-	m.avail(m.get(t, "shop", "migrate", 1).Node, desired.NodeDrain)
+	m.setAvailability(m.get(t, "shop", "migrate", 1).Node, desired.NodeDrain)
 	for range 20 {
 		m.round()
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// newLossSim is a database whose data may begin elsewhere, with a backup of a minute ago. The node
-// that has it is returned.
+// newLossSim returns a sim of a database with failover enabled and a backup that is a minute old,
+// and the node that holds its data.
 func newLossSim(t *testing.T, options ...func(*desired.Volume)) (m *sim, holder string) {
 	m = newSim(t, "n1", "n2", "n3")
 	m.volumes.format = cluster.FormatNewest
@@ -23,22 +23,22 @@ func newLossSim(t *testing.T, options ...func(*desired.Volume)) (m *sim, holder 
 	}
 	m.options("shop", v)
 	m.settled(t)
-	m.promise()
+	m.reportFencing()
 	m.now = m.now.Add(time.Minute)
 	m.backups = []cluster.Backup{{Deployment: "shop", Volume: "data", Target: "main", Saved: m.now}}
 	m.now = m.now.Add(time.Minute)
 	return m, strings.TrimPrefix(m.places()[0], "shop/db.1@")
 }
 
-// promise has every node say that it stops who writes to its volumes.
-func (m *sim) promise() {
+// reportFencing makes every node report that it fences its volumes.
+func (m *sim) reportFencing() {
 	for _, v := range m.volumes.records {
 		m.index++
 		v.Fenced, v.ModifyIndex = true, m.index
 	}
 }
 
-// lose has a node be gone for a time.
+// lose simulates a node that has been unreachable for d.
 func (m *sim) lose(node string, d time.Duration) {
 	m.node(node, cluster.NodeDown)
 	m.silences = map[string]cluster.Silence{node: {Since: m.now, For: d}}
@@ -48,8 +48,8 @@ func (m *sim) record(node, engine string) *cluster.Volume {
 	return m.volumes.records[cluster.VolumeKey(node, engine)]
 }
 
-// TestFailover: the data begins elsewhere once, from the backup that the cluster knows, and its node
-// keeps what it has.
+// TestFailover checks that a volume is restored once on another node from its recorded backup, and
+// that the lost node keeps its copy.
 func TestFailover(t *testing.T) {
 	m, lost := newLossSim(t)
 	saved := m.backups[0].Saved
@@ -77,7 +77,7 @@ func TestFailover(t *testing.T) {
 		t.Errorf("the old data is %+v, the new %+v", old, now)
 	}
 
-	// Its node is back: the data stays where it is.
+	// The data does not move back when the lost node returns.
 	m.node(lost, cluster.NodeReady)
 	m.silences = nil
 	m.settled(t)
@@ -85,7 +85,7 @@ func TestFailover(t *testing.T) {
 		t.Errorf("it went on to %s", got)
 	}
 
-	// What nobody wants any more begins empty, and not from that backup again.
+	// A volume that was given up starts empty, not from that backup again.
 	m.giveUp(holder, "jaco_shop_data")
 	m.node(holder, cluster.NodeDown)
 	m.giveUp(holder, "jaco_shop_data")
@@ -97,7 +97,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestFailoverBack: a file that names the lost node takes its data back.
+// TestFailoverBack checks that naming the lost node in the compose file returns the service to that
+// node's copy.
 func TestFailoverBack(t *testing.T) {
 	m, lost := newLossSim(t)
 	m.lose(lost, 2*time.Minute)
@@ -117,8 +118,8 @@ func TestFailoverBack(t *testing.T) {
 	}
 }
 
-// TestFailoverOfNamedNode: x-jaco-node does not have it begin where nothing runs. It has it go back
-// once that node is there, and somebody has looked after what it alone has.
+// TestFailoverOfNamedNode checks that a failover ignores x-jaco-node while that node is down. The
+// volume moves back once the node has returned and the user has dealt with the old copy there.
 func TestFailoverOfNamedNode(t *testing.T) {
 	m, lost := newLossSim(t, func(v *desired.Volume) { v.Node = "n2" })
 	if lost != "n2" {
@@ -142,7 +143,7 @@ func TestFailoverOfNamedNode(t *testing.T) {
 	}
 }
 
-// TestNoFailover says why the data waits for its node, and what to do.
+// TestNoFailover checks the reason and advice in each case in which no failover starts.
 func TestNoFailover(t *testing.T) {
 	tests := map[string]struct {
 		change func(m *sim, lost string)
@@ -187,7 +188,7 @@ func TestNoFailover(t *testing.T) {
 
 func (m *sim) volumeOf() *desired.Volume { return &m.view.Deployments["shop"].Desired.Volumes[0] }
 
-// unnamedOn has the database keep something at a path that no file names.
+// unnamedOn gives the database an unnamed volume on a node.
 func (m *sim) unnamedOn(node string) {
 	m.index++
 	m.volumes.records[cluster.VolumeKey(node, "jaco_shop_db.1_cache")] = &cluster.Volume{

@@ -71,7 +71,7 @@ func TestSwitchWaitsForFence(t *testing.T) {
 			m.node(first, cluster.NodeReady)
 			m.silences = nil
 			m.settled(t)
-			m.promise()
+			m.reportFencing()
 			holder := strings.TrimPrefix(m.places()[0], "shop/db.1@")
 
 			m.node(holder, cluster.NodeDown)

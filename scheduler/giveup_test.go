@@ -11,13 +11,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestGivenUpAndStillThere gives up data that a node still has. Nothing starts on them, nor
-// beside them, until somebody has removed them.
-func TestGivenUpAndStillThere(t *testing.T) {
+// TestGivenUpCopyStillExists gives up a copy that still exists. No replica may start on that node
+// until the copy has been removed.
+func TestGivenUpCopyStillExists(t *testing.T) {
 	for name, target := range map[string]string{"named": "", "unnamed": "/data"} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1")
-			m.input() // it has told
+			m.input() // makes the node report its volumes
 			m.found("n1", "jaco_shop_data", "db", 1)
 			v := m.volumes.records["n1/jaco_shop_data"]
 			v.Deployment, v.Target = "shop", target
@@ -41,13 +41,13 @@ func TestGivenUpAndStillThere(t *testing.T) {
 	}
 }
 
-// TestBeginAnewOnItsNode gives up data that are gone from the only node that a service may
-// run on: it begins with an empty volume there.
-func TestBeginAnewOnItsNode(t *testing.T) {
+// TestStartEmptyAfterGiveUp gives up a copy that is missing from the service's only eligible node.
+// The service must start there with an empty volume.
+func TestStartEmptyAfterGiveUp(t *testing.T) {
 	const engine = "jaco_shop_data"
 	lose := func(m *sim) {
 		m.volumes.wipe("n1")
-		m.volumes.tell(m, "n1")
+		m.volumes.reportAll(m, "n1")
 	}
 	fail := func(m *sim) {
 		for _, r := range m.replicas {
@@ -105,9 +105,9 @@ func TestBeginAnewOnItsNode(t *testing.T) {
 	}
 }
 
-// TestOldWordAndNewCluster has nodes tell of their volumes after the commits that gave some
-// up are read, as in a cluster that is formed anew.
-func TestOldWordAndNewCluster(t *testing.T) {
+// TestOldGiveUpInNewCluster makes nodes report their volumes after the commits that gave some of
+// them up have been read, as happens in a re-created cluster.
+func TestOldGiveUpInNewCluster(t *testing.T) {
 	tests := map[string]struct {
 		on   []string // the nodes that have data
 		want string
@@ -118,7 +118,7 @@ func TestOldWordAndNewCluster(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
-			m.input() // all have told
+			m.input() // makes all nodes report their volumes
 			m.giveUp("n2", "jaco_shop_data")
 			for _, node := range tt.on {
 				m.found(node, "jaco_shop_data", "db", 1)
@@ -134,9 +134,9 @@ func TestOldWordAndNewCluster(t *testing.T) {
 	}
 }
 
-// TestWordBeforeItsNodeWentDown does not take a word that was not heeded while the data
-// were in use for one on a node that is down, although the log cannot tell yet.
-func TestWordBeforeItsNodeWentDown(t *testing.T) {
+// TestGiveUpBeforeNodeWentDown checks that a give-up that was ignored because the copy was in use
+// stays ignored after its node goes down, even without volume records.
+func TestGiveUpBeforeNodeWentDown(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.volumes.format = cluster.FormatFirst
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
@@ -155,13 +155,13 @@ func TestWordBeforeItsNodeWentDown(t *testing.T) {
 	}
 }
 
-// TestTwoFoundForOneSlot asks which data are meant where a cluster that is formed anew finds
-// two sets for one slot.
+// TestTwoFoundForOneSlot checks that the user must choose if a re-created cluster finds two copies
+// for one slot.
 func TestTwoFoundForOneSlot(t *testing.T) {
 	for _, word := range []string{"x-jaco-home", "Give-Up"} {
 		t.Run(word, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
-			m.input() // both have told
+			m.input() // makes both nodes report their volumes
 			for _, node := range []string{"n1", "n2"} {
 				m.found(node, "jaco_shop_data", "db", 1)
 				v := m.volumes.records[cluster.VolumeKey(node, "jaco_shop_data")]
@@ -186,12 +186,12 @@ func TestTwoFoundForOneSlot(t *testing.T) {
 	}
 }
 
-// TestSameDataEverywhere takes what somebody has put on every node by hand, without a
-// question.
+// TestSameDataEverywhere checks that the user need not choose between copies that were created
+// manually on every node.
 func TestSameDataEverywhere(t *testing.T) {
 	for mode, want := range map[desired.Mode]int{desired.Replicated: 1, desired.Global: 2} {
 		m := newSim(t, "n1", "n2")
-		m.input() // both have told
+		m.input() // makes both nodes report their volumes
 		for _, node := range []string{"n1", "n2"} {
 			m.found(node, "pages", "", 0)
 			v := m.volumes.records[cluster.VolumeKey(node, "pages")]
@@ -206,11 +206,11 @@ func TestSameDataEverywhere(t *testing.T) {
 	}
 }
 
-// TestOldWordIsSettledByUse does not take a word of before the cluster was formed for one on
-// data that were in use since, once their node is down and there are others.
-func TestOldWordIsSettledByUse(t *testing.T) {
+// TestUseOverridesOldGiveUp checks that a give-up that predates the cluster does not apply to a
+// copy that has been used since, even once its node is down and other copies exist.
+func TestUseOverridesOldGiveUp(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.input() // both have told
+	m.input() // makes both nodes report their volumes
 	m.giveUp("n2", "jaco_shop_data")
 	m.found("n2", "jaco_shop_data", "db", 1)
 	m.volumes.records["n2/jaco_shop_data"].CreateIndex = m.index

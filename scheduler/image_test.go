@@ -13,9 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestOldRunsUntilTheImageIsThere: where the old replica has to stop first, it runs until its
-// node has the image of what follows, and for good when that never comes.
-func TestOldRunsUntilTheImageIsThere(t *testing.T) {
+// TestOldReplicaRunsUntilImageIsPulled checks that in a stop-first update the old replica runs
+// until its node has the new image, and keeps running if the image never arrives.
+func TestOldReplicaRunsUntilImageIsPulled(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst), svc("web", "v1", 1))
 	m.settled(t)
@@ -23,14 +23,14 @@ func TestOldRunsUntilTheImageIsThere(t *testing.T) {
 	m.accept("shop", svc("db", "v2", 1, stopFirst), svc("web", "v1", 1))
 	for _, test := range []struct {
 		heard map[string]*cluster.ImageBeat
-		says  string // "": the old replica stops
+		says  string // the expected reason; "" if the old replica stops
 	}{
 		{map[string]*cluster.ImageBeat{}, "n1 looks whether it has the image"},
 		{map[string]*cluster.ImageBeat{"n1": {Claim: 1}}, "n1 looks whether it has the image"},
 		{map[string]*cluster.ImageBeat{"n1": {Claim: 2, Missing: map[string]string{"db:v2": ""}}}, "n1 fetches db:v2"},
 		{map[string]*cluster.ImageBeat{"n1": {Claim: 2, Missing: map[string]string{"db:v2": "not found"}}}, "n1 does not get db:v2: not found"},
 		{map[string]*cluster.ImageBeat{"n1": {Claim: 2, Missing: map[string]string{"web:v2": ""}}}, ""},
-		{map[string]*cluster.ImageBeat{"n1": nil}, ""}, // an earlier build
+		{map[string]*cluster.ImageBeat{"n1": nil}, ""}, // a node with an older version
 		{nil, ""},
 	} {
 		m.images = test.heard
@@ -57,9 +57,9 @@ func TestOldRunsUntilTheImageIsThere(t *testing.T) {
 	}
 }
 
-// TestNodeThatDisownsARevision: where a node has judged a revision and did not accept it, nothing is
-// stopped for it and nothing new is placed.
-func TestNodeThatDisownsARevision(t *testing.T) {
+// TestNodeThatRefusedRevision checks that no replica is stopped or placed on a node for a revision
+// that the node has refused.
+func TestNodeThatRefusedRevision(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst), svc("web", "v1", 1))
 	m.settled(t)
@@ -72,13 +72,14 @@ func TestNodeThatDisownsARevision(t *testing.T) {
 			t.Errorf("where the newest it accepted is of %d the plan is %v", accepted, plan)
 		}
 	}
-	m.images["n1"].Accepted = 30 // the same revision came with a later claim
+	m.images["n1"].Accepted = 30 // a later claim has delivered the same revision
 	if plan := Compute(m.input()).Plan; plan == nil || len(plan.Stop) != 1 || len(plan.Create) != 1 {
 		t.Errorf("once it has accepted it the plan is %v", plan)
 	}
 }
 
-// TestImageThatDoesNotExist: a registry's word that it has no such image ends the rollout at once.
+// TestImageThatDoesNotExist checks that a rollout fails at once if the registry does not have the
+// image.
 func TestImageThatDoesNotExist(t *testing.T) {
 	m := newSim(t, "n1")
 	m.volumes.format = cluster.FormatNewest
@@ -97,8 +98,8 @@ func TestImageThatDoesNotExist(t *testing.T) {
 	}
 }
 
-// TestNodeWithImageComesFirst: of two nodes that are equally good, the one that runs the image
-// of another service has nothing to fetch.
+// TestNodeWithImageComesFirst checks that a tie between nodes goes to the node that already runs
+// the image for another service.
 func TestNodeWithImageComesFirst(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -136,11 +137,11 @@ func TestNodeWithImageComesFirst(t *testing.T) {
 	}
 }
 
-// TestImageIsThereBeforeTheOldOneStops: what has to stop first and goes on elsewhere, off a
-// drained node or in an update, runs until the other node has the image.
-func TestImageIsThereBeforeTheOldOneStops(t *testing.T) {
+// TestPrefetchBeforeNodeChange checks that a stop-first replica that changes node, in a
+// drain or an update, runs until the new node has the image.
+func TestPrefetchBeforeNodeChange(t *testing.T) {
 	for name, leave := range map[string]func(m *sim){
-		"drain": func(m *sim) { m.avail("n1", desired.NodeDrain) },
+		"drain": func(m *sim) { m.setAvailability("n1", desired.NodeDrain) },
 		"update": func(m *sim) {
 			m.accept("shop", svc("db", "v2", 1, stopFirst, constraint("node.hostname", true, "n2")))
 		},
@@ -174,14 +175,15 @@ func TestImageIsThereBeforeTheOldOneStops(t *testing.T) {
 	}
 }
 
-// TestSilentNodeHoldsNothingUp: a node of an earlier build never says that it has the image.
-func TestSilentNodeHoldsNothingUp(t *testing.T) {
+// TestPrefetchAckTimeout checks that a rollout proceeds if a node with an older version never
+// reports the prefetched image.
+func TestPrefetchAckTimeout(t *testing.T) {
 	for name, beat := range map[string]*cluster.ImageBeat{"says nothing": nil, "knows no such record": {Claim: 9}} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
 			m.accept("shop", svc("db", "v1", 2, stopFirst))
 			m.settled(t)
-			m.avail("n1", desired.NodeDrain)
+			m.setAvailability("n1", desired.NodeDrain)
 			m.images = map[string]*cluster.ImageBeat{"n1": beat, "n2": beat}
 			m.settled(t)
 			if got := m.perNode("db"); got != "n2:2" {
@@ -191,8 +193,8 @@ func TestSilentNodeHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// TestNoStopWithoutTheImage drains and updates while nodes fetch at their own pace: no replica
-// that has to stop first is stopped before the node that gets what follows it has the image.
+// TestNoStopWithoutTheImage drains nodes and updates services while nodes pull images at random
+// speeds. No stop-first replica may stop before the node of its replacement has the image.
 func TestNoStopWithoutTheImage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newSim(t, "n1", "n2", "n3", "n4")
@@ -205,7 +207,7 @@ func TestNoStopWithoutTheImage(t *testing.T) {
 		for _, n := range sortedKeys(m.nodes) {
 			here[n] = map[string]bool{}
 		}
-		// hear has every node say what it lacks, as the agent does.
+		// hear makes every node report its missing images, as the agent does.
 		hear := func() {
 			m.images = map[string]*cluster.ImageBeat{}
 			for n, has := range here {
@@ -231,7 +233,7 @@ func TestNoStopWithoutTheImage(t *testing.T) {
 				m.accept("shop", svc("web", strings.TrimPrefix(wanted, "web:"), replicas, shape))
 			}
 			node := rapid.SampledFrom(sortedKeys(m.nodes)).Draw(t, "node")
-			m.avail(node, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
+			m.setAvailability(node, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
 			for range 400 {
 				hear()
 				result, busy := m.round()

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// onDemand makes a service a job that runs when somebody asks for it.
+// onDemand makes a service a job that runs on request.
 func onDemand(s *desired.Service) {
 	if !s.Triggered() {
 		job(s)
@@ -20,7 +20,7 @@ func onDemand(s *desired.Service) {
 	s.OnDemand = true
 }
 
-// beginRun does what the state machine does with a request.
+// beginRun links a new run to its request, as the state machine does.
 func (m *sim) beginRun(r cluster.Replica) error {
 	if r.Request == (cluster.RunID{}) {
 		return nil
@@ -39,8 +39,8 @@ func (m *sim) beginRun(r cluster.Replica) error {
 	return fmt.Errorf("nobody asked for %+v", r)
 }
 
-// ask requests a run of shop/backup now.
-func (m *jobSim) ask() {
+// requestRun requests a run of shop/backup now.
+func (m *jobSim) requestRun() {
 	n := len(m.requests) + 1
 	m.requests = append(m.requests, cluster.RunRequest{
 		ID: cluster.RunID{byte(n)}, Tag: fmt.Sprintf("run/shop/backup/%d", n), Deployment: "shop", Job: "backup",
@@ -48,79 +48,80 @@ func (m *jobSim) ask() {
 	})
 }
 
-// TestOnDemand runs a job when it is asked for, once for each request and one after the other.
+// TestOnDemand checks that a job runs once per request, one run at a time.
 func TestOnDemand(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, onDemand), svc("web", "v1", 1))
-	m.pass(10 * time.Minute)
+	m.elapse(10 * time.Minute)
 	m.want("before anybody asks")
 	if h := Health(m.input())[0]; h.State != cluster.HealthHealthy || m.statuses["shop"] == nil {
 		t.Errorf("before the first run: %+v, %+v", h, m.statuses["shop"])
 	}
 	m.takes = 5 * time.Minute
-	m.ask() // 12:10
-	m.pass(2 * time.Minute)
-	m.ask()
-	m.pass(time.Minute)
-	m.ask()
+	m.requestRun() // 12:10
+	m.elapse(2 * time.Minute)
+	m.requestRun()
+	m.elapse(time.Minute)
+	m.requestRun()
 	m.want("while the first runs", "12:10")
-	m.pass(20 * time.Minute)
+	m.elapse(20 * time.Minute)
 	m.want("behind it", "12:12", "12:13")
 	m.accept("shop", svc("backup", "v2", 1, onDemand), svc("web", "v1", 1))
-	m.pass(10 * time.Minute)
+	m.elapse(10 * time.Minute)
 	m.want("with a new version")
 	m.exit = 1
-	m.ask()
-	m.pass(10 * time.Minute)
+	m.requestRun()
+	m.elapse(10 * time.Minute)
 	m.want("that fails", "12:43")
-	if rec := m.services["shop/backup"]; !strings.HasPrefix(rec.Reason, "failed: the run asked for at 2026-03-01 12:43 UTC on n") || !slices.Equal(m.said, []string{"job-failed"}) {
-		t.Errorf("reason %q, events %v", rec.Reason, m.said)
+	if rec := m.services["shop/backup"]; !strings.HasPrefix(rec.Reason, "failed: the run asked for at 2026-03-01 12:43 UTC on n") || !slices.Equal(m.eventLog, []string{"job-failed"}) {
+		t.Errorf("reason %q, events %v", rec.Reason, m.eventLog)
 	}
 }
 
-// TestOnDemandBesideSchedule: what is due during a run that was asked for is left out or waits, as
-// the schedule says, and a queue does not keep who asks waiting for ever.
-func TestOnDemandBesideSchedule(t *testing.T) {
+// TestOnDemandWithSchedule checks that a scheduled run that falls within a requested run is skipped
+// or queued as its schedule specifies, and that queued runs do not starve requests.
+func TestOnDemandWithSchedule(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *"), onDemand))
 	m.takes = 2 * time.Minute
-	m.pass(4 * time.Minute)
-	m.ask() // until 12:06
-	m.pass(7 * time.Minute)
+	m.elapse(4 * time.Minute)
+	m.requestRun() // until 12:06
+	m.elapse(7 * time.Minute)
 	m.want("forbid", "12:04", "12:10")
-	if !slices.Equal(m.said, []string{"job-left-out"}) {
-		t.Errorf("events %v", m.said)
+	if !slices.Equal(m.eventLog, []string{"job-left-out"}) {
+		t.Errorf("events %v", m.eventLog)
 	}
 	m = newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *", queue), onDemand))
 	m.takes = 7 * time.Minute
-	m.pass(8 * time.Minute) // the run of 12:05 is in progress until 12:12
-	m.ask()
-	m.pass(20 * time.Minute)
+	m.elapse(8 * time.Minute) // the run of 12:05 is in progress until 12:12
+	m.requestRun()
+	m.elapse(20 * time.Minute)
 	m.want("queue", "12:05", "12:08", "12:15", "12:25")
 	m = newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
-	m.ask()
-	m.pass(4 * time.Minute)
+	m.requestRun()
+	m.elapse(4 * time.Minute)
 	m.want("manual: false")
 }
 
-// TestOnDemandLost: a run whose node went down is made up for, also when another one is due.
+// TestOnDemandLost checks that a requested run whose node went down is repeated, even if another
+// run is due.
 func TestOnDemandLost(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *"), onDemand))
 	m.takes = 2 * time.Minute
-	m.pass(4 * time.Minute)
-	m.ask()
-	m.pass(30 * time.Second)
+	m.elapse(4 * time.Minute)
+	m.requestRun()
+	m.elapse(30 * time.Second)
 	m.powerOff(m.get(t, "shop", "backup", 1).Node)
-	m.pass(10 * time.Minute)
+	m.elapse(10 * time.Minute)
 	if got := m.due; len(got) < 3 || got[0] != "12:04" || got[1] != "12:04" || got[2] == "12:04" {
 		t.Errorf("runs stand for %v", got)
 	}
 }
 
-// TestOnDemandTooLate forgets a request that could not run for a day.
+// TestOnDemandTooLate checks that a request expires if it cannot run for a day.
 func TestOnDemandTooLate(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, onDemand))
-	m.look()
-	m.ask()
+	m.planUntilIdle()
+	m.requestRun()
 	m.now = m.now.Add(cluster.RunRequestAge + time.Minute)
-	m.pass(time.Minute)
+	m.elapse(time.Minute)
 	m.want("a day later")
 }

@@ -25,15 +25,15 @@ func every(cron string, change ...func(*desired.Schedule)) func(*desired.Service
 func queue(s *desired.Schedule)      { s.Queue = true }
 func skipMissed(s *desired.Schedule) { s.SkipMissed = true }
 
-// jobSim is a sim with a job, whose runs take as long as it is told.
+// jobSim is a sim with a job whose runs take a configurable time.
 type jobSim struct {
 	*sim
-	t     *testing.T
-	takes time.Duration
-	exit  int
-	began map[string]time.Time // by the clock, which the log's time is not
-	due   []string             // of each replica that was made
-	said  []string             // events
+	t        *testing.T
+	takes    time.Duration
+	exit     int
+	began    map[string]time.Time // by the clock, not by the log's time
+	due      []string             // the due time of each created replica
+	eventLog []string             // the recorded events
 }
 
 func newJobSim(t *testing.T, services ...desired.Service) *jobSim {
@@ -43,14 +43,14 @@ func newJobSim(t *testing.T, services ...desired.Service) *jobSim {
 	return m
 }
 
-// look plans until there is nothing more to do now, and brings runs on.
-func (m *jobSim) look() {
+// planUntilIdle plans and advances runs until nothing is left to do at the current time.
+func (m *jobSim) planUntilIdle() {
 	m.t.Helper()
 	for range 50 {
 		r := m.plan()
 		for _, e := range r.Events {
 			if e.Type == cluster.EventJobFailed || e.Type == cluster.EventJobLeftOut {
-				m.said = append(m.said, string(e.Type))
+				m.eventLog = append(m.eventLog, string(e.Type))
 			}
 		}
 		busy, running := r.Plan != nil, 0
@@ -86,13 +86,13 @@ func (m *jobSim) look() {
 	m.t.Fatalf("it does not come to rest at %s", m.now)
 }
 
-// pass has time pass in small steps with a leader that looks.
-func (m *jobSim) pass(d time.Duration) {
+// elapse advances the time in small steps, and plans after each step.
+func (m *jobSim) elapse(d time.Duration) {
 	m.t.Helper()
 	for end := m.now.Add(d); m.now.Before(end); m.now = m.now.Add(10 * time.Second) {
-		m.look()
+		m.planUntilIdle()
 	}
-	m.look()
+	m.planUntilIdle()
 }
 
 func (m *jobSim) want(title string, due ...string) {
@@ -103,25 +103,25 @@ func (m *jobSim) want(title string, due ...string) {
 	m.due = nil
 }
 
-// TestSchedule runs a job when it is due, and not with each commit. The deployment is whole
-// while the job waits for its time.
+// TestSchedule checks that a job runs when it is due and not on each commit, and that its
+// deployment converges while the job waits.
 func TestSchedule(t *testing.T) {
 	backup := svc("backup", "v1", 1, every("*/5 * * * *"))
-	m := newJobSim(t, backup, svc("web", "v1", 2)) // at 12:00, which is not due any more
-	m.pass(4 * time.Minute)
+	m := newJobSim(t, backup, svc("web", "v1", 2)) // at 12:00, too late for the run of 12:00
+	m.elapse(4 * time.Minute)
 	if h := Health(m.input())[0]; h.State != cluster.HealthHealthy || m.statuses["shop"] == nil {
 		t.Errorf("before the first run: %+v, %+v", h, m.statuses["shop"])
 	}
 	m.want("before the first run")
-	m.pass(12 * time.Minute)
+	m.elapse(12 * time.Minute)
 	m.want("after 16 minutes", "12:05", "12:10", "12:15")
 	next := m.accept("shop", backup, svc("web", "v2", 2))
-	m.pass(2 * time.Minute)
+	m.elapse(2 * time.Minute)
 	m.want("after a commit")
 	if st := m.statuses["shop"]; st.Converged != next {
 		t.Errorf("the next commit has not converged: %+v", st)
 	}
-	m.pass(2 * time.Hour)
+	m.elapse(2 * time.Hour)
 	if n := len(slices.DeleteFunc(byValue(m.replicas), func(r *cluster.Replica) bool { return r.Due.IsZero() })); n != keptRuns {
 		t.Errorf("%d runs are remembered, want %d", n, keptRuns)
 	}
@@ -130,7 +130,7 @@ func TestSchedule(t *testing.T) {
 	}
 	m.due = nil
 	m.accept("shop", svc("backup", "v1", 1, every("1 * * * *")), svc("web", "v2", 2))
-	m.pass(10 * time.Minute)
+	m.elapse(10 * time.Minute)
 	m.want("after a schedule that was due before it was accepted")
 	m.accept("shop", svc("web", "v2", 2))
 	m.settled(t)
@@ -139,25 +139,25 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
-// TestScheduleConcurrency has runs that take longer than the time between them.
+// TestScheduleConcurrency covers runs that take longer than the interval between them.
 func TestScheduleConcurrency(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
 	m.takes = 7 * time.Minute
-	m.pass(25 * time.Minute)
+	m.elapse(25 * time.Minute)
 	m.want("forbid", "12:05", "12:15", "12:25")
-	if !slices.Equal(m.said, []string{"job-left-out", "job-left-out"}) {
-		t.Errorf("events %v", m.said)
+	if !slices.Equal(m.eventLog, []string{"job-left-out", "job-left-out"}) {
+		t.Errorf("events %v", m.eventLog)
 	}
 	m = newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *", queue, skipMissed)))
 	m.takes = 7 * time.Minute
-	m.pass(21 * time.Minute)
+	m.elapse(21 * time.Minute)
 	m.want("queue", "12:05", "12:10", "12:15")
 	m.takes = 0
-	m.pass(time.Minute)
+	m.elapse(time.Minute)
 	m.want("the queue at its end", "12:20")
 }
 
-// TestScheduleMissed has nobody lead for a while.
+// TestScheduleMissed covers a period without a leader.
 func TestScheduleMissed(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*desired.Schedule)
@@ -170,30 +170,30 @@ func TestScheduleMissed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *", c.change)))
-			m.look()
+			m.planUntilIdle()
 			m.now = epoch.Add(c.away)
-			m.look()
-			m.pass(5 * time.Minute)
+			m.planUntilIdle()
+			m.elapse(5 * time.Minute)
 			m.want("after the outage", c.want...)
 		})
 	}
 }
 
-// TestScheduleClock sets the leader's clock wrong, and right again.
+// TestScheduleClock sets the leader's clock wrong and then corrects it.
 func TestScheduleClock(t *testing.T) {
 	for name, off := range map[string]time.Duration{
 		"ahead": 7 * time.Minute, "a day ahead": 24 * time.Hour, "behind": -7 * time.Minute, "a day behind": -24 * time.Hour, "a little ahead": 3 * time.Second,
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
-			m.pass(6 * time.Minute)
+			m.elapse(6 * time.Minute)
 			m.now = m.now.Add(off)
-			m.pass(2 * time.Minute)
+			m.elapse(2 * time.Minute)
 			m.now = m.now.Add(-off)
-			m.pass(12 * time.Minute) // until 12:20
+			m.elapse(12 * time.Minute) // until 12:20
 			all := m.due
 			m.due = nil
-			m.pass(5*time.Minute + 30*time.Second)
+			m.elapse(5*time.Minute + 30*time.Second)
 			m.want("with the right time", "12:25")
 			slices.Sort(all)
 			if twice := len(all) - len(slices.Compact(slices.Clone(all))); twice > 0 && off.Abs() < time.Hour {
@@ -208,44 +208,45 @@ func TestScheduleClock(t *testing.T) {
 	}
 }
 
-// TestScheduleLost starts a run again elsewhere that its node took along.
+// TestScheduleLost checks that a lost run is repeated on another node.
 func TestScheduleLost(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("0 13 * * *")))
 	m.takes = 10 * time.Minute
-	m.pass(61 * time.Minute)
+	m.elapse(61 * time.Minute)
 	first := m.get(t, "shop", "backup", 1)
 	m.powerOff(first.Node)
-	m.pass(20 * time.Minute)
+	m.elapse(20 * time.Minute)
 	m.want("after its node died", "13:00", "13:00")
 	if r := m.get(t, "shop", "backup", 1); r.Node == first.Node || !r.Succeeded() {
 		t.Errorf("the second try: %+v", r)
 	}
 }
 
-// TestScheduleFailed tells of a run that fails, and leaves it at that.
+// TestScheduleFailed checks that a failed run is reported and not retried.
 func TestScheduleFailed(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("0 13 * * *")), svc("web", "v1", 1))
 	m.exit = 3
-	m.pass(90 * time.Minute)
+	m.elapse(90 * time.Minute)
 	m.want("after it failed", "13:00")
 	if rec := m.services["shop/backup"]; !strings.HasPrefix(rec.Reason, "failed: the run of 2026-03-01 13:00 UTC on n") || !strings.HasSuffix(rec.Reason, ": exit status 3") {
 		t.Errorf("reason %q", rec.Reason)
 	}
-	if h := Health(m.input())[0]; h.State != cluster.HealthHealthy || !slices.Equal(m.said, []string{"job-failed"}) {
-		t.Errorf("health %+v, events %v", h, m.said)
+	if h := Health(m.input())[0]; h.State != cluster.HealthHealthy || !slices.Equal(m.eventLog, []string{"job-failed"}) {
+		t.Errorf("health %+v, events %v", h, m.eventLog)
 	}
 }
 
-// TestScheduleFormat writes nothing of a schedule that an older member cannot read.
+// TestScheduleFormat checks that no schedule fields are written before the log format supports
+// them.
 func TestScheduleFormat(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("* * * * *")), svc("web", "v1", 1))
 	m.volumes.format = cluster.FormatTakeBack
-	m.pass(5 * time.Minute)
+	m.elapse(5 * time.Minute)
 	if rec := m.services["shop/backup"]; !rec.Decided.IsZero() || rec.Schedule != "" || !strings.Contains(rec.Reason, "every node has a version") {
 		t.Errorf("recorded %+v", rec)
 	}
 	m.want("in an older format")
 	m.volumes.format = cluster.FormatNewest
-	m.pass(90 * time.Second)
+	m.elapse(90 * time.Second)
 	m.want("in the new one", "12:06")
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// job makes a service one that runs to its end.
+// job makes a service run to completion.
 func job(s *desired.Service) {
 	noCheck(s)
 	s.Job, s.Restart.Condition, s.Update.Parallelism = true, desired.RestartOnFailure, 0
 }
 
-// startsOf counts the replicas of a spec that were ever made.
+// startsOf counts all replicas that were ever created for a spec.
 func (m *sim) startsOf(spec string) int {
 	n := 0
 	for _, line := range m.created {
@@ -26,8 +26,8 @@ func (m *sim) startsOf(spec string) int {
 	return n
 }
 
-// TestJobGate updates a service behind a migration that runs for longer than a replica is
-// watched: one that fails changes nothing else, and the one before it does not run again.
+// TestJobGate updates a service that depends on a migration that outlasts the monitoring period. A
+// failed migration must change nothing else, and the previous migration must not run again.
 func TestJobGate(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.volumes.format = cluster.FormatNewest
@@ -82,7 +82,7 @@ func TestJobGate(t *testing.T) {
 	}
 }
 
-// TestJobNeverTwice: a job that still runs is stopped before the next version of it starts.
+// TestJobNeverTwice checks that a running job is stopped before its next version starts.
 func TestJobNeverTwice(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("migrate", "v1", 1, job))
@@ -102,8 +102,8 @@ func TestJobNeverTwice(t *testing.T) {
 	}
 }
 
-// TestGlobalJob runs once on each node, also on one that joins, and not again on one that was
-// away.
+// TestGlobalJob checks that a global job runs once on each node, including a node that joins later,
+// and does not run again on a node that returns.
 func TestGlobalJob(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.fate["v1-setup"] = succeedsF

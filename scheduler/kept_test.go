@@ -142,7 +142,7 @@ func newShop(t failer, more ...desired.Service) *rollbackSim {
 	m := newRollbackSim(t, "n1", "n2")
 	m.commit("", append(more, dbService("v1"), frontend("v1"))...)
 	m.run()
-	m.fate["v2-web"], m.fate["v3-web"] = falls, falls
+	m.fate["v2-web"], m.fate["v3-web"] = exitsAfterStart, exitsAfterStart
 	return m
 }
 
@@ -191,7 +191,7 @@ func TestRollbackKeepsUnnamedVolume(t *testing.T) {
 	m.volumes.records["n1/jaco_shop_db.1"] = &cluster.Volume{
 		Node: "n1", Engine: "jaco_shop_db.1", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, Begun: true, UsedAt: m.now,
 	}
-	m.fate["v2-web"] = falls
+	m.fate["v2-web"] = exitsAfterStart
 	m.commit("", svc("db", "v2", 1), frontend("v2"))
 	m.run()
 	m.wantRunning("v1-web:1 v2-db:1")
@@ -205,9 +205,9 @@ func TestDatabaseRollsBackWhenSafe(t *testing.T) {
 	}{
 		"same image and volume":        {"", dbService("v2", sameImage), ""},
 		"the restore fails":            {"restored", dbService("v2", sameImage), crashes},
-		"unhealthy on the new copy":    {"restored", dbService("v2", sameImage), sickens},
-		"unhealthy on the new image":   {"", dbService("v2"), sickens},
-		"exits without a healthcheck":  {"", dbService("v2", noCheck), falls},
+		"unhealthy on the new copy":    {"restored", dbService("v2", sameImage), turnsUnhealthy},
+		"unhealthy on the new image":   {"", dbService("v2"), turnsUnhealthy},
+		"exits without a healthcheck":  {"", dbService("v2", noCheck), exitsAfterStart},
 		"only reads the volume by now": {"", svc("db", "v2", 1, readOnly("data")), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -223,9 +223,9 @@ func TestDatabaseRollsBackWhenSafe(t *testing.T) {
 	}
 }
 
-// TestRollbackWhileDatabaseStarts fails web before the log has any verdict on db.
+// TestRollbackWhileDatabaseStarts fails web before db has either become healthy or failed.
 func TestRollbackWhileDatabaseStarts(t *testing.T) {
-	for outcome, want := range map[fate]string{"": "v1-db@restored:1 v1-web:1", sickens: "v1-db:1 v1-web:1", falls: "v1-db:1 v1-web:1"} {
+	for outcome, want := range map[fate]string{"": "v1-db@restored:1 v1-web:1", turnsUnhealthy: "v1-db:1 v1-web:1", exitsAfterStart: "v1-db:1 v1-web:1"} {
 		t.Run("db "+string(outcome), func(t *testing.T) {
 			m := newShop(t)
 			m.fate["v1-db@restored"] = hangs
@@ -253,7 +253,7 @@ func TestRollbackKeepsSharersOnOneCopy(t *testing.T) {
 
 	// The failing service shares the volume: its old spec mounts the old copy and must not start.
 	m = newShop(t, svc("export", "v1", 1, readOnly("data")))
-	m.fate["v2-export@restored"] = falls
+	m.fate["v2-export@restored"] = exitsAfterStart
 	m.commit("restored", dbService("v1"), frontend("v1"), svc("export", "v2", 1, readOnly("data")))
 	m.run()
 	m.wantStarts("v1-export", 1)
@@ -264,7 +264,7 @@ func TestRollbackKeepsRenamedDatabase(t *testing.T) {
 	m := newRollbackSim(t, "n1")
 	m.commit("", dbService("v1"), svc("web", "v1", 1))
 	m.run()
-	m.fate["v2-web"] = falls
+	m.fate["v2-web"] = exitsAfterStart
 	m.commit("", svc("store", "v2", 1, volume("data")), svc("web", "v2", 1))
 	m.run()
 	m.wantRunning("v1-web:1 v2-store:1")
@@ -277,10 +277,10 @@ func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
 		engine string
 		change func(*desired.Service)
 	}{
-		"after a held revision":              {falls, "restored", func(*desired.Service) {}},
+		"after a held revision":              {exitsAfterStart, "restored", func(*desired.Service) {}},
 		"after an unconverged revision":      {hangs, "restored", func(*desired.Service) {}},
-		"on the old volume":                  {falls, "", func(*desired.Service) {}},
-		"paused after a held revision":       {falls, "restored", pauses},
+		"on the old volume":                  {exitsAfterStart, "", func(*desired.Service) {}},
+		"paused after a held revision":       {exitsAfterStart, "restored", pauses},
 		"paused after an unconverged commit": {hangs, "restored", pauses},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -288,7 +288,7 @@ func TestLaterFailureReturnsToKeptSpec(t *testing.T) {
 			m.fate["v2-web"] = tt.web
 			restore := m.commit("restored", dbService("v1"), frontend("v2"))
 			m.run()
-			m.fate["v3-db"], m.fate["v3-db@restored"] = sickens, sickens
+			m.fate["v3-db"], m.fate["v3-db@restored"] = turnsUnhealthy, turnsUnhealthy
 			m.commit(tt.engine, dbService("v3", tt.change), frontend("v1"))
 			m.run()
 			m.wantRunning("v1-db@restored:1 v1-web:1")
@@ -305,7 +305,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 		m := newShop(t)
 		m.commit("restored", dbService("v1"), frontend("v2"))
 		m.run()
-		m.fate["v3-db@restored"] = sickens
+		m.fate["v3-db@restored"] = turnsUnhealthy
 		last := m.commit("restored", dbService("v3"), frontend("v1"))
 		m.view.Deployments["shop"].Previous.NoReturn = "its signer is revoked"
 		m.run()
@@ -320,7 +320,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 		m.commit("restored", dbService("v1"), frontend("v2"))
 		m.run()
 		for _, version := range []string{"v3", "v4", "v5", "v6", "v7"} {
-			m.fate[version+"-db"] = sickens
+			m.fate[version+"-db"] = turnsUnhealthy
 			m.commit("", dbService(version), frontend("v1"))
 			m.run()
 		}
@@ -333,7 +333,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 		m.volumes.format = cluster.FormatFailover
 		m.commit("", dbService("v1"), frontend("v1"))
 		m.run()
-		m.fate["v2-web"] = falls
+		m.fate["v2-web"] = exitsAfterStart
 		m.commit("", dbService("v2"), frontend("v2"))
 		m.run()
 		m.wantRunning("v1-web:1 v2-db:1")
@@ -351,7 +351,7 @@ func TestDatabaseFailsAfterServing(t *testing.T) {
 			u.Monitor, u.MonitorGiven, u.FailureAction = time.Hour, true, action
 		})), frontend("v1"))
 		r := m.await("v2-db", cluster.Healthy)
-		m.fate["v2-db"] = sickens
+		m.fate["v2-db"] = turnsUnhealthy
 		m.report(r, cluster.Unhealthy, "connection refused", 0)
 		m.run()
 		m.wantRunning("v1-web:1 v2-db:1")
@@ -372,7 +372,7 @@ func TestRollbackDoesNotMoveDataBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.fate["v2-web"] = sickens
+	m.fate["v2-web"] = turnsUnhealthy
 	if err := m.settleData(data); err != nil {
 		t.Fatal(err)
 	}
@@ -386,7 +386,7 @@ func TestRollbackDoesNotSwitchCopies(t *testing.T) {
 		m := newRollbackSim(t, "n1", "n2")
 		m.found("n1", "jaco_shop_data", "db", 1)
 		m.found("n2", "jaco_shop_data", "db", 1)
-		m.fate["v3-db"] = sickens
+		m.fate["v3-db"] = turnsUnhealthy
 		for _, revision := range []struct {
 			db   desired.Service
 			home string
@@ -425,7 +425,7 @@ func TestNoRollbackUndoesDataChange(t *testing.T) {
 			m.commit(rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "engine"), dbService(version.Draw(t, "db"), action),
 				svc("web", version.Draw(t, "web"), 1), svc("export", "v1", 1, readOnly("data")))
 			db := m.view.Deployments["shop"].Desired.Service("db")
-			m.fate[db.SpecHash] = rapid.SampledFrom([]fate{"", "", sickens, falls, hangs}).Draw(t, "fate")
+			m.fate[db.SpecHash] = rapid.SampledFrom([]fate{"", "", turnsUnhealthy, exitsAfterStart, hangs}).Draw(t, "fate")
 			for range rapid.IntRange(1, 60).Draw(t, "rounds") {
 				known := len(m.created)
 				before := served

@@ -11,20 +11,19 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// drawWayBack gives one of four services a rollback_config.
-func drawWayBack(t *rapid.T, s *desired.Service) {
+// drawRollbackConfig gives a service a rollback_config in about a quarter of the cases.
+func drawRollbackConfig(t *rapid.T, s *desired.Service) {
 	if rapid.IntRange(0, 3).Draw(t, "goes back") > 0 {
 		return
 	}
-	goesBack(func(u *desired.Update) {
+	rollbackConfig(func(u *desired.Update) {
 		u.Parallelism = rapid.IntRange(0, 3).Draw(t, "parallelism back")
 		u.Order = rapid.SampledFrom([]desired.Order{desired.StartFirst, desired.StopFirst}).Draw(t, "order back")
 		u.FailureAction = rapid.SampledFrom([]desired.FailureAction{desired.Pause, desired.Continue}).Draw(t, "action back")
 	})(s)
 }
 
-// stamp gives what an action made the raft indexes that the log would have
-// given it.
+// stamp gives the objects that an action created the raft indexes that the log would have assigned.
 func (m *sim) stamp() {
 	for _, a := range m.view.Deployments {
 		if a.ClaimIndex == 0 {
@@ -41,7 +40,7 @@ func (m *sim) stamp() {
 	}
 }
 
-// checkLimits lets every service be judged as the agents judge it.
+// checkLimits checks every service against the replica limits that agents enforce.
 func (m *sim) checkLimits(t failer) {
 	of := map[cluster.ServiceKey][]cluster.Replica{}
 	for _, r := range m.replicas {
@@ -57,8 +56,8 @@ func (m *sim) checkLimits(t failer) {
 	}
 }
 
-// TestHonestPlansKeepTheLimits treats a cluster at random: what the scheduler
-// plans is never more than an agent takes from a leader.
+// TestHonestPlansKeepTheLimits applies random actions to a cluster, and checks that no plan exceeds
+// the limits that agents enforce.
 func TestHonestPlansKeepTheLimits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"n1", "n2", "n3", "n4"}
@@ -85,8 +84,8 @@ func TestHonestPlansKeepTheLimits(t *testing.T) {
 	})
 }
 
-// TestLimitsHoldThroughRollouts rolls services of every kind, good and bad, and
-// looks after every plan.
+// TestLimitsHoldThroughRollouts checks the limits after every plan of successful and failing
+// rollouts of all kinds.
 func TestLimitsHoldThroughRollouts(t *testing.T) {
 	for name, shape := range map[string]func(*desired.Service){
 		"one at a time":   func(*desired.Service) {},
@@ -94,16 +93,16 @@ func TestLimitsHoldThroughRollouts(t *testing.T) {
 		"two, tolerant":   updates(func(u *desired.Update) { u.Parallelism, u.MaxFailureRatio = 2, 0.5 }),
 		"goes on anyway":  updates(func(u *desired.Update) { u.FailureAction = desired.Continue }),
 		"one, tolerant":   updates(func(u *desired.Update) { u.MaxFailureRatio = 0.5 }),
-		"back at once":    goesBack(func(u *desired.Update) { u.Parallelism = 0 }),
-		"back beside":     func(s *desired.Service) { goesBack(func(*desired.Update) {})(s); stopFirst(s) },
-		"back stop first": goesBack(func(u *desired.Update) { u.Order = desired.StopFirst }),
+		"back at once":    rollbackConfig(func(u *desired.Update) { u.Parallelism = 0 }),
+		"back beside":     func(s *desired.Service) { rollbackConfig(func(*desired.Update) {})(s); stopFirst(s) },
+		"back stop first": rollbackConfig(func(u *desired.Update) { u.Order = desired.StopFirst }),
 		"stop first":      stopFirst,
 		"with a port":     hostPort(80),
 		"with a volume":   volume("data"),
 		"on each node":    global,
 		"without a check": noCheck,
 	} {
-		for _, f := range []fate{"", crashes, sickens, falls, hangs} {
+		for _, f := range []fate{"", crashes, turnsUnhealthy, exitsAfterStart, hangs} {
 			t.Run(name+" "+string(f), func(t *testing.T) {
 				m := newSim(t, "n1", "n2", "n3", "n4")
 				m.volumes.format = cluster.FormatNewest

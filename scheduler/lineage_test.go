@@ -12,8 +12,8 @@ import (
 
 const shopData = "jaco_shop_data"
 
-// TestReportNeverSupersedesLiveCopy has a node that never had the data report a newer generation of
-// it.
+// TestReportNeverSupersedesLiveCopy makes a node that never had the data report a newer generation
+// of it.
 func TestReportNeverSupersedesLiveCopy(t *testing.T) {
 	for name, node := range map[string]string{"without x-jaco-node": "", "with x-jaco-node": "n1"} {
 		t.Run(name, func(t *testing.T) {
@@ -84,7 +84,8 @@ func TestFailoverIsCancelled(t *testing.T) {
 	}
 }
 
-// TestFailoverIgnoresFoundCopy has another node report a volume of that name during a failover.
+// TestFailoverIgnoresFoundCopy makes another node report a volume of the same name during a
+// failover.
 func TestFailoverIgnoresFoundCopy(t *testing.T) {
 	m, lost, replacement := startFailover(t)
 	third := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(n string) bool { return n == lost || n == replacement.Node })[0]
@@ -117,7 +118,8 @@ func TestReturnAfterFailoverProtectsBothCopies(t *testing.T) {
 	}
 }
 
-// TestFailoverNeedsBackupOfLiveCopy has only a backup of the copy that was live before a switch.
+// TestFailoverNeedsBackupOfLiveCopy loses a node when the only backup is of the copy that was live
+// before a switch.
 func TestFailoverNeedsBackupOfLiveCopy(t *testing.T) {
 	m, lost := newLossSim(t)
 	m.backups[0].Entries = []cluster.BackupEntry{{At: m.backups[0].Saved, Branch: m.record(lost, shopData).Branch + 1}}
@@ -140,7 +142,7 @@ func TestLiveCopyAfterScaleDown(t *testing.T) {
 	}
 }
 
-// TestFailoverIsNotSplit has the lost node return after one of two volumes has been restored.
+// TestFailoverIsNotSplit brings the lost node back after one of two volumes has been restored.
 func TestFailoverIsNotSplit(t *testing.T) {
 	m, _ := newDataSim(t, "n1", "n2", "n3")
 	m.view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/backups"}}}
@@ -150,7 +152,7 @@ func TestFailoverIsNotSplit(t *testing.T) {
 	}
 	m.options("shop", declare("data"), declare("uploads"))
 	m.settled(t)
-	m.promise()
+	m.reportFencing()
 	m.now = m.now.Add(time.Minute)
 	for _, name := range []string{"data", "uploads"} {
 		m.backups = append(m.backups, cluster.Backup{Deployment: "shop", Volume: name, Target: "main", Saved: m.now})
@@ -208,9 +210,9 @@ func TestRestoredVolumeOutlivesRemoval(t *testing.T) {
 	}
 }
 
-// TestBadRestoreRollsBack has the database fail on the restored data.
+// TestBadRestoreRollsBack makes the database fail on the restored data.
 func TestBadRestoreRollsBack(t *testing.T) {
-	for name, f := range map[string]fate{"unhealthy": sickens, "exits": falls} {
+	for name, f := range map[string]fate{"unhealthy": turnsUnhealthy, "exits": exitsAfterStart} {
 		m := newRollbackSim(t, "n1", "n2")
 		for _, web := range []string{"v1", "v2"} {
 			m.commit("", dbService("v1"), frontend(web))

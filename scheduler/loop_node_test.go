@@ -22,8 +22,7 @@ func (l *fakeLog) node(t *testing.T, name string, state cluster.NodeState) {
 	l.joinMesh(t, name)
 }
 
-// where is the node of the one replica that is not final, "" when there is not
-// one.
+// where returns the node of the only active replica, or "" if there is none.
 func (l *fakeLog) where() string {
 	where := ""
 	for _, r := range l.state.Read().Replicas() {
@@ -38,8 +37,8 @@ func (l *fakeLog) where() string {
 	return where
 }
 
-// TestNodeGoesDown loses and replaces at once what a node ran when it is
-// recorded as Down, and leaves it there when the node returns.
+// TestNodeGoesDown checks that a node's replicas are marked lost and replaced as soon as it is
+// Down, and do not move back when it returns.
 func TestNodeGoesDown(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
@@ -51,7 +50,7 @@ func TestNodeGoesDown(t *testing.T) {
 
 		l.node(t, "n1", cluster.NodeSuspect)
 		before := l.count()
-		<-time.After(time.Hour) // the bubble's clock
+		<-time.After(time.Hour) // synctest's fake clock
 		if got := l.count(); got != before {
 			t.Errorf("%d proposals about a Suspect node", got-before)
 		}
@@ -66,15 +65,15 @@ func TestNodeGoesDown(t *testing.T) {
 		}
 		l.report(t, cluster.Healthy)
 		l.node(t, "n1", cluster.NodeReady)
-		<-time.After(time.Hour) // the bubble's clock
+		<-time.After(time.Hour) // synctest's fake clock
 		if got := l.state.Read().Replicas(); len(got) != 1 || got[0].Node != "n2" {
 			t.Errorf("after its return: %+v", got)
 		}
 	})
 }
 
-// TestLoopWaitsOutMassLoss asks for the pause with each plan and is back when it
-// is over, though nothing has changed.
+// TestLoopWaitsOutMassLoss checks that the loop queries the mass-loss pause for each plan, and
+// wakes up when it ends even though the state is unchanged.
 func TestLoopWaitsOutMassLoss(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
@@ -97,17 +96,17 @@ func TestLoopWaitsOutMassLoss(t *testing.T) {
 	})
 }
 
-// nodeFalls is a log in which a node goes Down between the making of the first
-// plan and its arrival.
-type nodeFalls struct {
+// nodeFailsLog is a log in which a node goes Down after the first plan is computed and before it is
+// applied.
+type nodeFailsLog struct {
 	*fakeLog
 	t      *testing.T
 	fallen bool
-	err    error // what became of the plan
+	err    error // the result of applying that plan
 }
 
 // Propose implements Proposer.
-func (l *nodeFalls) Propose(ctx context.Context, c cluster.Command) error {
+func (l *nodeFailsLog) Propose(ctx context.Context, c cluster.Command) error {
 	first := !l.fallen
 	if first {
 		l.fallen = true
@@ -120,13 +119,13 @@ func (l *nodeFalls) Propose(ctx context.Context, c cluster.Command) error {
 	return err
 }
 
-// TestPlanForFallenNode refuses a plan that was made while its node was Ready,
-// and makes another.
-func TestPlanForFallenNode(t *testing.T) {
+// TestPlanForDownNode checks that a plan is rejected and recomputed if its node has gone down in
+// the meantime.
+func TestPlanForDownNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		l.node(t, "n2", cluster.NodeReady)
-		falls := &nodeFalls{fakeLog: l, t: t}
+		falls := &nodeFailsLog{fakeLog: l, t: t}
 		s, err := New(l.state, v, falls, slog.New(slog.DiscardHandler), DefaultConfig())
 		if err != nil {
 			t.Fatal(err)

@@ -62,7 +62,7 @@ func TestRefusedPlanBlocksOnlyItsDeployment(t *testing.T) {
 				if h := health(1); h.State != cluster.HealthDegraded || !strings.Contains(h.Reason, test.want) {
 					t.Errorf("shop is %s: %s", h.State, h.Reason)
 				}
-				<-time.After(time.Minute) // the bubble's clock
+				<-time.After(time.Minute) // synctest's fake clock
 				before := l.count()
 				<-time.After(time.Hour)
 				if got := l.count() - before; got > 0 {

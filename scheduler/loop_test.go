@@ -19,14 +19,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/bubble"
 )
 
-// fakeLog is a real state with a log of one voter: what is proposed is applied at
-// once.
+// fakeLog wraps a real state, and applies each proposal immediately.
 type fakeLog struct {
 	mu       sync.Mutex
 	state    *cluster.State
 	index    uint64
 	proposed []cluster.Command
-	fail     []error // answers to the next plans, before any is applied
+	fail     []error // errors to return for the next plans, instead of applying them
 }
 
 func newFakeLog(t *testing.T) *fakeLog {
@@ -45,7 +44,7 @@ func newFakeLog(t *testing.T) *fakeLog {
 	return l
 }
 
-// joinMesh lets a node's edge report, and gives it its block.
+// joinMesh simulates the report of a node's edge, and gives the node a block.
 func (l *fakeLog) joinMesh(t *testing.T, node string) {
 	t.Helper()
 	s := l.state.Read()
@@ -88,7 +87,7 @@ func (l *fakeLog) Propose(_ context.Context, c cluster.Command) error {
 	return l.apply(c)
 }
 
-// report lets the node report on every replica.
+// report makes the node report a phase for every replica.
 func (l *fakeLog) report(t *testing.T, phase cluster.Phase) {
 	t.Helper()
 	l.mu.Lock()
@@ -101,7 +100,7 @@ func (l *fakeLog) report(t *testing.T, phase cluster.Phase) {
 	}
 }
 
-// claim records claims up to a number.
+// claim records the claims up to number last.
 func (l *fakeLog) claim(t *testing.T, last uint64) {
 	t.Helper()
 	commit := signing.Object{Type: signing.CommitObject, Data: []byte("tree\n")}
@@ -130,7 +129,7 @@ func (l *fakeLog) count() int {
 	return len(l.proposed)
 }
 
-// fakeViews shows one view, which may be replaced.
+// fakeViews provides a view that the test can replace.
 type fakeViews struct {
 	mu      sync.Mutex
 	view    *cluster.View
@@ -185,15 +184,15 @@ func runUntilDone(t *testing.T, s *Scheduler) {
 	})
 }
 
-// webView wants one replica of one service.
+// webView returns a view with one service of one replica.
 func webView(t *testing.T) *cluster.View {
 	m := newSim(t)
 	m.accept("shop", svc("web", "v1", 1))
 	return m.view
 }
 
-// TestRun takes a deployment from nothing to converged through the real state,
-// restarts what fails, and then keeps still.
+// TestRun runs the loop against the real state machine. It must converge a new deployment, restart
+// a failed replica, and then stay idle.
 func TestRun(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
@@ -223,7 +222,7 @@ func TestRun(t *testing.T) {
 		await(t, func() bool { return l.state.Read().Replicas()[0].Phase == cluster.Healthy })
 
 		before := l.count()
-		<-time.After(time.Hour) // the bubble's clock
+		<-time.After(time.Hour) // synctest's fake clock
 		if got := l.count(); got != before {
 			t.Errorf("%d proposals in an idle hour", got-before)
 		}
@@ -238,7 +237,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-// await lets the bubble's clock run until ok, for at most a minute of it.
+// await advances the fake clock until ok returns true, for at most a minute.
 func await(t *testing.T, ok func() bool) {
 	t.Helper()
 	for range 60_000 {
@@ -246,13 +245,13 @@ func await(t *testing.T, ok func() bool) {
 		if ok() {
 			return
 		}
-		<-time.After(time.Millisecond) // the bubble's clock
+		<-time.After(time.Millisecond) // synctest's fake clock
 	}
 	t.Fatal("it does not happen")
 }
 
-// TestProposalFails plans again at once after a conflict, and after a pause
-// otherwise.
+// TestProposalFails checks that the loop plans again at once after a conflict, and after a delay
+// for other errors.
 func TestProposalFails(t *testing.T) {
 	tests := []struct {
 		err   error
@@ -277,13 +276,13 @@ func TestProposalFails(t *testing.T) {
 	}
 }
 
-// TestBurst answers the first change after a calm at once, those that follow it with
-// one plan, and a burst without end before it ends.
+// TestBurst checks debouncing. The first change after an idle period is handled at once, a burst
+// results in one plan, and an endless burst does not block planning.
 func TestBurst(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{})}
 		start(t, l, v)
-		<-time.After(time.Second) // the bubble's clock
+		<-time.After(time.Second) // synctest's fake clock
 		v.set(webView(t))
 		synctest.Wait()
 		if n := len(l.state.Read().Replicas()); n != 1 {
@@ -309,7 +308,7 @@ func TestBurst(t *testing.T) {
 	})
 }
 
-// TestStaleView plans nothing from a view that has not judged the newest claim.
+// TestStaleView checks that the loop does not plan before the newest claim has been verified.
 func TestStaleView(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
@@ -328,7 +327,8 @@ func TestStaleView(t *testing.T) {
 	})
 }
 
-// TestViewThatRefused plans from a view that refused the newest claim once the other nodes agree.
+// TestViewThatRefused checks that the loop plans from a view that refused the newest claim only
+// once the other nodes agree.
 func TestViewThatRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
@@ -350,7 +350,7 @@ func TestViewThatRefused(t *testing.T) {
 	})
 }
 
-// TestClock plans for the time of the clock that it was given.
+// TestClock checks that the loop uses Config.Clock.
 func TestClock(t *testing.T) {
 	l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 	config := DefaultConfig()
@@ -382,7 +382,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestTimeOf: a state that a leader with a wrong clock wrote does not hold the time up.
+// TestTimeOf checks that a state written by a leader with a wrong clock does not freeze the
+// scheduler's time.
 func TestTimeOf(t *testing.T) {
 	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemoryAudit())
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestMassLoss holds everything while too many nodes are down at once, says so,
-// and moves it when the time is over.
+// TestMassLoss checks that no replica moves during a mass-loss pause, that services report the
+// pause, and that replicas move once it ends.
 func TestMassLoss(t *testing.T) {
 	lose := func(t *testing.T) *sim {
 		m := newSim(t, "n1", "n2", "n3")
@@ -107,9 +107,9 @@ func TestMassLoss(t *testing.T) {
 	})
 }
 
-// TestRolloutLosesNode loses a node at any moment of a rollout, which may return
-// at any later one: the rollout ends, no slot is doubled, and never fewer serve
-// than the update allows and the loss leaves.
+// TestRolloutLosesNode loses a node at a random point of a rollout, and may bring it back later.
+// The rollout must end without duplicate replicas, and availability may drop only as far as the
+// update and the loss explain.
 func TestRolloutLosesNode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"n1", "n2", "n3", "n4", "n5"}
@@ -133,7 +133,7 @@ func TestRolloutLosesNode(t *testing.T) {
 		victim := rapid.SampledFrom(names).Draw(t, "victim")
 		falls := rapid.IntRange(0, 12*n).Draw(t, "falls")
 		returns := falls + rapid.IntRange(1, 60).Draw(t, "returns")
-		died := map[int]bool{} // slots that served on the victim and have not served since
+		died := map[int]bool{} // slots that served on the lost node and have not served since
 		for i := range 1000 {
 			switch i {
 			case falls:
@@ -164,8 +164,8 @@ func TestRolloutLosesNode(t *testing.T) {
 	})
 }
 
-// serving counts slots that serve, takes them out of died, and checks that none
-// has two of a kind.
+// serving counts the serving slots and removes them from died. It also checks that no slot has
+// duplicate replicas.
 func (m *sim) serving(t *rapid.T, died map[int]bool) int {
 	slots, kinds := map[int]bool{}, map[string]int{}
 	for _, r := range m.replicas {
@@ -186,8 +186,8 @@ func (m *sim) serving(t *rapid.T, died map[int]bool) int {
 	return len(slots)
 }
 
-// TestRolloutWithoutRoom ends although a slot has no node any more, and fills
-// it with the new spec when there is one.
+// TestRolloutWithoutRoom checks that a rollout ends even if one slot cannot be placed, and that the
+// slot gets the new spec once it can.
 func TestRolloutWithoutRoom(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, hostPort(80)))
@@ -211,8 +211,8 @@ func TestRolloutWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestUnprovenRolloutStaysOpen does not call a rollout done of which nothing was
-// started: its spec still has to show what it is worth.
+// TestUnprovenRolloutStaysOpen checks that a rollout is not done while no replica of its spec has
+// started.
 func TestUnprovenRolloutStaysOpen(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
@@ -234,8 +234,8 @@ func TestUnprovenRolloutStaysOpen(t *testing.T) {
 	}
 }
 
-// TestLostReplacementIsTriedAgain starts a replacement that its node took along
-// anew, beside the old replica, and holds nothing against its spec.
+// TestLostReplacementIsTriedAgain checks that a lost replacement is started again while the old
+// replica runs, and does not count as a failure of its spec.
 func TestLostReplacementIsTriedAgain(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.label("n2", "ssd", "true")
@@ -265,9 +265,9 @@ func TestLostReplacementIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestStopFirstCountsWhoCanBeHeard stops nothing while another replica is on a
-// node that may be dying, and says what it waits for.
-func TestStopFirstCountsWhoCanBeHeard(t *testing.T) {
+// TestStopFirstCountsReachableReplicas checks that no replica is stopped while another is on an
+// unresponsive node, and that the service reports the wait.
+func TestStopFirstCountsReachableReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, stopFirst))
 	m.settled(t)
@@ -290,7 +290,7 @@ func TestStopFirstCountsWhoCanBeHeard(t *testing.T) {
 	}
 }
 
-// TestStopOnDownNode does not wait for a replica to stop whose node is gone.
+// TestStopOnDownNode checks that a slot does not wait for a replica to stop on a Down node.
 func TestStopOnDownNode(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1, stopFirst))
@@ -308,7 +308,7 @@ func TestStopOnDownNode(t *testing.T) {
 	}
 }
 
-// TestHealthOfLoss checks what status says of a loss in its stages.
+// TestHealthOfLoss checks the reported health at each stage of a node loss.
 func TestHealthOfLoss(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	byHost := func(name string) func(*desired.Service) { return constraint("node.hostname", true, name) }
@@ -326,7 +326,7 @@ func TestHealthOfLoss(t *testing.T) {
 		}
 	}
 	m.node("n2", cluster.NodeDown)
-	for range 2 { // before and after the scheduler took note
+	for range 2 { // before and after the scheduler has reacted
 		check("all", cluster.HealthMissing, "db: its volume jaco_all_data is on node n2, which is down")
 		check("some", cluster.HealthDegraded, "db: its volume jaco_some_data is on node n2, which is down")
 		check("free", cluster.HealthProgressing, "web: 1 of 2 healthy")
@@ -342,6 +342,6 @@ func TestHealthOfLoss(t *testing.T) {
 	m.node("n2", cluster.NodeDown)
 	m.pause = m.now.Add(time.Minute)
 	m.plan()
-	m.pause = time.Time{} // only the leader knows of a pause
+	m.pause = time.Time{} // only the leader knows about the pause
 	check("free", cluster.HealthMissing, "web: 2 of 2 nodes are down: waiting until ")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// networks attaches a service; none are the host's own network.
+// networks attaches a service to the named networks. Without names, it uses the host network.
 func networks(names ...string) func(*desired.Service) {
 	return func(s *desired.Service) {
 		s.Container.Networks = nil
@@ -24,14 +24,14 @@ func networks(names ...string) func(*desired.Service) {
 	}
 }
 
-// define adds definitions of networks to an accepted deployment.
+// define adds network definitions to an accepted deployment.
 func (m *sim) define(deployment string, definitions ...desired.Network) {
 	d := m.view.Deployments[deployment].Desired
 	d.Networks = append(d.Networks, definitions...)
 }
 
-// given prints the mesh's part of a plan, one thing a line.
-func given(p *cluster.ApplyPlan) string {
+// meshChanges formats the mesh changes of a plan, one per line.
+func meshChanges(p *cluster.ApplyPlan) string {
 	var lines []string
 	if p == nil {
 		return ""
@@ -50,13 +50,13 @@ func given(p *cluster.ApplyPlan) string {
 
 func wantGiven(t *testing.T, what string, p *cluster.ApplyPlan, want ...string) {
 	t.Helper()
-	if got := given(p); got != strings.Join(want, "\n") {
+	if got := meshChanges(p); got != strings.Join(want, "\n") {
 		t.Errorf("%s:\n%s\nwant:\n%s", what, got, strings.Join(want, "\n"))
 	}
 }
 
-// TestSlicesWithReplicas: the plan that creates replicas brings the slices, one of
-// a network on a node, and the node's first block.
+// TestSlicesWithReplicas checks that a plan that creates replicas also allocates each node's first
+// block, and one slice per network and node.
 func TestSlicesWithReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.mesh.bare = true
@@ -78,8 +78,7 @@ func TestSlicesWithReplicas(t *testing.T) {
 	}
 }
 
-// TestOutsideMesh: a node without an edge takes only what has no networks of the
-// mesh.
+// TestOutsideMesh checks that a node without an edge gets only replicas that need no mesh network.
 func TestOutsideMesh(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.mesh.out = map[string]bool{"n1": true, "n2": true}
@@ -112,8 +111,8 @@ func TestOutsideMesh(t *testing.T) {
 	}
 }
 
-// TestPoolUsedUp: what finds no address says so, and is placed where there are
-// some.
+// TestPoolUsedUp checks that a service reports a lack of addresses, and is placed on a node that
+// still has some.
 func TestPoolUsedUp(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.mesh.pool, m.mesh.bare = netip.MustParsePrefix("10.99.0.0/20"), true
@@ -127,14 +126,14 @@ func TestPoolUsedUp(t *testing.T) {
 	if got, want := m.services["pinned/db"].Reason, "no node: 1 not among its hosts, 1 without an address for it: the pool 10.99.0.0/20 has no free block for node n2"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	// Neither does a plan come back for it again and again.
+	// The scheduler must not keep producing plans for it.
 	if r := Compute(m.input()); r.Plan != nil {
-		t.Errorf("not at rest: %s\n%s", r, given(r.Plan))
+		t.Errorf("not at rest: %s\n%s", r, meshChanges(r.Plan))
 	}
 }
 
-// TestNodeUsedUp: of two networks that a replica needs a node that can give one
-// gives none.
+// TestNodeUsedUp checks that a node gets no slice if it has space for only one of a replica's two
+// networks.
 func TestNodeUsedUp(t *testing.T) {
 	m := newSim(t, "n1")
 	m.mesh.pool = netip.MustParsePrefix("10.99.0.0/20")
@@ -159,7 +158,7 @@ func TestNodeUsedUp(t *testing.T) {
 	if got := m.perNode("one"); got != "n1:1" {
 		t.Errorf("one runs on %q: %+v", got, m.services["shop/one"])
 	}
-	// The crowd's own networks take more of it.
+	// The crowd's own networks use up more space.
 	m.accept("crowd", svc("crowd", "v1", 3, networks(names...)))
 	m.settle(100)
 	if got := m.perNode("crowd"); got != "n1:3" {
@@ -167,8 +166,8 @@ func TestNodeUsedUp(t *testing.T) {
 	}
 }
 
-// TestSliceSizes: a slice is made for what its node may come to hold, and another
-// one when that is not enough.
+// TestSliceSizes checks that a slice is sized for the node's expected replicas, and that another is
+// added when it is full.
 func TestSliceSizes(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -203,7 +202,7 @@ func TestSliceSizes(t *testing.T) {
 	wantGiven(t, "many more", m.plan().Plan, "jaco_shop_default.jaco-2 on n1: 10.64.0.32/27")
 }
 
-// TestFurtherBlock: a node is given its next block while it has some slices left.
+// TestFurtherBlock checks that a node gets its next block before it runs out of slices.
 func TestFurtherBlock(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	var names []string
@@ -228,8 +227,7 @@ func TestFurtherBlock(t *testing.T) {
 	}
 }
 
-// TestNetworkStays: neither a restart nor an update, nor a node that does not
-// answer, takes a network away.
+// TestNetworkStays checks that a slice survives a restart, an update and an unresponsive node.
 func TestNetworkStays(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2, stopFirst), svc("db", "v1", 1, volume("data"), networks("back")))
@@ -240,7 +238,7 @@ func TestNetworkStays(t *testing.T) {
 		for range 400 {
 			r, busy := m.round()
 			if r.Plan != nil && len(r.Plan.DropSlices)+len(r.Plan.Slices) > 0 {
-				t.Fatalf("%s: %s\n%s", what, given(r.Plan), r)
+				t.Fatalf("%s: %s\n%s", what, meshChanges(r.Plan), r)
 			}
 			if !busy {
 				break
@@ -260,8 +258,9 @@ func TestNetworkStays(t *testing.T) {
 	stays("nodes that do not answer")
 }
 
-// TestNetworkGoes: what serves nothing is given back, and used again last.
-func TestNetworkGoes(t *testing.T) {
+// TestUnusedSliceIsReleased checks that unused slices are released, and that their addresses are
+// reused last.
+func TestUnusedSliceIsReleased(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
 	m.accept("blog", svc("web", "v1", 1, hosts("n1")))
@@ -281,8 +280,8 @@ func TestNetworkGoes(t *testing.T) {
 	delete(m.view.Deployments, "blog")
 	var dropped []string
 	for range 20 {
-		if r, _ := m.round(); r.Plan != nil && given(r.Plan) != "" {
-			dropped = append(dropped, given(r.Plan))
+		if r, _ := m.round(); r.Plan != nil && meshChanges(r.Plan) != "" {
+			dropped = append(dropped, meshChanges(r.Plan))
 		}
 	}
 	if want := "drop jaco_blog_default on n1"; strings.Join(dropped, "; ") != want {
@@ -292,9 +291,9 @@ func TestNetworkGoes(t *testing.T) {
 	wantGiven(t, "the next", m.plan().Plan, "jaco_news_default on n1: 10.64.0.48/28")
 }
 
-// TestNobodyHoldsUpPlans: a node that says that a replica has an address where it
-// has none keeps that slice, and nothing else.
-func TestNobodyHoldsUpPlans(t *testing.T) {
+// TestFalseAddressReport checks that a false address report from a node only retains that slice,
+// and blocks nothing else.
+func TestFalseAddressReport(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
 	m.accept("blog", svc("web", "v1", 1))
@@ -311,8 +310,8 @@ func TestNobodyHoldsUpPlans(t *testing.T) {
 	}
 }
 
-// TestUnknownReplicaKeepsNetworks: what runs, is of no revision that the view has,
-// and has not said where it is, may be anywhere.
+// TestUnknownReplicaKeepsNetworks checks that a node keeps all its slices while it runs a replica
+// whose spec and addresses are unknown.
 func TestUnknownReplicaKeepsNetworks(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
@@ -321,15 +320,15 @@ func TestUnknownReplicaKeepsNetworks(t *testing.T) {
 	r.Stop, r.Addresses = true, ""
 	delete(m.view.Deployments, "shop")
 	if p := Compute(m.input()).Plan; p != nil && len(p.DropSlices) > 0 {
-		t.Errorf("given back: %s", given(p))
+		t.Errorf("given back: %s", meshChanges(p))
 	}
 	r.Addresses = "elsewhere=10.64.0.99"
 	wantGiven(t, "once it has said so", Compute(m.input()).Plan, "drop jaco_shop_default on n1")
 }
 
-// TestAddressesForWhatRuns: replicas from before there was a mesh are given
-// addresses without being replaced, and say so when there are none.
-func TestAddressesForWhatRuns(t *testing.T) {
+// TestAddressesForRunningReplicas checks that replicas that predate the mesh get addresses without
+// being replaced, and that their service reports if none are left.
+func TestAddressesForRunningReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 4))
 	m.settle(100)

@@ -9,10 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestBlocksForWhoAnswers: a node is NotReady for want of a block after a while,
-// and must get one all the same; one that is Down is given nothing that it may
-// never use.
-func TestBlocksForWhoAnswers(t *testing.T) {
+// TestBlocksForReachableNodes checks that a NotReady node gets a block, because the lack of one may
+// be the cause, and that a Down node does not.
+func TestBlocksForReachableNodes(t *testing.T) {
 	for state, want := range map[cluster.NodeState]string{
 		cluster.NodeReady: "10.64.0.0/20 for n1", cluster.NodeNotReady: "10.64.0.0/20 for n1", cluster.NodeSuspect: "10.64.0.0/20 for n1",
 		cluster.NodeDown: "",
@@ -32,8 +31,8 @@ func TestBlocksForWhoAnswers(t *testing.T) {
 	}
 }
 
-// TestBlocksBeforeAnyClaim: a new cluster's nodes are ready before there is
-// anything to run, and a leader without its trust store changes nothing else.
+// TestBlocksBeforeAnyClaim checks that nodes get blocks before the first claim, so that a new
+// cluster becomes Ready, and that a leader without its trust store changes nothing else.
 func TestBlocksBeforeAnyClaim(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.mesh.bare = true
@@ -53,9 +52,9 @@ func TestBlocksBeforeAnyClaim(t *testing.T) {
 	}
 }
 
-// TestNoFurtherBlockForWhoIsDown: few slices left are enough for a node that makes
-// none.
-func TestNoFurtherBlockForWhoIsDown(t *testing.T) {
+// TestNoFurtherBlockForDownNode checks that a Down node gets no additional block, even if it has
+// few slices left.
+func TestNoFurtherBlockForDownNode(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	var names []string
 	for i := range cluster.SlicesPerBlock - 1 - cluster.FewSlices {
@@ -70,8 +69,8 @@ func TestNoFurtherBlockForWhoIsDown(t *testing.T) {
 	wantGiven(t, "once it answers", m.plan().Plan, "10.64.32.0/20 for n1")
 }
 
-// TestSpaceComesBack: what waits for addresses is placed once there are some,
-// without another commit, and says nothing more.
+// TestSpaceComesBack checks that a service that waits for addresses is placed as soon as some are
+// free, without another commit, and that its reason is cleared.
 func TestSpaceComesBack(t *testing.T) {
 	waits := func(t *testing.T, m *sim, service, why string) {
 		t.Helper()

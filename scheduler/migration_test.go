@@ -62,7 +62,7 @@ func TestCommitWaitsForMigration(t *testing.T) {
 
 func TestRollbackWaitsForMigration(t *testing.T) {
 	m := newGatedShop(t, svc("api", "v1", 1))
-	m.fate["v2-api"] = falls
+	m.fate["v2-api"] = exitsAfterStart
 	m.commit("", dbService("v2", sameImage), gateService("v2"), gated("v2"), svc("api", "v2", 1))
 	m.run()
 	m.wantRunning("v1-api:1 v1-web:1 v2-db:1 v2-migrate:1")
@@ -113,7 +113,7 @@ func TestHeldRevisionReportsMigration(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newRollbackSim(t, "n1")
-			m.fate["v1-migrate"], m.fate["v2-migrate"], m.fate["v2-web"] = succeedsF, succeedsF, falls
+			m.fate["v1-migrate"], m.fate["v2-migrate"], m.fate["v2-web"] = succeedsF, succeedsF, exitsAfterStart
 			m.commit("", first...)
 			m.run()
 			held := m.commit("", dbService("v1"), gateService("v2"), gated("v2"))
@@ -205,9 +205,9 @@ func TestGateDoesNotRunAfterFailedRestore(t *testing.T) {
 // TestOldGateRunsOnKeptCopy rolls back a revision that restored the data and changed the gate. The
 // old gate must run on the restored data unless the new one has succeeded there.
 func TestOldGateRunsOnKeptCopy(t *testing.T) {
-	for outcome, runs := range map[fate]int{falls: 2, succeedsF: 1} {
+	for outcome, runs := range map[fate]int{exitsAfterStart: 2, succeedsF: 1} {
 		m := newGatedShop(t)
-		m.fate["v2-migrate"], m.fate["v2-web"] = outcome, falls
+		m.fate["v2-migrate"], m.fate["v2-web"] = outcome, exitsAfterStart
 		m.commit("restored", dbService("v1"), gateService("v2"), gated("v2"))
 		m.run()
 		m.wantRunning("v1-db@restored:1 v1-web:1")

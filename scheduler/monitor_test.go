@@ -8,17 +8,17 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestWhatIsNewIsWatched starts programs that are up for a moment and end with an error:
-// in a new deployment, in a new service, and in replicas that are added. None of it counts
-// as deployed at any moment, and the rollout says that it failed.
-func TestWhatIsNewIsWatched(t *testing.T) {
+// TestNewReplicasAreMonitored starts replicas that crash shortly after starting: in a new
+// deployment, in a new service, and when scaling up. The revision must never converge, and the
+// rollout must report the failure.
+func TestNewReplicasAreMonitored(t *testing.T) {
 	once := restarts(desired.Restart{Condition: desired.RestartNone})
 	for _, test := range []struct {
 		name   string
 		before []desired.Service
 		after  []desired.Service
 		fails  string // spec hash
-		slot   int    // that alone fails; 0: all
+		slot   int    // the only slot that fails; 0 for all
 		reason string
 	}{
 		{"new deployment", nil, []desired.Service{svc("app", "v1", 1, noCheck)}, "v1-app", 0, "3 starts, never up for 5s: panic: out of luck"},
@@ -39,7 +39,7 @@ func TestWhatIsNewIsWatched(t *testing.T) {
 			for range 200 {
 				for _, r := range m.replicas {
 					if r.SpecHash == test.fails && (test.slot == 0 || test.slot == r.Slot) {
-						m.fate[r.ID] = falls
+						m.fate[r.ID] = exitsAfterStart
 					}
 				}
 				result, _ := m.round()
@@ -68,10 +68,10 @@ func TestWhatIsNewIsWatched(t *testing.T) {
 	}
 }
 
-// TestWhatIsNewRecovers: what a new service needs may come later.
-func TestWhatIsNewRecovers(t *testing.T) {
+// TestNewServiceRecovers checks that a new service recovers once the cause of its failure is gone.
+func TestNewServiceRecovers(t *testing.T) {
 	m := newSim(t, "n1")
-	m.fate["v1-app"] = falls
+	m.fate["v1-app"] = exitsAfterStart
 	rev := m.accept("shop", svc("app", "v1", 1, noCheck))
 	m.settle(100)
 	if got := m.services["shop/app"].Rollout.State; got != cluster.RolloutPaused {
@@ -84,13 +84,13 @@ func TestWhatIsNewRecovers(t *testing.T) {
 	}
 }
 
-// TestUpForAMomentIsNotDeployed: a service that fails again and again has nothing to do with
-// a commit, which is not deployed before all that it wants is up to stay.
-func TestUpForAMomentIsNotDeployed(t *testing.T) {
+// TestCrashLoopPreventsConvergence checks that a revision does not converge while one of its
+// services is in a crash loop, even if the revision did not change that service.
+func TestCrashLoopPreventsConvergence(t *testing.T) {
 	m := newSim(t, "n1")
 	first := m.accept("shop", svc("app", "v1", 1, noCheck), svc("web", "v1", 1))
 	m.settled(t)
-	m.fate["v1-app"] = falls
+	m.fate["v1-app"] = exitsAfterStart
 	m.report(m.get(t, "shop", "app", 1), cluster.Failed, "killed", 137)
 	m.accept("shop", svc("app", "v1", 1, noCheck), svc("web", "v2", 1))
 	m.settle(200)
@@ -99,13 +99,13 @@ func TestUpForAMomentIsNotDeployed(t *testing.T) {
 	}
 }
 
-// TestCommitAsksForAnotherTry: a job that failed for good is started again by the next
+// TestCommitRetriesFailedJob checks that a job that has failed permanently is retried by the next
 // commit to its deployment, and not before.
-func TestCommitAsksForAnotherTry(t *testing.T) {
+func TestCommitRetriesFailedJob(t *testing.T) {
 	m := newSim(t, "n1")
 	job := svc("job", "v1", 1, noCheck, restarts(desired.Restart{Condition: desired.RestartNone}))
 	m.accept("shop", job)
-	m.settled(t) // it is at work, and fails later
+	m.settled(t) // the job is running, and fails later
 	m.report(m.get(t, "shop", "job", 1), cluster.Failed, "the disk is full", 1)
 	m.settled(t)
 	if h := Health(m.input())[0]; h.State != cluster.HealthDegraded || h.Reason != "job: gave up on slot 1 after 0 restarts: the disk is full" {

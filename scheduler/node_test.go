@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// remove is a commit that takes a node out; expel is what the leader does then. It
-// takes the node out of the mesh: what runs there is at nobody's address any more.
+// remove simulates a commit that removes a node. The leader then expels the node (see expel), which
+// takes it out of the mesh and invalidates the addresses of its containers.
 func (m *sim) remove(name string) {
 	settings := m.view.Cluster.Nodes[name]
 	settings.Availability = desired.NodeRemoved
@@ -25,7 +25,7 @@ func (m *sim) expel(name string) {
 	m.index++
 	delete(m.nodes, name)
 	m.mesh.leave(name)
-	delete(m.volumes.told, name)
+	delete(m.volumes.inventoried, name)
 	for id, node := range m.containers {
 		if node == name {
 			delete(m.addresses, id)
@@ -42,14 +42,14 @@ func (w *world) isRemoved(node string) bool {
 	return w.view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
 
-// join adds a node that is new or comes back.
+// join adds a new or returning node.
 func (m *sim) join(name string) {
 	m.index++
 	m.nodes[name] = &cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 * gib, ModifyIndex: m.index}
 }
 
-// powerOff ends what runs on a node, and the node; reboot brings it back without
-// its containers.
+// powerOff takes a node down and ends its containers. The node comes back without them (see
+// reboot).
 func (m *sim) powerOff(name string) {
 	m.node(name, cluster.NodeDown)
 	for id, node := range m.containers {
@@ -68,9 +68,9 @@ func (m *sim) reboot(name string) {
 	}
 }
 
-// sweep is what agents do that can be heard: they end containers of replicas
-// that are over or unknown, and say that nothing is left of what was lost. It
-// reports whether one of them had to say so.
+// sweep simulates the cleanup of reachable agents. They remove the containers of final or unknown
+// replicas, and report that no lost replica is left. It reports whether any agent had to send that
+// report.
 func (m *sim) sweep() (cleaned bool) {
 	for id, name := range m.containers {
 		r, n := m.replicas[id], m.nodes[name]
@@ -87,7 +87,7 @@ func (m *sim) sweep() (cleaned bool) {
 	return cleaned
 }
 
-// perNode counts what is not final on each node: "n1:3 n2:3".
+// perNode counts the active replicas on each node, as in "n1:3 n2:3".
 func (m *sim) perNode(service string) string {
 	count := map[string]int{}
 	for _, r := range m.replicas {
@@ -102,7 +102,7 @@ func (m *sim) perNode(service string) string {
 	return strings.Join(out, " ")
 }
 
-// lost lists what a plan loses: "web.1@n1".
+// lost lists the replicas that a plan marks as lost, as in "web.1@n1".
 func (m *sim) lost(r Result) string {
 	if r.Plan == nil {
 		return ""
@@ -115,9 +115,8 @@ func (m *sim) lost(r Result) string {
 	return strings.Join(out, " ")
 }
 
-// TestNodeStates changes what is known of n1, which runs slot 1 of three, and
-// looks at what becomes of it, at where a fourth replica goes, and at what the
-// nodes say of a service that only n1 could run.
+// TestNodeStates changes the state of n1, which runs slot 1 of three. It checks what happens to
+// that slot, where a fourth replica is placed, and the reason of a service that only n1 may run.
 func TestNodeStates(t *testing.T) {
 	state := func(s cluster.NodeState) func(*sim) { return func(m *sim) { m.node("n1", s) } }
 	also := func(all ...func(*sim)) func(*sim) {
@@ -134,7 +133,7 @@ func TestNodeStates(t *testing.T) {
 		kind   func(*desired.Service)
 		lost   string
 		placed string
-		reason string // of a service bound to n1
+		reason string // of a service that is constrained to n1
 	}{
 		{name: "Ready", change: func(*sim) {}, placed: "only.1@n1 web.4@n2"},
 		{name: "NotReady", change: state(cluster.NodeNotReady), placed: "web.4@n2",
@@ -145,7 +144,7 @@ func TestNodeStates(t *testing.T) {
 			reason: "no node: 1 is Down, 2 not node.hostname==n1"},
 		{name: "Down with a volume", change: state(cluster.NodeDown), kind: volume("data"), placed: "",
 			reason: "no node: 1 is Down, 2 not node.hostname==n1"},
-		{name: "removed and Ready", change: removed, placed: "web.4@n2", // slot 1 moves after it, one at a time
+		{name: "removed and Ready", change: removed, placed: "web.4@n2", // slot 1 moves afterwards, one replica at a time
 			reason: "no node: 1 is removed, 2 not node.hostname==n1"},
 		{name: "removed and Suspect", change: also(removed, state(cluster.NodeSuspect)), lost: "web.1@n1", placed: "web.1@n2 web.4@n3",
 			reason: "no node: 1 is removed, 2 not node.hostname==n1"},
@@ -192,8 +191,8 @@ func TestNodeStates(t *testing.T) {
 	}
 }
 
-// TestLossIsVoidWhenTheNodeReturns refuses a plan that loses replicas of a node
-// which came back, or places their replacements on one that went down.
+// TestLossIsVoidWhenTheNodeReturns checks that a plan is rejected if the node of its lost replicas
+// has returned, or if the node of their replacements has gone down.
 func TestLossIsVoidWhenTheNodeReturns(t *testing.T) {
 	changes := map[string]func(m *sim){
 		"the node comes back":      func(m *sim) { m.node("n1", cluster.NodeReady) },
@@ -228,8 +227,8 @@ func TestLossIsVoidWhenTheNodeReturns(t *testing.T) {
 	}
 }
 
-// TestDependsOnTheNodeThatServes stops the old replica for a new one only while
-// the new one's node can be heard.
+// TestDependsOnTheNodeThatServes checks that an old replica is stopped only while its replacement's
+// node is reachable.
 func TestDependsOnTheNodeThatServes(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.label("n1", "ssd", "true")
@@ -262,8 +261,8 @@ func TestDependsOnTheNodeThatServes(t *testing.T) {
 	}
 }
 
-// TestLostIsNoFailure replaces what was lost whatever the restart policy says,
-// and counts it for nothing.
+// TestLostIsNoFailure checks that a lost replica is replaced regardless of the restart policy, and
+// does not count as an attempt.
 func TestLostIsNoFailure(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("job", "v1", 1, noCheck, restarts(desired.Restart{Condition: desired.RestartNone})))
@@ -290,8 +289,8 @@ func TestLostIsNoFailure(t *testing.T) {
 	}
 }
 
-// TestLostStaysUntilReplaced keeps the record of a lost replica until its slot
-// serves again.
+// TestLostStaysUntilReplaced checks that the record of a lost replica is kept until its slot serves
+// again.
 func TestLostStaysUntilReplaced(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1))
@@ -310,7 +309,8 @@ func TestLostStaysUntilReplaced(t *testing.T) {
 	}
 }
 
-// TestRetiredOnDownNode loses and forgets what nobody wants, volume or not.
+// TestRetiredOnDownNode checks that the replicas of a removed service on a Down node are marked
+// lost and deleted, even if they have a volume.
 func TestRetiredOnDownNode(t *testing.T) {
 	t.Run("deployment", func(t *testing.T) {
 		m := newSim(t, "n1", "n2", "n3")
@@ -348,8 +348,8 @@ func TestRetiredOnDownNode(t *testing.T) {
 	})
 }
 
-// TestGlobalFollowsNodes has one on each node that can run it, and waits for
-// none that cannot, unless its data is there.
+// TestGlobalFollowsNodes checks that a global service has one replica on each available node, and
+// waits for an unavailable node only if it has data there.
 func TestGlobalFollowsNodes(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("log", "v1", 0, global))

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// placed lists where a plan creates replicas: "web.1@n1".
+// placed lists the replicas that a plan creates, as in "web.1@n1".
 func placed(r Result) string {
 	if r.Plan == nil {
 		return ""
@@ -23,7 +23,7 @@ func placed(r Result) string {
 	return strings.Join(out, " ")
 }
 
-// placement is one service on the three nodes n1, n2 and n3.
+// placement is a test case that places one service on the nodes n1, n2 and n3.
 type placement struct {
 	name   string
 	setup  func(m *sim)
@@ -63,8 +63,8 @@ func TestStrategies(t *testing.T) {
 	})
 }
 
-// TestFailedNodeComesLast gives a new slot the node where nothing failed, if it is as good
-// otherwise and for as long as the failure is recent.
+// TestFailedNodeComesLast checks that a tie between nodes goes to a node without a recent failure
+// of the service.
 func TestFailedNodeComesLast(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -194,7 +194,8 @@ func testPlace(t *testing.T, tests []placement) {
 	}
 }
 
-// TestReasonGoesAway writes a reason once, and once more when it is gone.
+// TestReasonGoesAway checks that a service's record is written once when a reason appears, and once
+// when it goes away.
 func TestReasonGoesAway(t *testing.T) {
 	m := newSim(t, "n1")
 	m.node("n1", cluster.NodeNotReady)
@@ -209,8 +210,8 @@ func TestReasonGoesAway(t *testing.T) {
 	}
 }
 
-// TestNotReadyMovesNothing changes the spec while a node is away: its slot
-// waits, the others roll.
+// TestNotReadyMovesNothing changes the spec while a node is NotReady. That node's slot must wait
+// while the others are updated.
 func TestNotReadyMovesNothing(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
@@ -237,8 +238,8 @@ func TestNotReadyMovesNothing(t *testing.T) {
 	}
 }
 
-// TestVolumeStays keeps a slot on the node that has its data, even when a
-// label that it was placed by is gone.
+// TestVolumeStays checks that a slot stays on the node of its data, even after the node loses the
+// label that it was placed by.
 func TestVolumeStays(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.label("n2", "disk", "big")
@@ -251,7 +252,7 @@ func TestVolumeStays(t *testing.T) {
 	if r := m.get(t, "shop", "db", 1); r.Node != "n2" || r.Serial != 1 {
 		t.Fatalf("the replica moved to %s", r.Node)
 	}
-	for range 2 { // it says so, and goes on there, also after a crash
+	for range 2 { // it reports the conflict and stays, even after a crash
 		const want = "its volume jaco_shop_data is on node n2, which placement excludes (lack label disk=big): "
 		if got := m.services["shop/db"].Reason; !strings.HasPrefix(got, want) {
 			t.Errorf("reason %q, want %q", got, want)
@@ -264,9 +265,9 @@ func TestVolumeStays(t *testing.T) {
 	}
 }
 
-// TestStopFirstLooksBeforeItLeaps keeps the old replica when the new one would
-// find no room, and counts what the old one leaves behind when it would.
-func TestStopFirstLooksBeforeItLeaps(t *testing.T) {
+// TestStopFirstChecksCapacity checks that the old replica is stopped only if its replacement
+// will fit, counting the resources that it frees.
+func TestStopFirstChecksCapacity(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, stopFirst, memory(6*gib)))
 	m.settled(t)
@@ -285,12 +286,13 @@ func TestStopFirstLooksBeforeItLeaps(t *testing.T) {
 	}
 }
 
-// TestScaleDown takes what does not serve first, then the highest slots.
+// TestScaleDown checks that scaling down removes slots that do not serve first, then the highest
+// slots.
 func TestScaleDown(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 5))
 	m.settled(t)
-	m.fate["v1-web"] = sickens
+	m.fate["v1-web"] = turnsUnhealthy
 	m.report(m.get(t, "shop", "web", 2), cluster.Unhealthy, "", 0)
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
@@ -309,7 +311,7 @@ func TestScaleDown(t *testing.T) {
 	}
 }
 
-// TestNothingKnown checks that nothing is done for want of knowledge.
+// TestNothingKnown checks that the scheduler changes nothing if the desired state is unknown.
 func TestNothingKnown(t *testing.T) {
 	running := newSim(t, "n1")
 	running.accept("shop", svc("web", "v1", 1))
@@ -331,7 +333,7 @@ func TestNothingKnown(t *testing.T) {
 	}
 }
 
-// TestLimit cuts a large plan into parts that together are the same.
+// TestLimit checks that Input.Limit splits a large plan into parts with the same combined effect.
 func TestLimit(t *testing.T) {
 	whole, parts := newSim(t, "n1", "n2", "n3"), newSim(t, "n1", "n2", "n3")
 	for _, m := range []*sim{whole, parts} {

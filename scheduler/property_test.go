@@ -15,23 +15,23 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// world is a sim under random treatment.
+// world is a sim to which random actions are applied.
 type world struct {
 	*sim
 	version int
-	surge   map[string]int // the largest parallelism that a service ever had
-	alone   bool           // no service has the network of another one
+	surge   map[string]int // the highest parallelism that each service has had
+	alone   bool           // no service uses another's network namespace
 }
 
-// drawService draws a service of that name. Its host port is its own or one
-// that it shares with others.
+// drawService draws a service with the given name. Its host port may clash with that of other
+// services.
 func (w *world) drawService(t *rapid.T, name string) desired.Service {
 	s := svc(name, fmt.Sprintf("v%d", rapid.IntRange(0, w.version).Draw(t, "version")), rapid.IntRange(0, 4).Draw(t, "replicas"))
 	s.Update.Parallelism = rapid.IntRange(0, 3).Draw(t, "parallelism")
 	s.Update.FailureAction = rapid.SampledFrom([]desired.FailureAction{desired.Rollback, desired.Pause, desired.Continue}).Draw(t, "action")
 	s.Update.MaxFailureRatio = rapid.SampledFrom([]float64{0, 0, 0.3, 0.5, 1}).Draw(t, "ratio")
 	s.Update.Delay = rapid.SampledFrom([]time.Duration{0, 0, 2 * time.Second}).Draw(t, "delay")
-	drawWayBack(t, &s)
+	drawRollbackConfig(t, &s)
 	for _, change := range []func(*desired.Service){noCheck, global, stopFirst, pack, maxPerNode(2), prefer("rack"), hostPort(80), hostPort(8000 + uint16(len(name))), memory(gib), memory(3 * gib), volume("data"),
 		networks(), networks("back"), networks("back", "default")} {
 		if rapid.IntRange(0, 5).Draw(t, "change") == 0 {
@@ -41,7 +41,7 @@ func (w *world) drawService(t *rapid.T, name string) desired.Service {
 	if name != "a" && rapid.Bool().Draw(t, "depends") {
 		needs("a", rapid.SampledFrom([]desired.Condition{desired.Started, desired.Healthy}).Draw(t, "on"))(&s)
 	}
-	// The hash covers the container, as desired's does.
+	// The hash covers the container, as in package desired.
 	s.SpecHash += fmt.Sprint("-", s.Container.Healthcheck != nil, s.Container.Ports, s.Container.Resources, s.Container.Mounts, s.Container.Networks)
 	return s
 }
@@ -68,7 +68,7 @@ func (w *world) drawRevision(t *rapid.T) {
 	}
 }
 
-// drawReplica picks a replica that is not final, or nil.
+// drawReplica draws an active replica, or returns nil if there is none.
 func (w *world) drawReplica(t *rapid.T) *cluster.Replica {
 	ids := slices.DeleteFunc(w.byAge(), func(id string) bool { return w.replicas[id].Phase.Final() })
 	if len(ids) == 0 {
@@ -77,7 +77,7 @@ func (w *world) drawReplica(t *rapid.T) *cluster.Replica {
 	return w.replicas[rapid.SampledFrom(ids).Draw(t, "replica")]
 }
 
-// actions are what may happen at any time.
+// actions returns the random actions that can happen at any time.
 func (w *world) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"commit": w.drawRevision,
@@ -100,7 +100,7 @@ func (w *world) actions() map[string]func(*rapid.T) {
 		"availability": w.drawAvailability,
 		"pressure":     w.drawPressure,
 		"rebalance":    func(t *rapid.T) { w.view.Cluster.NoRebalance = rapid.Bool().Draw(t, "not") },
-		"remove": func(t *rapid.T) { // the last node stays
+		"remove": func(t *rapid.T) { // never removes the last node
 			if name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node"); len(w.nodes) > 1 {
 				w.remove(name)
 				if rapid.Bool().Draw(t, "expel") {
@@ -129,14 +129,14 @@ func (w *world) actions() map[string]func(*rapid.T) {
 		},
 		"fate": func(t *rapid.T) {
 			if r := w.drawReplica(t); r != nil {
-				w.fate[r.SpecHash] = rapid.SampledFrom([]fate{crashes, sickens, hangs, falls, rejected}).Draw(t, "fate")
+				w.fate[r.SpecHash] = rapid.SampledFrom([]fate{crashes, turnsUnhealthy, hangs, exitsAfterStart, rejected}).Draw(t, "fate")
 			}
 		},
 		"upgrade": func(*rapid.T) { w.volumes.format = max(w.volumes.format+1, cluster.FormatVolumes) },
 		"wipe": func(t *rapid.T) {
 			name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node")
 			w.volumes.wipe(name)
-			w.volumes.tell(w.sim, name)
+			w.volumes.reportAll(w.sim, name)
 		},
 		"giveUp": func(t *rapid.T) {
 			if keys := sortedKeys(w.volumes.records); len(keys) > 0 {
@@ -151,7 +151,7 @@ func (w *world) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// planAndCheck plans, applies and checks what must hold of every plan.
+// planAndCheck computes and applies a plan, and checks the invariants of all plans.
 func (w *world) planAndCheck(t *rapid.T) {
 	in := w.input()
 	r := Compute(in)
@@ -176,20 +176,20 @@ func (w *world) planAndCheck(t *rapid.T) {
 	w.checkCounts(t, r)
 	w.checkQuota(t, r)
 	w.now = w.now.Add(time.Millisecond)
-	if len(r.Events) == 0 || r.Events[0].Type != cluster.EventMoved { // what moves begins to with the next
+	if len(r.Events) == 0 || r.Events[0].Type != cluster.EventMoved { // a move starts only with the next plan
 		w.checkEnds(t, r)
 	}
 }
 
-// checkEnds checks that nothing is left to be done while nobody does anything. What
-// shares a new volume may follow, once it is placed, in another plan or two.
+// checkEnds checks that planning reaches a fixed point while nothing else changes. Services that
+// share a new volume may need one or two more plans.
 func (w *world) checkEnds(t *rapid.T, first Result) {
 	for range 3 {
 		again := Compute(w.input())
 		if again.Plan == nil || len(again.Plan.Stop)+len(again.Plan.Create)+len(again.Plan.Lose) == 0 {
 			return
 		}
-		if len(w.volumes.records) == 0 && w.volumes.format >= cluster.FormatVolumes && len(first.Plan.Deployments) == 0 && !w.followsWhatStays(again.Plan) { // what is taken back begins with the next
+		if len(w.volumes.records) == 0 && w.volumes.format >= cluster.FormatVolumes && len(first.Plan.Deployments) == 0 && !w.followsWhatStays(again.Plan) { // a rollback starts only with the next plan
 			t.Fatalf("a plan was not finished at once:\n%s\nthen:\n%s", first, again)
 		}
 		if err := w.apply(again.Plan); err != nil {
@@ -199,8 +199,8 @@ func (w *world) checkEnds(t *rapid.T, first Result) {
 	t.Fatalf("the plans do not end:\n%s\n%s", first, Compute(w.input()))
 }
 
-// checkPorts checks that no replica beside c, of a spec that is still known,
-// holds a host port of c's on its node.
+// checkPorts checks that no other replica with a known spec holds one of c's host ports on its
+// node.
 func (w *world) checkPorts(t *rapid.T, c cluster.Replica, plan *cluster.ApplyPlan) {
 	spec, _ := w.spec(c.Deployment, c.Service, c.SpecHash)
 	others := slices.Clone(plan.Create)
@@ -225,8 +225,8 @@ func (w *world) checkPorts(t *rapid.T, c cluster.Replica, plan *cluster.ApplyPla
 	}
 }
 
-// checkLoss checks that what a plan loses is on a node that does not answer and
-// will not be waited for.
+// checkLoss checks that a plan marks replicas as lost only on unreachable nodes that need not be
+// waited for.
 func (w *world) checkLoss(t *rapid.T, r Result) {
 	for _, id := range r.Plan.Lose {
 		l := w.replicas[id]
@@ -250,7 +250,7 @@ func (w *world) checkLoss(t *rapid.T, r Result) {
 	}
 }
 
-// bound reports whether a replica has data that its service goes on with.
+// bound reports whether a replica has data that its service still needs.
 func (w *world) bound(r *cluster.Replica, a *cluster.Accepted) bool {
 	spec, _ := w.spec(r.Deployment, r.Service, r.SpecHash)
 	if spec == nil {
@@ -261,18 +261,18 @@ func (w *world) bound(r *cluster.Replica, a *cluster.Accepted) bool {
 	}
 	return slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
 		v := w.volumes.records[cluster.VolumeKey(r.Node, a.Desired.EngineVolume(m.Volume))]
-		givenUp := v != nil && slices.ContainsFunc(w.view.GiveUps, func(g cluster.GiveUp) bool { // which no plan has recorded yet
+		givenUp := v != nil && slices.ContainsFunc(w.view.GiveUps, func(g cluster.GiveUp) bool { // a give-up that no plan has recorded yet
 			return g.Node == v.Node && g.Volume == v.Engine && g.ClaimIndex > v.Heard
 		})
 		return m.Volume != "" && mounts(a.Desired.Service(r.Service), m.Volume) && v != nil && v.Binds() && !givenUp
 	})
 }
 
-// checkCounts checks that no service has more than declared and surge, and no
-// slot more than two.
+// checkCounts checks that no service exceeds its declared replicas plus the surge, and that no slot
+// has more than two replicas.
 func (w *world) checkCounts(t *rapid.T, result Result) {
 	if len(result.Plan.Deployments) > 0 {
-		return // with this plan another revision may have come into force, and the next one ends what that has not
+		return // this plan may have put another revision in force; the next plan stops any excess
 	}
 	wanted, live, slots := map[string]int{}, map[string]int{}, map[string]int{}
 	for _, r := range w.replicas {
@@ -289,7 +289,7 @@ func (w *world) checkCounts(t *rapid.T, result Result) {
 		for _, s := range a.Desired.Services {
 			wanted[name+"/"+s.Name] = s.Replicas
 			if s.Mode == desired.Global {
-				wanted[name+"/"+s.Name] = len(w.nodes) + 1 // one that a commit removes counts until it has gone
+				wanted[name+"/"+s.Name] = len(w.nodes) + 1 // a removed node counts until it has left
 			}
 		}
 	}
@@ -305,11 +305,11 @@ func (w *world) checkCounts(t *rapid.T, result Result) {
 	}
 }
 
-// checkQuota checks that what a plan creates is within what the present spec
-// allows, in total and in the slot.
+// checkQuota checks that the replicas that a plan creates stay within the limits of the current
+// spec, in total and per slot.
 func (w *world) checkQuota(t *rapid.T, result Result) {
 	if len(result.Plan.Deployments) > 0 {
-		return // with this plan another revision may have come into force
+		return // this plan may have put another revision in force
 	}
 	for _, c := range result.Plan.Create {
 		limit := cluster.LimitOf(w.inForce().Deployments[c.Deployment].Desired.Service(c.Service))
@@ -331,9 +331,9 @@ func (w *world) checkQuota(t *rapid.T, result Result) {
 	}
 }
 
-// TestAnythingThenRest treats a cluster at random and checks every plan; then
-// the trouble ends, and the cluster must come to rest as it is wanted.
-func TestAnythingThenRest(t *testing.T) {
+// TestRandomActionsConverge applies random actions to a cluster and checks every plan. It then ends
+// the disruptions, and the cluster must settle in its desired state.
+func TestRandomActionsConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"n1", "n2", "n3", "n4"}
 		w := &world{sim: newSim(t, names[:rapid.IntRange(1, 4).Draw(t, "nodes")]...), surge: map[string]int{}}
@@ -342,7 +342,7 @@ func TestAnythingThenRest(t *testing.T) {
 
 		clear(w.fate)
 		w.endTrouble(t)
-		for name, a := range w.view.Deployments { // a paused rollout goes on with the next commit
+		for name, a := range w.view.Deployments { // a new commit resumes a paused rollout
 			w.accept(name, a.Desired.Services...)
 		}
 		if !w.settle(2000) {
@@ -356,8 +356,7 @@ func TestAnythingThenRest(t *testing.T) {
 	})
 }
 
-// endTrouble brings some nodes back and leaves others away for ever: those that
-// are Down, removed, or no members.
+// endTrouble brings some nodes back. The others stay Down, removed or expelled permanently.
 func (w *world) endTrouble(t *rapid.T) {
 	for _, name := range sortedKeys(w.nodes) {
 		if w.nodes[name].State == cluster.NodeDown && rapid.Bool().Draw(t, "stays down") {
@@ -367,11 +366,11 @@ func (w *world) endTrouble(t *rapid.T) {
 	}
 }
 
-// checkRest checks that a cluster at rest is what is wanted, or says why not.
+// checkRest checks that every service of an idle cluster is in its desired state or has a reason.
 func (w *world) checkRest(t *rapid.T) {
 	for _, r := range w.replicas {
 		if r.Phase.Final() && w.view.Deployments[r.Deployment] != nil && w.view.Deployments[r.Deployment] != w.inForce().Deployments[r.Deployment] {
-			continue // it tells why its revision was taken back
+			continue // kept as evidence for a rollback
 		}
 		if a := w.inForce().Deployments[r.Deployment]; a == nil || a.Desired.Service(r.Service) == nil {
 			t.Fatalf("%s of a retired service is left", r.ID)
@@ -405,8 +404,8 @@ func (w *world) checkRest(t *rapid.T) {
 
 func tail(s string) string { return s[max(0, len(s)-6000):] }
 
-// TestRolloutKeepsServing rolls a healthy service whose new spec is good, with
-// its agents in any order, and counts what serves at every moment.
+// TestRolloutKeepsServing rolls out a working spec to a healthy service, with agents acting in
+// random order. It checks the number of serving replicas after every step.
 func TestRolloutKeepsServing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newSim(t, "n1", "n2", "n3", "n4", "n5")
@@ -453,11 +452,11 @@ func TestRolloutKeepsServing(t *testing.T) {
 	})
 }
 
-// TestSticky lets replicas die and nodes come and go without any commit:
-// nothing may be stopped, and a replica is made only for one that ended.
+// TestSticky lets replicas die and nodes come and go without any commit. No replica may be stopped,
+// and replicas may be created only to replace ended ones.
 func TestSticky(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &world{sim: newSim(t, "n1", "n2", "n3"), surge: map[string]int{}, alone: true} // who has another one's network follows it
+		w := &world{sim: newSim(t, "n1", "n2", "n3"), surge: map[string]int{}, alone: true} // a service would follow the owner of its network namespace
 		w.drawRevision(t)
 		w.drawRevision(t)
 		if !w.settle(1000) {

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// assigned counts what is meant to run of shop/web.
+// assigned counts the active replicas of shop/web that are not being stopped.
 func (m *sim) assigned() (n int) {
 	for _, r := range m.replicas {
 		if !r.Stop && !r.Phase.Final() {
@@ -18,15 +18,14 @@ func (m *sim) assigned() (n int) {
 	return n
 }
 
-// TestFailedReplacementsDoNotPileUp rolls three replicas to a spec that never
-// becomes healthy, with a node that goes down on the way: the rollout goes on to
-// its end, with never more than one replica above three.
+// TestFailedReplacementsDoNotPileUp updates three replicas to a spec that never becomes healthy,
+// and loses a node on the way. The rollout must finish and never exceed four replicas.
 func TestFailedReplacementsDoNotPileUp(t *testing.T) {
 	for name, change := range map[string]func(*desired.Update){
 		"continue": func(u *desired.Update) { u.FailureAction = desired.Continue },
 		"ratio":    func(u *desired.Update) { u.FailureAction, u.MaxFailureRatio = desired.Pause, 1 },
 	} {
-		for _, f := range []fate{sickens, crashes, falls} {
+		for _, f := range []fate{turnsUnhealthy, crashes, exitsAfterStart} {
 			t.Run(name+" "+string(f), func(t *testing.T) {
 				m := newSim(t, "n1", "n2", "n3", "n4")
 				m.accept("shop", svc("web", "v1", 3))
@@ -57,8 +56,8 @@ func TestFailedReplacementsDoNotPileUp(t *testing.T) {
 	}
 }
 
-// TestRetriedSlotDoesNotHoldUpTheRest: a slot that used up its starts counts as
-// failed also while it is started yet again, however long that takes.
+// TestRetriedSlotDoesNotHoldUpTheRest checks that a slot that has used up its attempts still counts
+// as failed while it is being restarted, however long that takes.
 func TestRetriedSlotDoesNotHoldUpTheRest(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 3))
@@ -89,8 +88,8 @@ func TestRetriedSlotDoesNotHoldUpTheRest(t *testing.T) {
 	}
 }
 
-// TestLowerLimit lowers what an update may do at a time in the midst of it: what
-// is too much goes, and the rollout comes to its end within the new limit.
+// TestLowerLimit lowers the parallelism during an update. The excess replacements must stop, and
+// the rollout must finish within the new limit.
 func TestLowerLimit(t *testing.T) {
 	for name, change := range map[string]func(*desired.Service){
 		"parallelism": updates(func(u *desired.Update) { u.Parallelism = 1 }),
@@ -121,8 +120,8 @@ func TestLowerLimit(t *testing.T) {
 	}
 }
 
-// TestStopFirstRetry: a replacement that ended beside its old replica is not
-// started beside it again once the update stops first.
+// TestStopFirstRetry checks that a failed replacement is not retried next to its old replica once
+// the order has changed to stop-first.
 func TestStopFirstRetry(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
@@ -139,10 +138,10 @@ func TestStopFirstRetry(t *testing.T) {
 	}
 }
 
-// TestSickBeforeTheRollout goes back to a spec whose replica is ill, from one
-// that replaced it in another slot: illness from before is no verdict, so the
-// replica is tried anew while the one that serves stays.
-func TestSickBeforeTheRollout(t *testing.T) {
+// TestUnhealthyBeforeRollout returns to a spec that still has an unhealthy replica from before the
+// rollout. That does not count as a failure, so the slot is tried again while the serving replica
+// stays.
+func TestUnhealthyBeforeRollout(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
@@ -166,8 +165,8 @@ func TestSickBeforeTheRollout(t *testing.T) {
 	}
 }
 
-// TestOverLimitWaits lowers the parallelism while three replacements are to be
-// retried: one is, and the reason says what the others wait for.
+// TestOverLimitWaits lowers the parallelism while three replacements await a retry. One must be
+// retried, and the reason must explain why the others wait.
 func TestOverLimitWaits(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
@@ -192,8 +191,8 @@ func TestOverLimitWaits(t *testing.T) {
 	}
 }
 
-// TestEmptySlotKeepsItsPlace: a slot that waits to be started again keeps its
-// place while others have more replacements than a later commit allows.
+// TestEmptySlotKeepsItsPlace checks that a slot in back-off keeps its share of the quota while
+// other slots have more replacements than a later commit allows.
 func TestEmptySlotKeepsItsPlace(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
@@ -209,8 +208,8 @@ func TestEmptySlotKeepsItsPlace(t *testing.T) {
 	}
 }
 
-// TestRetryLeavesRoomForAnEmptySlot: slots that have something to run do not
-// take the place of one that has nothing and waits to be started again.
+// TestRetryLeavesRoomForAnEmptySlot checks that retries in slots that have a running replica do not
+// use up the quota of an empty slot in back-off.
 func TestRetryLeavesRoomForAnEmptySlot(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	slow := restarts(desired.Restart{Condition: desired.RestartAny, Delay: time.Hour})
@@ -223,7 +222,7 @@ func TestRetryLeavesRoomForAnEmptySlot(t *testing.T) {
 	for slot := 1; slot <= 2; slot++ {
 		m.report(m.get(t, "shop", "web", slot), cluster.Failed, "no such image", 0)
 	}
-	m.settle(3) // the old one of slot 3 is gone
+	m.settle(3) // the old replica of slot 3 has ended
 	m.now = epoch.Add(30 * time.Minute)
 	m.report(third, cluster.Failed, "killed", 137)
 	m.accept("shop", svc("web", "v2", 3, slow))
@@ -237,8 +236,8 @@ func TestRetryLeavesRoomForAnEmptySlot(t *testing.T) {
 	}
 }
 
-// TestExtraOfASlotThatWaits: one too many is stopped in a slot that waits for
-// its node, too, or it would take the place of another slot.
+// TestExtraOfASlotThatWaits checks that an extra replica is stopped even in a slot that waits for
+// its node, because it would use up another slot's quota.
 func TestExtraOfASlotThatWaits(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1, volume("data")))

@@ -13,7 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// rebalanced lets replicas move from now on, until none does any more.
+// rebalanced enables rebalancing, and runs the sim until no more replicas move.
 func (m *sim) rebalanced(t *testing.T) {
 	t.Helper()
 	m.view.Cluster.NoRebalance = false
@@ -22,7 +22,7 @@ func (m *sim) rebalanced(t *testing.T) {
 
 func stays(s *desired.Service) { s.NoRebalance = true }
 
-// TestRebalance has a node come back empty, and says who fills it.
+// TestRebalance checks which replicas move to a node that returns empty.
 func TestRebalance(t *testing.T) {
 	for name, tt := range map[string]struct {
 		services []desired.Service
@@ -43,13 +43,13 @@ func TestRebalance(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
-			m.avail("n3", desired.NodeDrain)
+			m.setAvailability("n3", desired.NodeDrain)
 			m.accept("shop", tt.services...)
 			m.settled(t)
 			if got := m.perNode(""); got != tt.before {
 				t.Fatalf("before %s, want %s", got, tt.before)
 			}
-			m.avail("n3", desired.NodeActive)
+			m.setAvailability("n3", desired.NodeActive)
 			m.rebalanced(t)
 			if got := m.perNode(""); got != tt.want {
 				t.Errorf("%s, want %s\n%s", got, tt.want, tail(m.log.String()))
@@ -63,7 +63,7 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
-// lopsided is a cluster whose third node has just come, and that may rebalance.
+// lopsided returns a cluster with rebalancing enabled whose third node has just joined.
 func lopsided(t *testing.T, services ...desired.Service) *sim {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", services...)
@@ -73,8 +73,8 @@ func lopsided(t *testing.T, services ...desired.Service) *sim {
 	return m
 }
 
-// TestRebalanceFails leaves a replica where it runs when its replacement does not come up. One
-// that had to stop first goes back.
+// TestRebalanceFails checks that a replica stays on its node if its replacement fails, and that a
+// stop-first replica moves back.
 func TestRebalanceFails(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*desired.Service)
@@ -83,7 +83,7 @@ func TestRebalanceFails(t *testing.T) {
 		"start first": {func(*desired.Service) {}, "slot 1 did not move from n1 to n3: it "},
 		"stop first":  {stopFirst, "slot 1 moved back from n3 to n1: it "},
 	} {
-		for _, f := range []fate{crashes, sickens, falls, hangs, rejected} {
+		for _, f := range []fate{crashes, turnsUnhealthy, exitsAfterStart, hangs, rejected} {
 			t.Run(name+" "+string(f), func(t *testing.T) {
 				m := lopsided(t, svc("web", "v1", 4, tt.change))
 				m.fate[cluster.ReplicaID("0123456789abcdef", "shop", "web", 1, 5)] = f
@@ -105,7 +105,7 @@ func TestRebalanceFails(t *testing.T) {
 	}
 }
 
-// TestRebalanceGivesWay looks at what else may happen while a replica moves.
+// TestRebalanceGivesWay covers other changes that happen during a move.
 func TestRebalanceGivesWay(t *testing.T) {
 	for name, tt := range map[string]struct {
 		happens func(m *sim)
@@ -114,8 +114,8 @@ func TestRebalanceGivesWay(t *testing.T) {
 		"nothing":             {func(*sim) {}, "n1:1 n2:2 n3:1"},
 		"a new version":       {func(m *sim) { m.accept("shop", svc("web", "v2", 4)) }, "n1:1 n2:2 n3:1"},
 		"fewer are wanted":    {func(m *sim) { m.accept("shop", svc("web", "v1", 1)) }, "n3:1"},
-		"its node is drained": {func(m *sim) { m.avail("n1", desired.NodeDrain) }, "n2:2 n3:2"},
-		"the other is":        {func(m *sim) { m.avail("n3", desired.NodeDrain) }, "n1:2 n2:2"},
+		"its node is drained": {func(m *sim) { m.setAvailability("n1", desired.NodeDrain) }, "n2:2 n3:2"},
+		"the other is":        {func(m *sim) { m.setAvailability("n3", desired.NodeDrain) }, "n1:2 n2:2"},
 		"its node is lost":    {func(m *sim) { m.node("n1", cluster.NodeDown) }, "n2:2 n3:2"},
 		"the other is lost":   {func(m *sim) { m.node("n3", cluster.NodeDown) }, "n1:2 n2:2"},
 		"it ends":             {func(m *sim) { m.report(m.replicas[m.byAge()[0]], cluster.Failed, "killed", 137) }, "n1:1 n2:2 n3:1"},
@@ -143,7 +143,7 @@ func TestRebalanceGivesWay(t *testing.T) {
 	}
 }
 
-// TestMoveAwaitsImage: a replica that has to stop first runs until the other node has its image.
+// TestMoveAwaitsImage checks that a stop-first replica runs until the target node has its image.
 func TestMoveAwaitsImage(t *testing.T) {
 	fetching := &cluster.ImageBeat{Claim: 1, Missing: map[string]string{"web:v1": "no route to host"}}
 	for name, tt := range map[string]struct {
@@ -165,8 +165,8 @@ func TestMoveAwaitsImage(t *testing.T) {
 	}
 }
 
-// TestRelief has n1 run one replica more than the others, and be under pressure.
-func TestRelief(t *testing.T) {
+// TestPressureMove puts n1 under pressure while it runs one replica more than the other nodes.
+func TestPressureMove(t *testing.T) {
 	short, calm := cluster.Pressure{Short: cluster.ShortOfMemory}, cluster.Pressure{Calm: true}
 	for name, tt := range map[string]struct {
 		change   func(*desired.Service)
@@ -205,7 +205,7 @@ func TestRelief(t *testing.T) {
 	}
 }
 
-// drawPressure has a node be short of something, calm, or neither.
+// drawPressure makes a node short of a resource, calm, or neither.
 func (w *world) drawPressure(t *rapid.T) {
 	if w.pressure == nil {
 		w.pressure = map[string]cluster.Pressure{}
@@ -215,8 +215,8 @@ func (w *world) drawPressure(t *rapid.T) {
 	}).Draw(t, "pressure")
 }
 
-// placement is how many replicas of each service are on each node, and which services moved
-// for pressure.
+// placement describes the number of replicas of each service on each node, and which services have
+// moved because of pressure.
 func (m *sim) placement() string {
 	var b strings.Builder
 	for _, key := range sortedKeys(m.services) {
@@ -237,8 +237,8 @@ func (m *sim) placement() string {
 	return b.String()
 }
 
-// drawUneven draws a cluster whose services run on some of its nodes, and how many of each must
-// serve at any time.
+// drawUneven draws a cluster whose services run on only some of its nodes. least is the number of
+// replicas of each service that must always serve.
 func drawUneven(t *rapid.T) (w *world, least map[string]int) {
 	w, least = &world{sim: newSim(t)}, map[string]int{}
 	for i := range rapid.IntRange(2, 6).Draw(t, "nodes") {
@@ -248,7 +248,7 @@ func drawUneven(t *rapid.T) (w *world, least map[string]int) {
 			w.label(name, label, rapid.SampledFrom([]string{"a", "b"}).Draw(t, label))
 		}
 		if i > 0 && rapid.Bool().Draw(t, "comes later") {
-			w.avail(name, desired.NodeDrain)
+			w.setAvailability(name, desired.NodeDrain)
 		}
 	}
 	for i := range rapid.IntRange(1, 5).Draw(t, "services") {
@@ -264,16 +264,17 @@ func drawUneven(t *rapid.T) (w *world, least map[string]int) {
 	}
 	w.settle(500)
 	for name := range w.nodes {
-		w.avail(name, desired.NodeActive)
+		w.setAvailability(name, desired.NodeActive)
 	}
-	w.settle(500) // what had no room
+	w.settle(500) // places the replicas that had no room
 	for _, r := range w.replicas {
 		least[r.Deployment]++
 	}
 	return w, least
 }
 
-// checkMoving checks that one service moves at most, and that as many serve as an update leaves.
+// checkMoving checks that at most one service is moving, and that availability is no lower than in
+// an update.
 func (w *world) checkMoving(t *rapid.T, least map[string]int) {
 	moving, serving := 0, map[string]int{}
 	for _, s := range w.services {
@@ -293,9 +294,9 @@ func (w *world) checkMoving(t *rapid.T, least map[string]int) {
 	}
 }
 
-// TestRebalanceEnds lets replicas move in any cluster, under pressure that changes with each
-// move. Nothing comes back to what it was before, and without pressure the services that may
-// move are as even in the end as new ones are.
+// TestRebalanceEnds rebalances random clusters under pressure that changes with each move. No
+// placement may recur. Without pressure, the movable services must end up as evenly spread as new
+// ones.
 func TestRebalanceEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, least := drawUneven(t)

@@ -9,13 +9,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestRestart ends one replica in different ways and looks at what follows it,
-// and when.
+// TestRestart ends a replica in different ways, and checks whether and when it is restarted.
 func TestRestart(t *testing.T) {
 	type end struct {
 		attempt int
-		healthy time.Duration // for how long it was; 0: never
-		phase   cluster.Phase // default Failed
+		healthy time.Duration // how long it was healthy; 0 for never
+		phase   cluster.Phase // defaults to Failed
 		exit    int
 		drift   bool
 	}
@@ -24,7 +23,7 @@ func TestRestart(t *testing.T) {
 		name    string
 		policy  desired.Restart
 		end     end
-		after   time.Duration // from its end until it is replaced
+		after   time.Duration // the delay from its end until it is replaced
 		attempt int
 		never   bool
 	}{
@@ -95,8 +94,7 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// TestFinished checks how deployments stand whose work is done, or failed for
-// good.
+// TestFinished checks the health of deployments that have completed or failed permanently.
 func TestFinished(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -134,8 +132,8 @@ func TestFinished(t *testing.T) {
 	}
 }
 
-// TestRestartHistory: a replica knows how often what it runs was started again in its slot,
-// since when and why. A new version begins anew, and so does what was told to stop.
+// TestRestartHistory checks that a replica records how often its slot has restarted, since when,
+// and why. A new spec or a requested stop resets that history.
 func TestRestartHistory(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.volumes.format = cluster.FormatNewest
@@ -162,7 +160,7 @@ func TestRestartHistory(t *testing.T) {
 	}
 }
 
-// TestRestartHistoryWaits until every member can read it.
+// TestRestartHistoryWaits checks that the history is not written before the log format supports it.
 func TestRestartHistoryWaits(t *testing.T) {
 	m := newSim(t, "n1")
 	m.volumes.format = cluster.FormatJobs - 1

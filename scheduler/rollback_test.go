@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// runs lists the specs that run, each with how many replicas.
+// runs lists the running specs with their replica counts.
 func (m *sim) runs() string {
 	count := map[string]int{}
 	for _, r := range m.replicas {
@@ -26,10 +26,10 @@ func (m *sim) runs() string {
 	return strings.Join(all, " ")
 }
 
-// TestTakeBack has a deployment go on as it was before a revision that fails: all of it, also
-// what had been replaced already, and without what was new.
-func TestTakeBack(t *testing.T) {
-	for _, fate := range []fate{crashes, sickens, falls} {
+// TestRollback checks that a failed revision is rolled back completely. Services that were already
+// updated revert, and new services are removed.
+func TestRollback(t *testing.T) {
+	for _, fate := range []fate{crashes, turnsUnhealthy, exitsAfterStart} {
 		t.Run(fmt.Sprint(fate), func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
 			m.volumes.format = cluster.FormatNewest
@@ -51,7 +51,7 @@ func TestTakeBack(t *testing.T) {
 			if !slices.ContainsFunc(byValue(m.replicas), func(r *cluster.Replica) bool { return r.SpecHash == "v2-web" }) {
 				t.Error("nothing is left to tell why it failed")
 			}
-			m.powerOff("n2") // what it lost comes back as it was
+			m.powerOff("n2") // lost replicas return with the old spec
 			m.settled(t)
 			if got := m.runs(); got != "v1-api:2 v1-db:1 v1-web:3" && !strings.Contains(m.services["shop/db"].Reason, "is down") {
 				t.Errorf("after a node died: %s", got)
@@ -69,9 +69,9 @@ func TestTakeBack(t *testing.T) {
 	}
 }
 
-// TestWrongClockTakesNothingBack: a good revision is not held for what a node rejects that does not
-// know it yet.
-func TestWrongClockTakesNothingBack(t *testing.T) {
+// TestWrongClockCausesNoRollback checks that a good revision is not rolled back when a node that
+// has not accepted it yet rejects its replicas.
+func TestWrongClockCausesNoRollback(t *testing.T) {
 	m := newSim(t, "n1")
 	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 1))
@@ -101,8 +101,9 @@ func TestWrongClockTakesNothingBack(t *testing.T) {
 	}
 }
 
-// TestTakeBackAgain: however many revisions fail in a row, what runs is the last good one.
-func TestTakeBackAgain(t *testing.T) {
+// TestRepeatedRollback checks that the last good revision runs, however many revisions fail in a
+// row.
+func TestRepeatedRollback(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.volumes.format = cluster.FormatNewest
 	good := m.accept("shop", svc("web", "v1", 2))
@@ -117,8 +118,9 @@ func TestTakeBackAgain(t *testing.T) {
 	}
 }
 
-// TestTakeBackOverdue: what cannot start, and tries on, has its time too.
-func TestTakeBackOverdue(t *testing.T) {
+// TestRollbackAtDeadline checks that a replica that keeps trying to start causes a rollback at its
+// deadline.
+func TestRollbackAtDeadline(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 1))
@@ -145,9 +147,9 @@ func TestTakeBackOverdue(t *testing.T) {
 	}
 }
 
-// TestTakeBackWithinMonitor: where the file says for how long an update is watched, a replica that
-// was healthy and ends before that has failed, and its old one ran on.
-func TestTakeBackWithinMonitor(t *testing.T) {
+// TestRollbackWithinMonitor checks that a healthy replica that exits within an explicit monitoring
+// period counts as failed, and that its old replica keeps running.
+func TestRollbackWithinMonitor(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 3))
@@ -169,16 +171,16 @@ func TestTakeBackWithinMonitor(t *testing.T) {
 	}
 }
 
-// TestTakeBackAsTheFileSays: what is rolled back is replaced by the rollback_config of the revision
-// that runs again, and by its update_config where it has none.
-func TestTakeBackAsTheFileSays(t *testing.T) {
+// TestRollbackConfig checks that a rollback follows the rollback_config of its target revision, or
+// else that revision's update_config.
+func TestRollbackConfig(t *testing.T) {
 	for name, test := range map[string]struct {
 		good, bad func(*desired.Service)
-		most      int // replicas of v1 that begin at a time on the way back
+		most      int // replicas of v1 that start at once during the rollback
 	}{
-		"one at a time":               {func(*desired.Service) {}, goesBack(func(u *desired.Update) { u.Parallelism = 0 }), 1},
-		"all at once":                 {goesBack(func(u *desired.Update) { u.Parallelism = 0 }), func(*desired.Service) {}, 3},
-		"all at once, but stop first": {goesBack(func(u *desired.Update) { u.Parallelism, u.Order = 0, desired.StopFirst }), func(*desired.Service) {}, 3},
+		"one at a time":               {func(*desired.Service) {}, rollbackConfig(func(u *desired.Update) { u.Parallelism = 0 }), 1},
+		"all at once":                 {rollbackConfig(func(u *desired.Update) { u.Parallelism = 0 }), func(*desired.Service) {}, 3},
+		"all at once, but stop first": {rollbackConfig(func(u *desired.Update) { u.Parallelism, u.Order = 0, desired.StopFirst }), func(*desired.Service) {}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3", "n4")
@@ -211,13 +213,14 @@ func TestTakeBackAsTheFileSays(t *testing.T) {
 	}
 }
 
-// TestTakeBackWhatIsNew: a service that is new and fails goes, and its log stays.
-func TestTakeBackWhatIsNew(t *testing.T) {
+// TestRollbackOfNewService checks that a new service that fails is removed, and that its log is
+// kept.
+func TestRollbackOfNewService(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.volumes.format = cluster.FormatNewest
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
-	m.fate["v2-new"] = falls
+	m.fate["v2-new"] = exitsAfterStart
 	m.accept("shop", svc("new", "v2", 1), svc("web", "v1", 2))
 	m.settled(t)
 	if got := m.runs(); got != "v1-web:2" {
@@ -233,9 +236,9 @@ func TestTakeBackWhatIsNew(t *testing.T) {
 	}
 }
 
-// TestNotTakenBack: where the revision before may not run again, never ran whole, or its file
-// says so, a rollout pauses.
-func TestNotTakenBack(t *testing.T) {
+// TestPauseInsteadOfRollback checks that a failed rollout pauses if the previous revision may not
+// run again or never converged, or if the compose file asks for a pause.
+func TestPauseInsteadOfRollback(t *testing.T) {
 	tests := map[string]func(t *testing.T, m *sim) desired.Service{
 		"an older member": func(_ *testing.T, m *sim) desired.Service {
 			m.volumes.format = cluster.FormatMoves
@@ -255,7 +258,7 @@ func TestNotTakenBack(t *testing.T) {
 			m.volumes.format = cluster.FormatNewest
 			m.accept("shop", svc("web", "v1", 2))
 			m.settled(t)
-			m.fate["v2-web"] = sickens
+			m.fate["v2-web"] = turnsUnhealthy
 			next := prepare(t, m)
 			rev := m.accept("shop", next)
 			m.settled(t)
@@ -276,13 +279,12 @@ func byValue[V any](all map[string]V) (out []V) {
 	return out
 }
 
-// inForce is the view with what was taken back replaced.
+// inForce returns the view with each held revision replaced by its rollback target.
 func (m *sim) inForce() *cluster.View { return m.view.InForce(m.input().Deployments) }
 
-// spec finds what a replica runs as far as a pass knows it: in the revision in force and the one
-// before.
+// spec looks up a replica's spec as a pass does, in the revision in force and the previous one.
 func (m *sim) spec(deployment, service, hash string) (*desired.Service, *cluster.Accepted) {
-	var statuses []cluster.DeploymentStatus // of this one alone: it is asked for each of 10,000 replicas
+	var statuses []cluster.DeploymentStatus // only this deployment's status, because spec is called for each of 10,000 replicas
 	if s := m.statuses[deployment]; s != nil {
 		statuses = append(statuses, *s)
 	}

@@ -27,13 +27,13 @@ func TestUnchangedSpecConvergesAtOnce(t *testing.T) {
 	}
 }
 
-// TestPausedResumes checks what ends a pause: a new spec, or a new commit to
-// the deployment; the latter gives the same spec another three starts.
+// TestPausedResumes checks that a paused rollout resumes with a new spec or a new commit to the
+// deployment. A new commit gives the same spec three more attempts.
 func TestPausedResumes(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
-	m.fate["v2-web"] = falls
+	m.fate["v2-web"] = exitsAfterStart
 	m.accept("shop", svc("web", "v2", 2))
 	m.settled(t)
 	rollout := func() cluster.Rollout { return m.services["shop/web"].Rollout }
@@ -54,15 +54,14 @@ func TestPausedResumes(t *testing.T) {
 	}
 }
 
-// TestFailureBounds checks when a rollout that loses slots goes on. Where it
-// does, a failed slot is handled like any other: its old replica goes, and the
-// rollout ends.
+// TestFailureBounds checks when a rollout continues despite failed slots. If it does, their old
+// replicas must stop like any others, and the rollout must end.
 func TestFailureBounds(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(*desired.Update)
 		want   cluster.RolloutState
-		failed []int // slots
+		failed []int // slot numbers
 	}{
 		{"none may fail", func(*desired.Update) {}, cluster.RolloutPaused, []int{1}},
 		{"a third may fail", func(u *desired.Update) { u.MaxFailureRatio = 0.34 }, cluster.RolloutDone, []int{1}},
@@ -71,7 +70,7 @@ func TestFailureBounds(t *testing.T) {
 		{"all failures are ignored", func(u *desired.Update) { u.FailureAction = desired.Continue }, cluster.RolloutDone, []int{1, 2, 3}},
 	}
 	for _, tt := range tests {
-		for _, f := range []fate{sickens, falls, crashes} {
+		for _, f := range []fate{turnsUnhealthy, exitsAfterStart, crashes} {
 			t.Run(tt.name+" "+string(f), func(t *testing.T) {
 				m := newSim(t, "n1", "n2", "n3")
 				m.accept("shop", svc("web", "v1", 3))
@@ -104,8 +103,8 @@ func TestFailureBounds(t *testing.T) {
 	}
 }
 
-// TestHealthDecides lets a replica whose healthcheck never answers hold up a
-// rollout for as long as it takes, and no longer.
+// TestHealthDecides checks that a rollout waits for as long as a replica's healthcheck has no
+// result, and no longer.
 func TestHealthDecides(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
@@ -124,8 +123,8 @@ func TestHealthDecides(t *testing.T) {
 	}
 }
 
-// TestImageHealthcheck waits for a healthcheck that only the image has: its node
-// reports such a replica as running without calling that healthy.
+// TestImageHealthcheck checks that a rollout waits for a healthcheck that only the image defines.
+// The node reports such a replica as running but not yet healthy.
 func TestImageHealthcheck(t *testing.T) {
 	m := newSim(t, "n1")
 	rev := m.accept("shop", svc("web", "v1", 1, noCheck))
@@ -143,7 +142,7 @@ func TestImageHealthcheck(t *testing.T) {
 	}
 }
 
-// TestDependencies starts and rolls services in the order of depends_on.
+// TestDependencies checks that services start and update in the order of depends_on.
 func TestDependencies(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	web := func(v string) desired.Service { return svc("web", v, 2, needs("db", desired.Healthy)) }
@@ -192,8 +191,8 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
-// TestMigration rolls a service only once what it waits for has done its work, which is done
-// once for each version; where that fails, nothing else is touched.
+// TestMigration checks that a service is updated only after its migration has completed, that the
+// migration runs once per version, and that a failed migration changes nothing else.
 func TestMigration(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	once := restarts(desired.Restart{Condition: desired.RestartNone})
@@ -239,7 +238,7 @@ func TestMigration(t *testing.T) {
 	}
 }
 
-// TestExpect checks that a plan is void once what it rests on has changed.
+// TestExpect checks that a plan is rejected once a record that it depends on has changed.
 func TestExpect(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
@@ -265,7 +264,7 @@ func TestExpect(t *testing.T) {
 	}
 }
 
-// TestHealth checks the states that the transcripts do not show.
+// TestHealth checks the states that the transcripts do not cover.
 func TestHealth(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("off", svc("web", "v1", 0))
@@ -298,8 +297,9 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestHealthNamesWhatStops has all that is wanted run, and one replica more take its time to end.
-func TestHealthNamesWhatStops(t *testing.T) {
+// TestHealthNamesStoppingReplica checks the reason when all desired replicas run and a surplus
+// replica is slow to stop.
+func TestHealthNamesStoppingReplica(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)

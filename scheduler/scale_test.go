@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// shown lists what is not final: "2 n2 v1-web".
+// shown lists the active replicas, as in "2 n2 v1-web".
 func (m *sim) shown() (out []string) {
 	for _, id := range m.byAge() {
 		if r := m.replicas[id]; !r.Phase.Final() {
@@ -21,9 +21,9 @@ func (m *sim) shown() (out []string) {
 	return out
 }
 
-// TestScaleDownKeepsWhoCanBeHeard gives up the slot on the node that may be
-// dying, whatever its replica last said.
-func TestScaleDownKeepsWhoCanBeHeard(t *testing.T) {
+// TestScaleDownKeepsReachableReplicas checks that scaling down removes the slot on an unresponsive
+// node, regardless of its replica's last report.
+func TestScaleDownKeepsReachableReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
@@ -35,14 +35,14 @@ func TestScaleDownKeepsWhoCanBeHeard(t *testing.T) {
 	}
 }
 
-// TestScaledAwayStaysAway does not take a slot that is only remembered for its
-// volume, as the log has none yet, for one that makes room for a new spec.
+// TestScaledAwayStaysAway covers a log without volume records. A slot that is retained only to
+// locate its volume must not be mistaken for one that was stopped for an update.
 func TestScaledAwayStaysAway(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3", "n4")
 	m.volumes.format = cluster.FormatFirst
 	m.accept("shop", svc("db", "v1", 3, volume("data")))
 	m.settled(t)
-	m.fate["v1-db"] = sickens
+	m.fate["v1-db"] = turnsUnhealthy
 	m.report(m.get(t, "shop", "db", 1), cluster.Unhealthy, "", 0)
 	m.accept("shop", svc("db", "v1", 2, volume("data")))
 	m.settled(t)
@@ -55,13 +55,13 @@ func TestScaledAwayStaysAway(t *testing.T) {
 	}
 }
 
-// TestShrinksBeforeItRolls stops what is surplus first: a wanted slot that makes
-// room at the same time could not be told from it.
+// TestShrinksBeforeItRolls checks that surplus slots stop before an update starts. A slot that
+// stopped for the update at the same time would be indistinguishable from them.
 func TestShrinksBeforeItRolls(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, stopFirst))
 	m.settled(t)
-	m.fate["v1-web"] = sickens
+	m.fate["v1-web"] = turnsUnhealthy
 	m.report(m.get(t, "shop", "web", 1), cluster.Unhealthy, "", 0)
 	m.accept("shop", svc("web", "v2", 2, stopFirst))
 	r := m.plan()
@@ -74,14 +74,14 @@ func TestShrinksBeforeItRolls(t *testing.T) {
 	}
 }
 
-// TestMoveIgnoresOldIllness moves off a node although a replica elsewhere has
-// been ill for longer: that says nothing of the move.
-func TestMoveIgnoresOldIllness(t *testing.T) {
+// TestMoveIgnoresUnhealthyReplica checks that a replica that was already unhealthy does not block a
+// move off another node.
+func TestMoveIgnoresUnhealthyReplica(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
 	ill := m.get(t, "shop", "web", 1)
-	m.fate[ill.ID] = sickens
+	m.fate[ill.ID] = turnsUnhealthy
 	m.report(ill, cluster.Unhealthy, "", 0)
 	m.now = m.now.Add(time.Minute)
 	m.remove("n2")
@@ -91,13 +91,13 @@ func TestMoveIgnoresOldIllness(t *testing.T) {
 	}
 }
 
-// TestVolumeOutlivesOtherRecords remembers where a volume is while a spec
-// without one runs elsewhere, as after a pause.
+// TestVolumeOutlivesOtherRecords checks that a volume's location is remembered while a spec without
+// that volume runs elsewhere, as happens after a paused rollout.
 func TestVolumeOutlivesOtherRecords(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1))
 	m.settled(t)
-	m.fate["v2-db"] = falls
+	m.fate["v2-db"] = exitsAfterStart
 	m.accept("shop", svc("db", "v2", 1, volume("data")))
 	m.settled(t)
 	if got := m.services["shop/db"].Rollout.State; got != cluster.RolloutPaused {
@@ -117,8 +117,8 @@ func TestVolumeOutlivesOtherRecords(t *testing.T) {
 	}
 }
 
-// TestReturnOfRetired rolls out a deployment that comes back with another spec
-// while its replicas still stop: the new one has to pass the gate.
+// TestReturnOfRetired adds a deployment again with another spec while its old replicas are still
+// stopping. The new spec must go through a monitored rollout.
 func TestReturnOfRetired(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
@@ -132,8 +132,8 @@ func TestReturnOfRetired(t *testing.T) {
 	}
 }
 
-// TestGlobalRollsWhileItShrinks waits for no surplus slot: the slots of a global
-// service are told apart by their nodes.
+// TestGlobalRollsWhileItShrinks checks that the update of a global service does not wait for
+// surplus slots, because its slots are identified by node.
 func TestGlobalRollsWhileItShrinks(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("log", "v1", 0, global, stopFirst))
@@ -145,8 +145,7 @@ func TestGlobalRollsWhileItShrinks(t *testing.T) {
 	}
 }
 
-// TestCommitDuringRollout gives a spec no second chance for a commit that came
-// before its rollout was paused.
+// TestCommitDuringRollout checks that a commit from before a rollout was paused does not resume it.
 func TestCommitDuringRollout(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))

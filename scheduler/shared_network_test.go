@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// joins gives a service the network of another one, as desired does.
+// joins makes a service use another service's network namespace, as package desired compiles it.
 func joins(owner string) func(*desired.Service) {
 	return func(s *desired.Service) {
 		s.Container.Networks, s.Container.Isolation.Network = nil, desired.NetworkMode("service:"+owner)
@@ -20,7 +20,7 @@ func joins(owner string) func(*desired.Service) {
 	}
 }
 
-// together wants the two services of shop on one node, and returns it.
+// together checks that both services of shop run on one node, and returns that node.
 func together(t *testing.T, m *sim) string {
 	t.Helper()
 	app, vpn := m.get(t, "shop", "app", 1), m.get(t, "shop", "vpn", 1)
@@ -30,8 +30,8 @@ func together(t *testing.T, m *sim) string {
 	return app.Node
 }
 
-// TestJoined keeps a service beside the one whose network it has.
-func TestJoined(t *testing.T) {
+// TestSharedNetwork checks that a service stays on the node of the owner of its network namespace.
+func TestSharedNetwork(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	app := func(version string, change ...func(*desired.Service)) desired.Service {
 		return svc("app", version, 1, append(change, joins("vpn"))...)
@@ -53,8 +53,9 @@ func TestJoined(t *testing.T) {
 	together(t, m)
 }
 
-// TestJoinedFollowsData brings the owner of a network to the data of who joins it.
-func TestJoinedFollowsData(t *testing.T) {
+// TestNetworkOwnerFollowsData checks that the owner of a network namespace is placed on the node
+// that has the other service's data.
+func TestNetworkOwnerFollowsData(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("app", "v1", 1, volume("data"), constraint("node.hostname", true, "n3")), svc("vpn", "v1", 1))
 	m.settled(t)
@@ -76,7 +77,7 @@ func TestJoinedFollowsData(t *testing.T) {
 	together(t, m)
 }
 
-// drawJoined draws a service and one that has its network, each perhaps with data.
+// drawJoined draws two services that share a network namespace. Each may have a volume.
 func (w *world) drawJoined(t *rapid.T) []desired.Service {
 	draw := func(name string, change ...func(*desired.Service)) desired.Service {
 		s := svc(name, fmt.Sprintf("v%d", rapid.IntRange(0, w.version).Draw(t, name)), 1, change...)
@@ -89,7 +90,8 @@ func (w *world) drawJoined(t *rapid.T) []desired.Service {
 	return []desired.Service{draw("owner"), draw("zjoined", joins("owner"))}
 }
 
-// checkJoined wants services that share a network together, or to say why not.
+// checkJoined checks that services that share a network namespace run on the same node, or have a
+// reason.
 func (w *world) checkJoined(t *rapid.T) {
 	at := map[string]string{}
 	for _, r := range w.replicas {

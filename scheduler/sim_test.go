@@ -25,13 +25,13 @@ const gib = 1 << 30
 
 var epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// failer is a test of either kind, plain or rapid.
+// failer is implemented by both testing.T and rapid.T.
 type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-// sim is a cluster without machines: a state that plans are applied to, and
-// agents that bring each replica on by one phase at a time.
+// sim is a simulated cluster. It has a state to which plans are applied, and agents that advance
+// each replica by one phase at a time.
 type sim struct {
 	t        failer
 	now      time.Time
@@ -41,27 +41,27 @@ type sim struct {
 	replicas map[string]*cluster.Replica
 	services map[string]*cluster.Service
 	statuses map[string]*cluster.DeploymentStatus
-	// fate is what becomes of replicas of a spec hash, or of one replica by its
-	// id; without one they come up and stay.
+	// fate sets the behaviour of replicas, by spec hash or replica ID. Replicas without an entry
+	// start and keep running.
 	fate map[string]fate
-	// containers is what really runs, by replica id, and on which node. An agent
-	// that cannot be heard changes nothing there until it is back.
+	// containers maps the ID of each replica with a running container to its node. An unreachable
+	// agent does not change its containers until it returns.
 	containers map[string]string
-	addresses  map[string]cluster.NetworkAddresses // of containers
-	pause      time.Time                           // of mass loss
+	addresses  map[string]cluster.NetworkAddresses // of the containers
+	pause      time.Time                           // the end of the mass-loss pause
 	mesh       simMesh
 	volumes    simVolumes
-	dropped    uint64            // index of the last plan that dropped a service; before it no id can come back
-	serials    map[string]uint64 // how far services that were dropped had come
-	dates      timestampCorrector
+	dropped    uint64            // index of the last plan that dropped a service; IDs cannot recur before that
+	serials    map[string]uint64 // the serials that dropped services had reached
+	timestamps timestampCorrector
 	images     map[string]*cluster.ImageBeat
 	pressure   map[string]cluster.Pressure
 	silences   map[string]cluster.Silence
 	backups    []cluster.Backup
 	results    []cluster.BackupResult
 	gap        Gap
-	logged     time.Time // of the last entry: it never goes back
-	created    []string  // the specs of all replicas that were made
+	logged     time.Time // time of the last entry; never decreases
+	created    []string  // the specs of all created replicas
 	requests   []cluster.RunRequest
 	log        strings.Builder
 }
@@ -70,12 +70,12 @@ type sim struct {
 type fate string
 
 const (
-	crashes   fate = "crashes"  // Failed out of Starting
-	sickens   fate = "sickens"  // Unhealthy instead of Healthy
-	hangs     fate = "hangs"    // Running, its healthcheck never answers
-	succeedsF fate = "succeeds" // runs once and ends with 0
-	falls     fate = "falls"    // Failed right after Running
-	rejected  fate = "rejected" // refused by its node
+	crashes         fate = "crashes"  // Failed out of Starting
+	turnsUnhealthy  fate = "sickens"  // Unhealthy instead of Healthy
+	hangs           fate = "hangs"    // stays Running without a healthcheck result
+	succeedsF       fate = "succeeds" // runs once and exits with code 0
+	exitsAfterStart fate = "falls"    // Failed right after Running
+	rejected        fate = "rejected" // refused by its node
 )
 
 func newSim(t failer, nodes ...string) *sim {
@@ -109,7 +109,7 @@ func (m *sim) label(node, key, value string) {
 	m.view.Cluster.Nodes[node] = settings
 }
 
-// accept makes a deployment's services what is wanted, as a new revision.
+// accept adds a new revision of a deployment with these services to the view.
 func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 	m.view.Claim++
 	var rev signing.Hash
@@ -117,7 +117,7 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 	rev[2] = 0xc0
 	a := &cluster.Accepted{Name: name, Revision: rev, Claim: m.view.Claim, Desired: &desired.Deployment{Name: name}}
 	if old := m.view.Deployments[name]; old != nil {
-		previous := *old // with its own one before
+		previous := *old // keeps its own Previous
 		a.Previous = &previous
 	}
 	a.Desired.Services = slices.SortedFunc(slices.Values(services), func(a, b desired.Service) int { return strings.Compare(a.Name, b.Name) })
@@ -128,7 +128,7 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 func (m *sim) input() Input {
 	in := Input{ClusterID: "0123456789abcdef", Now: m.now, Logged: m.logged, Index: m.dropped, View: m.view, MassLossUntil: m.pause, Images: m.images, Pressure: m.pressure, Gap: m.gap, Requests: slices.Clone(m.requests), Silences: m.silences, Backups: m.backups, BackupResults: m.results}
 	m.joinMesh()
-	m.volumes.into(m, &in)
+	m.volumes.addTo(m, &in)
 	in.Pool, in.Mesh, in.Slices = m.mesh.pool, m.mesh.list(), m.mesh.slices
 	for _, k := range sortedKeys(m.nodes) {
 		in.Nodes = append(in.Nodes, *m.nodes[k])
@@ -136,7 +136,7 @@ func (m *sim) input() Input {
 	for _, k := range sortedKeys(m.replicas) {
 		in.Replicas = append(in.Replicas, *m.replicas[k])
 	}
-	in.Replicas = m.dates.correct(in.Replicas, m.now)
+	in.Replicas = m.timestamps.correct(in.Replicas, m.now)
 	for _, k := range sortedKeys(m.services) {
 		in.Services = append(in.Services, *m.services[k])
 	}
@@ -146,7 +146,7 @@ func (m *sim) input() Input {
 	return in
 }
 
-// entryTime is the time of an entry that is made now.
+// entryTime returns the time that a log entry would get now.
 func (m *sim) entryTime() time.Time {
 	if m.now.After(m.logged) {
 		m.logged = m.now
@@ -154,7 +154,7 @@ func (m *sim) entryTime() time.Time {
 	return m.logged
 }
 
-// plan computes and applies once.
+// plan computes and applies one plan.
 func (m *sim) plan() Result {
 	r := Compute(m.input())
 	if r.Plan != nil {
@@ -165,7 +165,7 @@ func (m *sim) plan() Result {
 	return r
 }
 
-// apply does what the state machine does, and refuses what it refuses.
+// apply applies or rejects a plan, as the state machine would.
 func (m *sim) apply(p *cluster.ApplyPlan) error {
 	if need := cluster.FormatOf(p); need == cluster.FormatTypedReasons && m.volumes.format < need {
 		return fmt.Errorf("the plan has typed reasons in format %d", m.volumes.format)
@@ -298,7 +298,7 @@ func (m *sim) report(r *cluster.Replica, phase cluster.Phase, reason string, exi
 	}
 }
 
-// advance brings r one phase on, if there is one; its node must be Ready.
+// advance moves r to its next phase if it has one and its node is Ready.
 func (m *sim) advance(r *cluster.Replica) bool {
 	if r.Phase.Final() || m.nodes[r.Node] == nil || m.nodes[r.Node].State != cluster.NodeReady {
 		return false
@@ -336,19 +336,19 @@ func (m *sim) advance(r *cluster.Replica) bool {
 		}
 	case cluster.Running:
 		switch {
-		case f == falls:
+		case f == exitsAfterStart:
 			m.report(r, cluster.Failed, "panic: out of luck", 2)
 		case f == succeedsF:
 			m.report(r, cluster.Failed, "", 0)
 		case f == hangs || spec == nil || !cluster.HasHealthcheck(spec):
 			return false
-		case f == sickens:
+		case f == turnsUnhealthy:
 			m.report(r, cluster.Unhealthy, "connection refused", 0)
 		default:
 			m.report(r, cluster.Healthy, "", 0)
 		}
 	case cluster.Unhealthy:
-		if f == sickens {
+		if f == turnsUnhealthy {
 			return false
 		}
 		m.report(r, cluster.Healthy, "", 0)
@@ -358,8 +358,8 @@ func (m *sim) advance(r *cluster.Replica) bool {
 	return true
 }
 
-// round plans, then brings every replica one phase on. It reports whether
-// anything happened; when nothing did, time jumps to the next wake.
+// round applies one plan and advances every replica by one phase. It reports whether anything
+// changed. If nothing did, the time jumps to the next wake-up.
 func (m *sim) round() (Result, bool) {
 	r := m.plan()
 	busy := r.Plan != nil
@@ -377,8 +377,8 @@ func (m *sim) round() (Result, bool) {
 	return r, busy
 }
 
-// settle runs rounds until nothing happens and nothing will, or until the
-// limit of rounds. Plans go to the log.
+// settle runs at most the given number of rounds, until the cluster is idle and has no wake-up
+// pending. It writes the plans to m.log.
 func (m *sim) settle(rounds int) bool {
 	for range rounds {
 		at := m.now
@@ -393,7 +393,7 @@ func (m *sim) settle(rounds int) bool {
 	return false
 }
 
-// byAge lists the ids of replicas in a fixed order.
+// byAge returns the IDs of the replicas in a deterministic order.
 func (m *sim) byAge() []string {
 	ids := slices.Collect(maps.Keys(m.replicas))
 	slices.SortFunc(ids, func(a, b string) int {
@@ -419,7 +419,7 @@ func (m *sim) get(t *testing.T, deployment, service string, slot int) *cluster.R
 	return newest
 }
 
-// show writes what runs to the log.
+// show writes the running replicas to m.log.
 func (m *sim) show(title string) {
 	fmt.Fprintf(&m.log, "== %s\n", title)
 	for _, id := range m.byAge() {
@@ -439,7 +439,7 @@ func (m *sim) show(title string) {
 	}
 }
 
-// golden compares the log with testdata/<name>.golden.
+// golden compares m.log with testdata/<name>.golden.
 func (m *sim) golden(t *testing.T, name string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".golden")

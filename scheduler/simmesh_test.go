@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// simMesh is the mesh of a sim: every member joins it with a block when the next
-// plan is made, unless it is told to stay out.
+// simMesh is the mesh of a sim. By default, every member joins it with a block before the next
+// plan.
 type simMesh struct {
 	pool   netip.Prefix
 	nodes  map[string]*cluster.MeshNode
@@ -63,7 +63,7 @@ func (s *simMesh) list() []cluster.MeshNode {
 	return out
 }
 
-// apply does what the state machine does.
+// apply applies the mesh changes of a plan, as the state machine would.
 func (s *simMesh) apply(m *sim, p *cluster.ApplyPlan) error {
 	for _, b := range p.Blocks {
 		n := s.nodes[b.Node]
@@ -110,13 +110,13 @@ func (s *simMesh) apply(m *sim, p *cluster.ApplyPlan) error {
 		n.Next, n.ModifyIndex = lastOf(x.Prefix).Next(), m.index
 		s.slices = append(s.slices, x)
 	}
-	slices.SortFunc(s.slices, func(a, b cluster.Slice) int { // as the state lists them
+	slices.SortFunc(s.slices, func(a, b cluster.Slice) int { // the order in which the state lists them
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Network, b.Network), cmp.Compare(a.Serial, b.Serial))
 	})
 	return nil
 }
 
-// lastOf is the last address of a prefix.
+// lastOf returns the last address of a prefix.
 func lastOf(p netip.Prefix) netip.Addr {
 	last := p.Addr()
 	for range 1<<(32-p.Bits()) - 1 {
@@ -125,8 +125,8 @@ func lastOf(p netip.Prefix) netip.Addr {
 	return last
 }
 
-// connect gives a replica that starts its addresses. There must be slices for it:
-// its node's gate would hold it back for ever.
+// connect assigns addresses to a starting replica. Its slices must exist, because a real agent
+// would wait for them indefinitely.
 func (m *sim) connect(r *cluster.Replica, spec *desired.Service) {
 	if r.Addresses != "" || spec == nil || m.mesh.nodes[r.Node] == nil {
 		return
@@ -152,8 +152,8 @@ func (m *sim) connect(r *cluster.Replica, spec *desired.Service) {
 	r.Addresses = cluster.NewNetworkAddresses(at)
 }
 
-// checkSlices checks that at rest a node that is Ready has slices of the networks
-// that something of its is of, and of no others.
+// checkSlices checks that each Ready node of an idle cluster has slices for exactly the networks
+// that its replicas use.
 func (w *world) checkSlices(t failer) {
 	used, opaque := map[[2]string]bool{}, map[string]bool{}
 	declared := w.view.Networks()

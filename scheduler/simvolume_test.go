@@ -8,30 +8,30 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// simVolumes is what the log has of volumes, and what the engines have.
+// simVolumes holds the volume records of a sim, and the volumes that exist on its nodes.
 type simVolumes struct {
-	format  uint32
-	records map[string]*cluster.Volume // by VolumeKey
-	told    map[string]bool
-	disks   map[string]bool // by VolumeKey
+	format      uint32
+	records     map[string]*cluster.Volume // by VolumeKey
+	inventoried map[string]bool
+	disks       map[string]bool // by VolumeKey
 }
 
 func newSimVolumes() simVolumes {
-	return simVolumes{format: cluster.FormatVolumes, records: map[string]*cluster.Volume{}, told: map[string]bool{}, disks: map[string]bool{}}
+	return simVolumes{format: cluster.FormatVolumes, records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
 }
 
-// into lets every member tell of its volumes that has not, and puts the records into
-// what a plan is made from.
-func (v *simVolumes) into(m *sim, in *Input) {
+// addTo makes every member report its volumes if it has not done so, and adds the records to a
+// scheduler input.
+func (v *simVolumes) addTo(m *sim, in *Input) {
 	in.Format = v.format
 	if v.format < cluster.FormatVolumes {
 		return
 	}
 	for _, name := range sortedKeys(m.nodes) {
-		if !v.told[name] && m.nodes[name].State == cluster.NodeReady {
-			v.tell(m, name)
+		if !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
+			v.reportAll(m, name)
 		}
-		if v.told[name] {
+		if v.inventoried[name] {
 			in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 		}
 	}
@@ -40,10 +40,10 @@ func (v *simVolumes) into(m *sim, in *Input) {
 	}
 }
 
-// tell reports all that a node's engine has.
-func (v *simVolumes) tell(m *sim, node string) {
+// reportAll reports all volumes of a node.
+func (v *simVolumes) reportAll(m *sim, node string) {
 	m.index++
-	v.told[node] = true
+	v.inventoried[node] = true
 	for key, r := range v.records {
 		if r.Node == node && r.State == cluster.VolumeHeld && !v.disks[key] {
 			r.State, r.Since, r.ModifyIndex = cluster.VolumeMissing, m.now, m.index
@@ -56,8 +56,8 @@ func (v *simVolumes) tell(m *sim, node string) {
 	}
 }
 
-// mount makes the volumes of a replica, and has them recorded before it starts. As a node
-// does, it makes none in the place of data that are gone.
+// mount creates and records the volumes of a replica before it starts. Like a real node, it does
+// not create a volume in place of a missing one.
 func (v *simVolumes) mount(m *sim, r *cluster.Replica, spec *desired.Service) bool {
 	a := m.view.Deployments[r.Deployment]
 	if spec == nil || a == nil {
@@ -104,7 +104,7 @@ func (v *simVolumes) apply(m *sim, p *cluster.ApplyPlan) error {
 	return nil
 }
 
-// wipe takes the disk of a node.
+// wipe erases a node's disk.
 func (v *simVolumes) wipe(node string) {
 	for key, r := range v.records {
 		if r.Node == node {
@@ -113,7 +113,7 @@ func (v *simVolumes) wipe(node string) {
 	}
 }
 
-// giveUp is a root signer's commit that gives data up.
+// giveUp simulates a root signer's commit that gives up a copy.
 func (m *sim) giveUp(node, engine string) {
 	m.index++
 	m.view.ClaimIndex = m.index

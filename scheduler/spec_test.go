@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// svc is a replicated service with a healthcheck and the defaults of desired.
+// svc returns a replicated service with a healthcheck and the defaults of package desired.
 func svc(name, version string, replicas int, change ...func(*desired.Service)) desired.Service {
 	s := desired.Service{
 		Name: name, Mode: desired.Replicated, Replicas: replicas,
@@ -79,8 +79,8 @@ func updates(f func(*desired.Update)) func(*desired.Service) {
 	return func(s *desired.Service) { f(&s.Update) }
 }
 
-// goesBack gives a service a rollback_config of its own.
-func goesBack(f func(*desired.Update)) func(*desired.Service) {
+// rollbackConfig gives a service a rollback_config.
+func rollbackConfig(f func(*desired.Update)) func(*desired.Service) {
 	return func(s *desired.Service) {
 		u := s.Update
 		f(&u)

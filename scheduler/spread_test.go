@@ -11,20 +11,20 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// zone puts nodes into zones: "a" for n1 and n2, "b" for n3, and so on.
+// zone sets the zone label of the nodes.
 func (m *sim) zone(name string, nodes ...string) {
 	for _, n := range nodes {
 		m.label(n, zoneLabel, name)
 	}
 }
 
-// spreading is what some services come to on some nodes.
+// spreading is a test case for the distribution of services over nodes.
 type spreading struct {
 	name   string
 	nodes  []string
 	setup  func(m *sim)
 	accept []desired.Service
-	want   map[string]string // by service, "" for all of them
+	want   map[string]string // by service; "" for the total
 }
 
 func TestSpread(t *testing.T) {
@@ -95,7 +95,7 @@ func TestPreferences(t *testing.T) {
 		{
 			name: "one preference within the other", nodes: []string{"n1", "n2", "n3", "n4", "n5"},
 			setup: func(m *sim) {
-				for i, rack := range []string{"r1", "r2", "r2", "r1", "r1"} { // r1 of one room is not that of the other
+				for i, rack := range []string{"r1", "r2", "r2", "r1", "r1"} { // racks named r1 in different rooms are distinct
 					m.label(fmt.Sprintf("n%d", i+1), "rack", rack)
 				}
 				m.label("n4", "room", "two")
@@ -137,8 +137,8 @@ func testSpread(t *testing.T, tests []spreading) {
 	}
 }
 
-// TestNewNodesFillUp moves nothing to a node that joins or returns, and prefers
-// it for what is new.
+// TestNewNodesFillUp checks that a joining or returning node is preferred for new replicas, and
+// that no replica moves there without rebalancing.
 func TestNewNodesFillUp(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 9))
@@ -153,7 +153,7 @@ func TestNewNodesFillUp(t *testing.T) {
 	if r := m.plan(); r.Plan != nil {
 		t.Errorf("something moves to a node that has room: %s", r)
 	}
-	m.sweep() // the node that came back has ended what was lost there
+	m.sweep() // the returned node has removed its lost containers
 	r := m.plan()
 	wantGiven(t, "without anything of shop on n3", r.Plan, "drop jaco_shop_default on n3")
 	if p := r.Plan; len(p.Create)+len(p.Stop)+len(p.Lose)+len(p.Remove)+len(p.Services)+len(p.Deployments) > 0 {
@@ -167,10 +167,9 @@ func TestNewNodesFillUp(t *testing.T) {
 	}
 }
 
-// TestSpreadIsEven places any number of services on any nodes with any labels and holds the
-// outcome against what evenness means: of two groups that are parts of the same one, none has
-// two replicas more of a service than one that has room. Then it prefers other labels, and
-// nothing moves.
+// TestSpreadIsEven places random services on nodes with random labels. No group may have two more
+// replicas of a service than a sibling group that has room. Changing the preferences afterwards
+// must not move any replica.
 func TestSpreadIsEven(t *testing.T) {
 	labels := []string{"room", "rack", zoneLabel}
 	rapid.Check(t, func(t *rapid.T) {
@@ -222,8 +221,8 @@ func TestSpreadIsEven(t *testing.T) {
 	})
 }
 
-// checkEven checks the spread of a service on some nodes over the values of the first label,
-// and within each over the others; "" stands for the nodes themselves.
+// checkEven checks that a service is spread evenly over the values of the first label, and within
+// each value over the remaining labels. The label "" stands for the nodes themselves.
 func (m *sim) checkEven(t *rapid.T, nodes, by []string, on map[string]int, most int) {
 	if len(by) == 0 {
 		return

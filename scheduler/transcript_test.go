@@ -10,8 +10,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestTranscripts plays whole stories and compares every plan with its golden
-// file: what is done, in which order, and why.
+// TestTranscripts runs complete scenarios, and compares the actions, order and reasons of all plans
+// with golden files.
 func TestTranscripts(t *testing.T) {
 	stories := map[string]func(t *testing.T, m *sim){
 		"initial": func(t *testing.T, m *sim) {
@@ -51,7 +51,7 @@ func TestTranscripts(t *testing.T) {
 		"rollout-unhealthy-stop-first": func(t *testing.T, m *sim) {
 			m.accept("shop", svc("web", "v1", 2, stopFirst))
 			m.settled(t)
-			m.fate["v2-web"] = sickens
+			m.fate["v2-web"] = turnsUnhealthy
 			m.accept("shop", svc("web", "v2", 2, stopFirst, updates(func(u *desired.Update) { u.FailureAction = desired.Pause })))
 			m.settled(t)
 		},
@@ -92,7 +92,7 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// lossStories are those in which nodes die, return, flap and leave.
+// lossStories returns the scenarios in which nodes die, return, flap and leave.
 func lossStories() map[string]func(t *testing.T, m *sim) {
 	three := func(t *testing.T, m *sim) {
 		m.accept("shop", svc("web", "v1", 3), svc("db", "v1", 2, volume("data")))
@@ -106,7 +106,7 @@ func lossStories() map[string]func(t *testing.T, m *sim) {
 			m.reboot("n2")
 			m.settled(t)
 		},
-		"node-is-cut-off": func(t *testing.T, m *sim) { // its containers run on meanwhile
+		"node-is-cut-off": func(t *testing.T, m *sim) { // its containers keep running
 			three(t, m)
 			m.node("n2", cluster.NodeSuspect)
 			m.settled(t)
@@ -127,7 +127,7 @@ func lossStories() map[string]func(t *testing.T, m *sim) {
 				m.plan()
 			}
 			m.settled(t)
-			for range 2 { // it is gone before the replacement has come up
+			for range 2 { // the node is down again before the replacement has started
 				m.node("n2", cluster.NodeDown)
 				m.round()
 				m.node("n2", cluster.NodeReady)
@@ -184,8 +184,8 @@ func lossStories() map[string]func(t *testing.T, m *sim) {
 	}
 }
 
-// settled lets the cluster come to rest, shows it, and checks that a state at
-// rest asks for nothing.
+// settled runs the cluster until it is idle, logs its state, and checks that it needs no further
+// plan.
 func (m *sim) settled(t *testing.T) {
 	t.Helper()
 	if !m.settle(300) {
@@ -199,8 +199,8 @@ func (m *sim) settled(t *testing.T) {
 	m.checkContainers(t)
 }
 
-// checkContainers checks that on the nodes that can be heard exactly those
-// containers run that should, and that no slot has two.
+// checkContainers checks that reachable nodes run exactly the expected containers, and that no slot
+// has two.
 func (m *sim) checkContainers(t *testing.T) {
 	t.Helper()
 	slots := map[string]int{}

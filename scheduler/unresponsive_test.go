@@ -11,9 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestVolumeOfWhatNeverRan binds a slot to no node that said that its replica
-// never ran: there is no data.
-func TestVolumeOfWhatNeverRan(t *testing.T) {
+// TestVolumeOfUnstartedReplica checks that a slot is not pinned to a node on which its replica
+// never started, because there is no data.
+func TestVolumeOfUnstartedReplica(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.plan()
@@ -25,9 +25,9 @@ func TestVolumeOfWhatNeverRan(t *testing.T) {
 	}
 }
 
-// TestVolumeOfWhatWasToStop loses a replica with a volume that was told to stop
-// when its node died. Its slot waits for the node all the same.
-func TestVolumeOfWhatWasToStop(t *testing.T) {
+// TestVolumeOfStoppingReplica loses a replica with a volume while it is being stopped. Its slot
+// must still wait for the node.
+func TestVolumeOfStoppingReplica(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settled(t)
@@ -48,8 +48,8 @@ func TestVolumeOfWhatWasToStop(t *testing.T) {
 	}
 }
 
-// TestSurplusVolumeIsLostAtOnce does not tell a Down node to stop what it will
-// not hear of.
+// TestSurplusVolumeIsLostAtOnce checks that a surplus replica on a Down node is marked lost instead
+// of being stopped.
 func TestSurplusVolumeIsLostAtOnce(t *testing.T) {
 	m := database(t, 3)
 	m.node("n2", cluster.NodeDown)
@@ -60,8 +60,8 @@ func TestSurplusVolumeIsLostAtOnce(t *testing.T) {
 	}
 }
 
-// TestUncompiledIsNotLost leaves a deployment alone of which nothing compiled,
-// also on a node that is down: what is wanted of it is not known.
+// TestUncompiledIsNotLost checks that a deployment without a compiled revision is left unchanged
+// even on a Down node, because its desired state is unknown.
 func TestUncompiledIsNotLost(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1))
@@ -76,9 +76,9 @@ func TestUncompiledIsNotLost(t *testing.T) {
 	}
 }
 
-// TestSurplusOnSilentNode does not take a slot that is to stop on a node that
-// does not answer for one that makes room.
-func TestSurplusOnSilentNode(t *testing.T) {
+// TestSurplusOnUnresponsiveNode checks that a surplus slot that is stopping on an unresponsive node
+// is not mistaken for one that was stopped for an update.
+func TestSurplusOnUnresponsiveNode(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, stopFirst))
 	m.settled(t)
@@ -93,9 +93,9 @@ func TestSurplusOnSilentNode(t *testing.T) {
 	}
 }
 
-// TestSurgeWhileSilent starts no further replacement while one waits beside its
-// old replica for a node to answer: that would be more than the surge.
-func TestSurgeWhileSilent(t *testing.T) {
+// TestSurgeWithUnresponsiveNode checks that no further replacement starts while one waits for an
+// unresponsive node, because that would exceed the surge.
+func TestSurgeWithUnresponsiveNode(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
@@ -112,8 +112,8 @@ func TestSurgeWhileSilent(t *testing.T) {
 	}
 }
 
-// TestDownIsNotUp counts a replica on a Down node neither for what waits for it
-// nor for a deployment to be converged, whatever it last said.
+// TestDownIsNotUp checks that a replica on a Down node satisfies neither a dependency nor
+// convergence, regardless of its last report.
 func TestDownIsNotUp(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	db := svc("db", "v1", 1, volume("data"))
@@ -133,8 +133,8 @@ func TestDownIsNotUp(t *testing.T) {
 	}
 }
 
-// TestLimitAndLoss drops no status of a deployment whose replicas a plan had no
-// room to lose.
+// TestLimitAndLoss checks that a deployment's status is not dropped while Input.Limit delays
+// marking its replicas as lost.
 func TestLimitAndLoss(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1))
@@ -150,7 +150,7 @@ func TestLimitAndLoss(t *testing.T) {
 	}
 }
 
-// TestHealthDuringPause is what the leader says, which knows of the pause.
+// TestHealthDuringPause checks the health that the leader reports during a mass-loss pause.
 func TestHealthDuringPause(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
@@ -164,8 +164,9 @@ func TestHealthDuringPause(t *testing.T) {
 	}
 }
 
-// TestRemovedSaysSo names a removal before a label that would not help.
-func TestRemovedSaysSo(t *testing.T) {
+// TestRemovalIsReportedFirst checks that a node's removal is reported in preference to a missing
+// label.
+func TestRemovalIsReportedFirst(t *testing.T) {
 	m := newSim(t, "n1")
 	m.remove("n1")
 	m.accept("shop", svc("web", "v1", 1, constraint("node.labels.ssd", true, "true")))

@@ -25,7 +25,7 @@ func newMoveJobSim(t *testing.T, takes time.Duration, services ...desired.Servic
 func (m *jobSim) copyFor(duration time.Duration, check func()) {
 	data := &simData{holds: map[string]int{}}
 	for end := m.now.Add(duration); m.now.Before(end); m.now = m.now.Add(10 * time.Second) {
-		m.look()
+		m.planUntilIdle()
 		check()
 		data.copy(m.sim, never)
 	}
@@ -34,7 +34,7 @@ func (m *jobSim) copyFor(duration time.Duration, check func()) {
 func TestMoveWaitsForRunningJob(t *testing.T) {
 	m, moveTo := newMoveJobSim(t, 15*time.Minute,
 		svc("app", "v1", 1, volume("data")), svc("import", "v1", 1, volume("data"), every("1 12 * * *")))
-	m.pass(2 * time.Minute)
+	m.elapse(2 * time.Minute)
 	app := m.get(t, "shop", "app", 1)
 	moveTo("n2")
 	m.copyFor(13*time.Minute, func() {

@@ -12,14 +12,14 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// simData is what is in volumes: how many things were written to each.
+// simData models the contents of volumes as a count of writes.
 type simData struct {
 	holds map[string]int // by VolumeKey
-	acked map[string]int // by the engine's name: what clients were told is there
+	acked map[string]int // by engine name: the writes that were acknowledged to clients
 }
 
-// write lets every container write to its volumes. One that does not find all that was
-// written has a copy that is stale, torn or empty.
+// write makes every container write to its volumes. It returns an error if a container does not see
+// all earlier writes, which means that its copy is stale, incomplete or empty.
 func (d *simData) write(m *sim) error {
 	for id, node := range m.containers {
 		r := m.replicas[id]
@@ -38,7 +38,7 @@ func (d *simData) write(m *sim) error {
 	return nil
 }
 
-// copy does what nodes do for a volume that moves. It reports whether anything happened.
+// copy simulates the nodes' part of a volume move. It reports whether anything changed.
 func (d *simData) copy(m *sim, fails func() bool) bool {
 	busy := false
 	for _, key := range sortedKeys(m.volumes.records) {
@@ -71,7 +71,7 @@ func (d *simData) copy(m *sim, fails func() bool) bool {
 	return busy
 }
 
-// writes reports whether a container of a node can write to a volume.
+// writes reports whether a container on a node can write to a volume.
 func (d *simData) writes(m *sim, node, engine string) bool {
 	for id, at := range m.containers {
 		if r := m.replicas[id]; at == node && (r == nil || strings.Contains(strings.Join(m.view.EngineVolumes(r), " "), engine)) {
@@ -83,7 +83,7 @@ func (d *simData) writes(m *sim, node, engine string) bool {
 
 func never() bool { return false }
 
-// settleData runs until nothing happens, with clients that write all the time.
+// settleData runs the simulation until it is idle, with clients that write continuously.
 func (m *sim) settleData(d *simData) error {
 	for range 500 {
 		_, busy := m.round()
@@ -104,7 +104,7 @@ func newDataSim(t failer, nodes ...string) (*sim, *simData) {
 	return m, &simData{holds: map[string]int{}, acked: map[string]int{}}
 }
 
-// TestDataMoves moves data there and back, with all that its services have.
+// TestDataMoves moves all volumes of a group of services to another node and back.
 func TestDataMoves(t *testing.T) {
 	m, d := newDataSim(t, "n1", "n2", "n3")
 	to := func(node string) {
@@ -127,7 +127,7 @@ func TestDataMoves(t *testing.T) {
 	if states[cluster.VolumeHeld] != 2 || states[cluster.VolumeSuperseded] != 4 {
 		t.Errorf("got %v", states)
 	}
-	// A cluster that is formed anew knows the generations alone.
+	// A re-created cluster knows only the generations of the copies.
 	clear(m.replicas)
 	clear(m.containers)
 	clear(m.services)
@@ -145,7 +145,7 @@ func TestDataMoves(t *testing.T) {
 	}
 }
 
-// TestDataDoesNotMove says what is in the way, while the service runs on.
+// TestDataDoesNotMove checks that a blocked move reports its cause and keeps the service running.
 func TestDataDoesNotMove(t *testing.T) {
 	tests := map[string]struct {
 		change func(m *sim)
@@ -182,8 +182,8 @@ func TestDataDoesNotMove(t *testing.T) {
 	}
 }
 
-// TestDataMovesOntoNothing: a start that was given up left a volume there, to which nobody wrote.
-func TestDataMovesOntoNothing(t *testing.T) {
+// TestMoveOntoUnusedCopy moves a volume to a node that has an unused copy from an abandoned start.
+func TestMoveOntoUnusedCopy(t *testing.T) {
 	m, d := newDataSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.options("shop", desired.Volume{Name: "data", Node: "n1"})
@@ -200,9 +200,9 @@ func TestDataMovesOntoNothing(t *testing.T) {
 	}
 }
 
-// TestMovedDataIsWhole has data sent anywhere at any time, while nodes and copies fail: nobody ever
-// finds less than was written, and in the end it is where its file says.
-func TestMovedDataIsWhole(t *testing.T) {
+// TestMovesLoseNoWrites requests random moves while nodes and copy passes fail. No write may be
+// lost, and the data must end up on the node that x-jaco-node names.
+func TestMovesLoseNoWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := []string{"n1", "n2", "n3"}
 		m, d := newDataSim(t, nodes...)

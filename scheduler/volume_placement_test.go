@@ -12,13 +12,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// options gives the volumes of a deployment's newest revision their options.
+// options sets the volume declarations of a deployment's newest revision.
 func (m *sim) options(name string, volumes ...desired.Volume) {
 	m.view.Deployments[name].Desired.Volumes = volumes
 }
 
-// found puts a volume on a node's engine that no record tells of, as after the state
-// was lost, and has the node tell of it.
+// found makes a node report a volume that has no record, as happens after the cluster state was
+// lost.
 func (m *sim) found(node, engine, service string, slot int) {
 	m.index++
 	key := cluster.VolumeKey(node, engine)
@@ -26,7 +26,7 @@ func (m *sim) found(node, engine, service string, slot int) {
 	m.volumes.records[key] = &cluster.Volume{Node: node, Engine: engine, Service: service, Slot: slot, State: cluster.VolumeHeld, UsedAt: m.now, ModifyIndex: m.index}
 }
 
-// reasonOf is why a service is short of something, without times.
+// reasonOf returns a service's recorded reason without timestamps.
 func (m *sim) reasonOf(key string) string { return undated(m.services[key].Reason) }
 
 func readOnly(name string) func(*desired.Service) {
@@ -35,8 +35,8 @@ func readOnly(name string) func(*desired.Service) {
 	}
 }
 
-// TestDataStaysAtHome changes what runs on a volume in every ordinary way: it goes on
-// where the data is.
+// TestDataStaysAtHome changes a service with a volume in every ordinary way, and checks that it
+// stays on the node of its data.
 func TestDataStaysAtHome(t *testing.T) {
 	db := svc("db", "v1", 1, volume("data"))
 	tests := map[string]struct {
@@ -76,7 +76,7 @@ func TestDataStaysAtHome(t *testing.T) {
 			m.settled(t)
 			m.accept("shop", db)
 			m.settled(t)
-			delete(m.view.Deployments, "blog") // so that n1 and n2 are the emptier ones
+			delete(m.view.Deployments, "blog") // so that n1 and n2 have fewer replicas
 			m.settled(t)
 			tt.change(t, m)
 			m.settled(t)
@@ -87,7 +87,7 @@ func TestDataStaysAtHome(t *testing.T) {
 	}
 }
 
-// places lists what is not final, and where.
+// places lists the active replicas and their nodes.
 func (m *sim) places() []string {
 	var out []string
 	for _, id := range m.byAge() {
@@ -98,27 +98,28 @@ func (m *sim) places() []string {
 	return out
 }
 
-// wait is what keeps a service from an empty volume, and the word that lets it go on.
-type wait struct {
-	before func(m *sim)
-	want   string // the beginning of the reason, or all of it
-	word   func(m *sim)
-	then   []string
+// dataWaitCase is a case in which a service must not start on an empty volume, with the action that
+// unblocks it.
+type dataWaitCase struct {
+	before  func(m *sim)
+	want    string // a prefix of the reason
+	unblock func(m *sim)
+	then    []string
 }
 
-func waits() map[string]wait {
-	return map[string]wait{
+func waits() map[string]dataWaitCase {
+	return map[string]dataWaitCase{
 		"its disk is empty": {
 			func(m *sim) {
 				m.found("n2", "jaco_shop_data", "db", 1)
 				m.volumes.wipe("n2")
-				m.volumes.tell(m, "n2")
+				m.volumes.reportAll(m, "n2")
 			},
 			"its volume jaco_shop_data is gone from node n2: restore it there, or give it up",
 			func(m *sim) { m.giveUp("n2", "jaco_shop_data") }, []string{"shop/db.1@n1"},
 		},
 		"a node has not told what it has": {
-			func(m *sim) { m.volumes.told["n2"] = false; m.node("n2", cluster.NodeNotReady) },
+			func(m *sim) { m.volumes.inventoried["n2"] = false; m.node("n2", cluster.NodeNotReady) },
 			"its volume jaco_shop_data is on no node that is known, and node n2 has not told yet which volumes it has",
 			func(m *sim) { m.node("n2", cluster.NodeReady) }, []string{"shop/db.1@n1"},
 		},
@@ -164,12 +165,13 @@ func waits() map[string]wait {
 	}
 }
 
-// TestDataIsWaitedFor plays them all.
+// TestDataIsWaitedFor checks that a service waits for data that may exist, until the user unblocks
+// it.
 func TestDataIsWaitedFor(t *testing.T) {
 	for name, tt := range waits() {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
-			m.input() // all have told
+			m.input() // makes all nodes report their volumes
 			m.accept("shop", svc("db", "v1", 1, volume("data"), func(s *desired.Service) {
 				if strings.Contains(name, "two volumes") {
 					volume("wal")(s)
@@ -180,7 +182,7 @@ func TestDataIsWaitedFor(t *testing.T) {
 			if got := m.reasonOf("shop/db"); !strings.HasPrefix(got, tt.want) || len(m.places()) > 0 {
 				t.Errorf("runs as %v, reason %q, want %q", m.places(), got, tt.want)
 			}
-			tt.word(m)
+			tt.unblock(m)
 			m.settled(t)
 			if diff := cmp.Diff(tt.then, m.places()); diff != "" {
 				t.Errorf("(-want +got), reason %q:\n%s", m.reasonOf("shop/db"), diff)
@@ -189,15 +191,16 @@ func TestDataIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestVolumeBesideAnother waits for one of two volumes although the other one is found.
-func TestVolumeBesideAnother(t *testing.T) {
+// TestOneOfTwoVolumesIsMissing checks that a service waits for one of its two volumes even if the
+// other has been found.
+func TestOneOfTwoVolumesIsMissing(t *testing.T) {
 	tests := map[string]struct {
 		before func(m *sim)
 		want   string
 		word   func(m *sim)
 	}{
 		"it is nowhere yet": {
-			func(m *sim) { m.volumes.told["n2"] = false; m.node("n2", cluster.NodeNotReady) },
+			func(m *sim) { m.volumes.inventoried["n2"] = false; m.node("n2", cluster.NodeNotReady) },
 			"its volume jaco_shop_wal is on no node that is known, and node n2 has not told yet which volumes it has",
 			func(m *sim) { m.node("n2", cluster.NodeReady) },
 		},
@@ -219,7 +222,7 @@ func TestVolumeBesideAnother(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2")
-			m.input() // all have told
+			m.input() // makes all nodes report their volumes
 			m.found("n1", "jaco_shop_data", "db", 1)
 			m.accept("shop", svc("db", "v1", 1, volume("data"), volume("wal")))
 			tt.before(m)
@@ -236,8 +239,8 @@ func TestVolumeBesideAnother(t *testing.T) {
 	}
 }
 
-// TestTwoVolumesTogether updates a service that has two volumes, and takes it down and
-// up: it goes on with both.
+// TestTwoVolumesTogether checks that a service keeps both of its volumes through an update, and
+// through scaling down and up.
 func TestTwoVolumesTogether(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	for _, image := range []string{"v1", "v2", "", "v3"} {
@@ -254,8 +257,8 @@ func TestTwoVolumesTogether(t *testing.T) {
 	}
 }
 
-// TestReplicasHaveOwnData gives each replica a data set of its own, on a node of its
-// own, and each slot the same one again.
+// TestReplicasHaveOwnData checks that each replica gets its own copy on its own node, and that each
+// slot returns to its copy.
 func TestReplicasHaveOwnData(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 3, volume("data")))
@@ -296,7 +299,7 @@ func TestReplicasHaveOwnData(t *testing.T) {
 	}
 }
 
-// TestSharingEnds gives a replica its own data again once x-jaco-shared is taken away.
+// TestSharingEnds checks that a replica gets its own copy again once x-jaco-shared is removed.
 func TestSharingEnds(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("web", svc("web", "v1", 2, volume("uploads")))
@@ -310,8 +313,8 @@ func TestSharingEnds(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumeStays keeps a slot with the data that its image declares: its node
-// reports that when it makes it.
+// TestUnnamedVolumeStays checks that a slot stays with a volume that only its image declares. The
+// node reports such a volume when it creates it.
 func TestUnnamedVolumeStays(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1))
@@ -341,8 +344,8 @@ func TestUnnamedVolumeStays(t *testing.T) {
 	}
 }
 
-// TestWordIsHeardOnce does not take an old word for what happens later.
-func TestWordIsHeardOnce(t *testing.T) {
+// TestGiveUpAppliesOnce checks that an old give-up does not apply to later data.
+func TestGiveUpAppliesOnce(t *testing.T) {
 	m := database(t, 3)
 	m.giveUp("n2", "jaco_shop_data")
 	m.settled(t)
@@ -368,8 +371,8 @@ func TestWordIsHeardOnce(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumeIsUsedAgain waits for data that were given up and that a slot has gone
-// on with since: its node was back when the word came.
+// TestUnnamedVolumeIsUsedAgain checks that a slot waits for a copy that it has kept using after a
+// give-up, because its node had returned by then.
 func TestUnnamedVolumeIsUsedAgain(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1))
@@ -388,8 +391,8 @@ func TestUnnamedVolumeIsUsedAgain(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumesOfOneSlot goes on with the data that a slot used last, when its nodes
-// tell of several: the log had none of them before.
+// TestUnnamedVolumesOfOneSlot checks that a slot continues with the copy that it used last if nodes
+// report several unrecorded copies.
 func TestUnnamedVolumesOfOneSlot(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, hosts("n2")))
@@ -409,8 +412,8 @@ func TestUnnamedVolumesOfOneSlot(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumeIsNoLongerDeclared leaves a service where it runs when a node tells of a
-// volume that its present image does not have.
+// TestUnnamedVolumeIsNoLongerDeclared checks that a service does not move if a node reports a
+// volume that the service's current image does not declare.
 func TestUnnamedVolumeIsNoLongerDeclared(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1))
@@ -423,8 +426,8 @@ func TestUnnamedVolumeIsNoLongerDeclared(t *testing.T) {
 	}
 }
 
-// TestUnnamedVolumeEndsStartFirst finds out in the midst of a rollout that an image keeps
-// data: the new replica, which waits for the old one's volume, makes way for it.
+// TestUnnamedVolumeEndsStartFirst reveals during a start-first rollout that the image declares a
+// volume. The new replica, which waits for the old replica's volume, must be stopped.
 func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	m := newSim(t, "n1")
 	m.volumes.format = cluster.FormatFirst
@@ -454,8 +457,8 @@ func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	}
 }
 
-// TestFewerReplicasKeepTheFirst takes the second replica away again while the first one
-// restarts: what goes on is the data of the first.
+// TestFewerReplicasKeepTheFirst scales down from two replicas while the first is restarting. The
+// first replica's data must stay in use.
 func TestFewerReplicasKeepTheFirst(t *testing.T) {
 	for _, crashed := range []string{"before the commit", "after it", "with its node"} {
 		t.Run(crashed, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// database is three of db with a volume, settled on n1, n2 and n3.
+// database returns a converged cluster of four nodes that runs db with a volume.
 func database(t *testing.T, replicas int) *sim {
 	m := newSim(t, "n1", "n2", "n3", "n4")
 	m.accept("shop", svc("db", "v1", replicas, volume("data")))
@@ -22,13 +22,13 @@ func database(t *testing.T, replicas int) *sim {
 
 const waitsForN2 = "its volume jaco_shop_data is on node n2, which is down"
 
-// undated is a reason without its times.
+// undated removes the timestamps from a reason.
 func undated(reason string) string {
 	return regexp.MustCompile(` since \d{4}-\d\d-\d\d \d\d:\d\d:\d\d`).ReplaceAllString(reason, "")
 }
 
-// TestVolumeWaits waits for the node that has the data, in whatever phase the
-// replica is, and goes on with the same replica when it is back.
+// TestVolumeWaits checks that a slot waits for the node of its data in any phase, and keeps the
+// same replica when the node returns.
 func TestVolumeWaits(t *testing.T) {
 	m := database(t, 3)
 	m.node("n2", cluster.NodeDown)
@@ -53,9 +53,8 @@ func TestVolumeWaits(t *testing.T) {
 	}
 }
 
-// TestVolumeIsRemembered brings a slot back to its data after its replica ended
-// while the node was away, or was scaled away before, or was lost when the node
-// joined anew.
+// TestVolumeIsRemembered checks that a slot returns to its data after its replica ended during an
+// outage, was scaled away, or was lost when the node rejoined.
 func TestVolumeIsRemembered(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -66,7 +65,7 @@ func TestVolumeIsRemembered(t *testing.T) {
 			m.node("n2", cluster.NodeDown)
 		}},
 		{"it was scaled away", func(t *testing.T, m *sim) {
-			m.fate["v1-db"] = sickens
+			m.fate["v1-db"] = turnsUnhealthy
 			m.report(m.get(t, "shop", "db", 2), cluster.Unhealthy, "", 0)
 			m.accept("shop", svc("db", "v1", 2, volume("data")))
 			m.settled(t)
@@ -106,8 +105,8 @@ func TestVolumeIsRemembered(t *testing.T) {
 	}
 }
 
-// TestVolumeOfRemovedNode lets a slot wait whose node a commit removes, until another
-// commit gives its data up.
+// TestVolumeOfRemovedNode checks that a slot whose node is removed waits until a commit gives its
+// data up.
 func TestVolumeOfRemovedNode(t *testing.T) {
 	tests := map[string]func(t *testing.T, m *sim){
 		"it is Ready": func(_ *testing.T, m *sim) { m.remove("n2") },
@@ -147,7 +146,7 @@ func TestVolumeOfRemovedNode(t *testing.T) {
 	}
 }
 
-// TestVolumeReason names the node's state, whatever it is.
+// TestVolumeReason checks that the reason names the state of the volume's node.
 func TestVolumeReason(t *testing.T) {
 	m := database(t, 3)
 	m.report(m.get(t, "shop", "db", 2), cluster.Failed, "killed", 137)
@@ -158,8 +157,8 @@ func TestVolumeReason(t *testing.T) {
 	}
 }
 
-// TestVolumeOfOtherSpec is about specs that disagree: only a replica whose own
-// spec and the present one have a volume is bound to it.
+// TestVolumeOfOtherSpec checks that a replica is pinned only if both its own spec and the current
+// spec mount the volume.
 func TestVolumeOfOtherSpec(t *testing.T) {
 	anonymous := func(s *desired.Service) {
 		s.Container.Mounts = append(s.Container.Mounts,
@@ -190,8 +189,8 @@ func TestVolumeOfOtherSpec(t *testing.T) {
 	}
 }
 
-// TestVolumeRollsWithoutDownNode ends a rollout without the slot that waits, and
-// takes it along when its node is back.
+// TestVolumeRollsWithoutDownNode checks that a rollout finishes without a slot that waits for its
+// node, and that the slot is updated when the node returns.
 func TestVolumeRollsWithoutDownNode(t *testing.T) {
 	m := database(t, 3)
 	m.node("n2", cluster.NodeDown)
@@ -216,7 +215,8 @@ func TestVolumeRollsWithoutDownNode(t *testing.T) {
 	}
 }
 
-// TestServiceCalledNode is not taken for a node that must come back.
+// TestServiceCalledNode checks that waiting for a service named "node" is not mistaken for waiting
+// for a node.
 func TestServiceCalledNode(t *testing.T) {
 	m := newSim(t, "n1")
 	m.fate["v1-node"] = hangs
@@ -227,8 +227,8 @@ func TestServiceCalledNode(t *testing.T) {
 	}
 }
 
-// TestPlannedVolumeWaitsForOthers does not let a renamed service begin where the old one
-// was about to, before a node that joined has told whether it has the data.
+// TestPlannedVolumeWaitsForOthers checks that a renamed service does not start on a planned copy
+// before a new node has reported whether it has the data.
 func TestPlannedVolumeWaitsForOthers(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
@@ -248,16 +248,16 @@ func TestPlannedVolumeWaitsForOthers(t *testing.T) {
 	}
 }
 
-// TestFoundVolumeWaitsForOthers goes on with data that a node has found only once the other
-// nodes that are there have told what they have.
+// TestFoundVolumeWaitsForOthers checks that a copy that a node has found is used only after the
+// other Ready nodes have reported their volumes.
 func TestFoundVolumeWaitsForOthers(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.found("n1", "jaco_shop_data", "db", 2)
 	m.volumes.records["n1/jaco_shop_data"].UsedAt = time.Time{}
-	m.volumes.told["n1"] = true
+	m.volumes.inventoried["n1"] = true
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	in := m.input()
-	in.Inventories = in.Inventories[:1] // n2 is about to tell
+	in.Inventories = in.Inventories[:1] // n2 has not reported yet
 	const want = "its volume jaco_shop_data was found on node n1, and node n2 has not told yet"
 	if p := Compute(in).Plan; len(p.Create) > 0 || len(p.Services) != 1 || !strings.HasPrefix(p.Services[0].Reason, want) {
 		t.Errorf("%+v", p)
@@ -268,15 +268,15 @@ func TestFoundVolumeWaitsForOthers(t *testing.T) {
 	}
 }
 
-// TestSharedVolumeIsTheFullOne has a replica that never came up join the others on the data
-// that they share from now on.
-func TestSharedVolumeIsTheFullOne(t *testing.T) {
+// TestSharedVolumeUsesCopyWithData checks that when a volume becomes shared, a replica that never
+// started joins the others on the copy that has data.
+func TestSharedVolumeUsesCopyWithData(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settled(t)
 	m.accept("shop", svc("db", "v1", 2, volume("data")))
 	m.plan()
-	m.found("n2", "jaco_shop_data", "db", 2) // it is made, and its node joins anew
+	m.found("n2", "jaco_shop_data", "db", 2) // the volume was created, and then its node rejoined
 	m.volumes.records["n2/jaco_shop_data"].Deployment = "shop"
 	m.report(m.get(t, "shop", "db", 2), cluster.Lost, "", 0)
 	m.options("shop", desired.Volume{Name: "data", Shared: true})
@@ -286,8 +286,8 @@ func TestSharedVolumeIsTheFullOne(t *testing.T) {
 	}
 }
 
-// TestVolumeThatTheNextSpecDrops: data are in use for as long as a replica runs that has them,
-// also when the file names no volume any more.
+// TestVolumeThatTheNextSpecDrops checks that a copy is in use while a replica that mounts it runs,
+// even if the compose file no longer declares it.
 func TestVolumeThatTheNextSpecDrops(t *testing.T) {
 	m := database(t, 1)
 	m.accept("shop", svc("db", "v2", 1))

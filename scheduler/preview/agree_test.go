@@ -34,8 +34,8 @@ volumes:
 
 const shop = "deployments/shop/compose.yaml"
 
-// TestPlanIsWhatHappens makes one change of the example fleet after the other,
-// asks for its plan, pushes it, and compares.
+// TestPlanIsWhatHappens makes a series of changes to the example fleet. It previews and pushes each
+// one, and compares the preview with the outcome.
 func TestPlanIsWhatHappens(t *testing.T) {
 	f := newFleet(t)
 	example := "../../examples/fleet"
@@ -49,8 +49,8 @@ func TestPlanIsWhatHappens(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func()
-		// refused is a reason of the whole commit, or "invalid" for a deployment
-		// alone; it must have been foretold.
+		// refused is the refusal that the preview must predict: a reason for the whole commit, or
+		// "invalid" for a single deployment.
 		refused string
 		some    bool // replicas must change
 	}{
@@ -129,7 +129,7 @@ func (f *fleet) link(name string) {
 	}
 }
 
-// check pushes the work tree and compares what happens with its plan.
+// check pushes the working tree and compares the outcome with its preview.
 func (f *fleet) check(name, refused string, p *preview.Plan) {
 	f.t.Helper()
 	before, old := f.running(), f.verifier.View()

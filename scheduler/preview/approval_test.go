@@ -27,6 +27,6 @@ func TestGuardedSectionInPlan(t *testing.T) {
 			t.Errorf("warnings: %s", w)
 		}
 		f.write("README", command)
-		f.push() // now the change waits, and the plan has the command for its commit
+		f.push() // the change is now pending, so the plan shows the command for its commit
 	}
 }

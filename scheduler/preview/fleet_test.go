@@ -23,8 +23,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// fleet is a cluster as it is, but for machines: commits signed by git, a log, a
-// verifier, the scheduler's plans, and nodes that report phase by phase.
+// fleet is a cluster with real signed commits, state machine, verifier and scheduler. Only the
+// nodes are simulated; they report one phase at a time.
 type fleet struct {
 	t        *testing.T
 	repo     *rig.Repo
@@ -103,7 +103,7 @@ func (f *fleet) write(name, text string) {
 	}
 }
 
-// edit replaces a text in a file, which must hold it.
+// edit replaces a text in a file, and fails the test if the text is missing.
 func (f *fleet) edit(name, old, new string) {
 	f.t.Helper()
 	data, err := os.ReadFile(f.path(name))
@@ -135,7 +135,7 @@ func (f *fleet) apply(command cluster.Command) {
 	}
 }
 
-// load brings the repository's objects into the state.
+// load copies the repository's objects into the state.
 func (f *fleet) load() {
 	f.t.Helper()
 	out, err := exec.CommandContext(f.t.Context(), "git", "-C", f.repo.Dir, "cat-file", "--batch-all-objects", "--batch").Output()
@@ -165,8 +165,8 @@ func (f *fleet) load() {
 	f.apply(&cluster.PutObjects{Objects: objects})
 }
 
-// push commits what is in the work tree and has it judged. It returns why the
-// commit was refused, "" when it was accepted.
+// push commits the working tree and verifies the commit. It returns the reason for its refusal, or
+// "" if it was accepted.
 func (f *fleet) push() signing.Reason {
 	f.t.Helper()
 	commit := f.commit()
@@ -186,7 +186,7 @@ func (f *fleet) push() signing.Reason {
 	return ""
 }
 
-// judged lets the verifier run until it has judged a claim.
+// judged runs the verifier until it has verified the given claim.
 func (f *fleet) judged(number uint64) {
 	f.t.Helper()
 	ctx, stop := context.WithTimeout(f.t.Context(), 30*time.Second)
@@ -213,15 +213,14 @@ func (f *fleet) judged(number uint64) {
 func (f *fleet) input() *scheduler.Input {
 	s := f.state.Read()
 	return &scheduler.Input{
-		Still:     true, // what moves later for the sake of the spread is no part of a plan
+		Still:     true, // previews do not include rebalancing
 		ClusterID: fleetID, Now: f.now, Index: s.Index(), View: f.verifier.View(), Nodes: s.Nodes(), Replicas: s.Replicas(),
 		Services: s.Services(), Deployments: s.DeploymentStatuses(),
 		Pool: s.Meta().Pool, Mesh: s.MeshNodes(), Slices: s.Slices(),
 	}
 }
 
-// settle plays scheduler and nodes until nothing happens any more: each node
-// brings one of its replicas a phase on, then the scheduler looks again.
+// settle alternates between the scheduler and the nodes until both are idle.
 func (f *fleet) settle() {
 	f.t.Helper()
 	for range 10_000 {
@@ -241,7 +240,7 @@ func (f *fleet) settle() {
 	f.t.Fatal("the cluster does not come to rest")
 }
 
-// report brings one replica of each node a phase on.
+// report advances one replica on each node by one phase.
 func (f *fleet) report() bool {
 	next := map[cluster.Phase]cluster.Phase{
 		cluster.Assigned: cluster.Preparing, cluster.Preparing: cluster.Starting, cluster.Starting: cluster.Running,
@@ -274,7 +273,7 @@ func (f *fleet) report() bool {
 	return len(done) > 0
 }
 
-// plan asks for the plan of the work tree.
+// plan returns the preview of the working tree.
 func (f *fleet) plan() *preview.Plan {
 	f.t.Helper()
 	record := f.verifier.Record()
@@ -293,7 +292,7 @@ func (f *fleet) plan() *preview.Plan {
 	return p
 }
 
-// files reads the work tree.
+// files reads the working tree.
 func (f *fleet) files() (files []preview.File) {
 	f.t.Helper()
 	err := filepath.WalkDir(f.repo.Dir, func(path string, entry fs.DirEntry, err error) error {
@@ -321,7 +320,7 @@ func (f *fleet) files() (files []preview.File) {
 	return files
 }
 
-// running is the replica of each slot.
+// running returns the replica of each slot.
 func (f *fleet) running() map[string]cluster.Replica {
 	held := map[string]cluster.Replica{}
 	for _, r := range f.state.Read().Replicas() {
@@ -332,7 +331,7 @@ func (f *fleet) running() map[string]cluster.Replica {
 	return held
 }
 
-// happened lists what became of each slot, in the words of a plan.
+// happened lists the change to each slot, in the form that a preview uses.
 func happened(before, after map[string]cluster.Replica) []string {
 	var out []string
 	for slot, was := range before {

@@ -8,9 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// FuzzPlan plans a tree with one file of any name and content beside a policy.
-// Whatever it is, there is an error or a plan that can be printed, and it is the
-// same twice.
+// FuzzPlan previews a tree with a trust policy and one arbitrary file. The result must be
+// deterministic, and either an error or a printable plan.
 func FuzzPlan(f *testing.F) {
 	f.Add("deployments/shop/compose.yaml", []byte(one), "file")
 	f.Add("deployments/shop/compose.yaml", []byte("services: {web: {image: a, privileged: true, volumes: [\"/:/host\"]}}\n"), "file")

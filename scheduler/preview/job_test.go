@@ -10,7 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestJobs has a service start behind a job, and leaves out what only its time starts.
+// TestJobs checks that a preview includes a service that waits for a job, and omits scheduled runs.
 func TestJobs(t *testing.T) {
 	service := func(name string, change func(*desired.Service)) desired.Service {
 		s := desired.Service{Name: name, Mode: desired.Replicated, Replicas: 1, SpecHash: name, Restart: desired.Restart{Condition: desired.RestartAny}}

@@ -28,7 +28,7 @@ rules:
 `
 )
 
-// fileTree makes a tree from "path", "text" pairs.
+// fileTree builds a tree from pairs of path and content.
 func fileTree(t *testing.T, pairs ...string) *Tree {
 	t.Helper()
 	var files []File
@@ -47,7 +47,7 @@ func mustTree(t *testing.T, files ...File) *Tree {
 	return tree
 }
 
-// offline plans a tree against another one that counts as accepted.
+// offline previews the tree after against the accepted tree before.
 func offline(t *testing.T, before, after *Tree, edit func(*Input)) *Plan {
 	t.Helper()
 	in := Input{Tree: after, Accepted: before, Base: before.Root, Now: time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)}
@@ -68,17 +68,17 @@ func offline(t *testing.T, before, after *Tree, edit func(*Input)) *Plan {
 	return p
 }
 
-// gitTree is what git write-tree said of TestTreeIsGits.
+// gitTree is the output of git write-tree for the files in TestTreeMatchesGit.
 const gitTree = "64d0ba1cc8829a85276455c0be2b17828717d9f1"
 
 const one = "services: {web: {image: \"web:1\"}}\n"
 
-// TestWhoHasToSign holds the requirements of each kind of change.
+// TestWhoHasToSign checks the required approvals for each kind of change.
 func TestWhoHasToSign(t *testing.T) {
 	base := []string{"trust.yaml", trust1, "deployments/shop/compose.yaml", one, "deployments/shop/a.env", "A=1\n", "README.md", "x"}
 	for _, test := range []struct {
 		name  string
-		files []string // instead of or beside the base's
+		files []string // added to the base files, or replacing them
 		want  []string
 	}{
 		{"nothing", nil, nil},
@@ -116,7 +116,8 @@ func TestWhoHasToSign(t *testing.T) {
 	}
 }
 
-// TestSignedAlready knows who signed the waiting content, and only that content.
+// TestSignedAlready checks that a preview lists the existing approvals of pending content, and only
+// if the content is identical.
 func TestSignedAlready(t *testing.T) {
 	before := fileTree(t, "trust.yaml", trust1, "deployments/shop/compose.yaml", one)
 	after := fileTree(t, "trust.yaml", trust1, "deployments/shop/compose.yaml", one+"#\n")
@@ -146,7 +147,7 @@ func TestSignedAlready(t *testing.T) {
 	}
 }
 
-// TestRefusedWhole is what no signature makes acceptable.
+// TestRefusedWhole covers changes for which the whole commit is refused, regardless of signatures.
 func TestRefusedWhole(t *testing.T) {
 	before := fileTree(t, "trust.yaml", trust1)
 	plain := func(path, text string) File { return File{Path: path, Mode: Plain, Data: []byte(text)} }
@@ -169,9 +170,8 @@ func TestRefusedWhole(t *testing.T) {
 	}
 }
 
-// TestRefusedAlone is what is wrong with one folder: it stops that deployment, and no
-// other.
-func TestRefusedAlone(t *testing.T) {
+// TestRefusedDeployment checks that a problem in one deployment refuses only that deployment.
+func TestRefusedDeployment(t *testing.T) {
 	all := strings.Replace(trust1, "deployments/shop/**", "deployments/**", 1)
 	before := fileTree(t, "trust.yaml", all, "deployments/shop/compose.yaml", one, "deployments/blog/compose.yaml", one)
 	plain := func(path, text string) File { return File{Path: path, Mode: Plain, Data: []byte(text)} }
@@ -181,7 +181,7 @@ func TestRefusedAlone(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		files []File
-		unit  string // that is refused; "" for none
+		unit  string // the refused unit; "" for none
 		text  string
 	}{
 		{"a symlink", []File{shop, link("deployments/shop/x")}, "shop", "a symbolic link"},
@@ -204,8 +204,8 @@ func TestRefusedAlone(t *testing.T) {
 	}
 }
 
-// TestOwnPolicyDecidesNothing: what the tree's trust.yaml allows is refused as
-// long as another policy is in force.
+// TestOwnPolicyDecidesNothing checks that the policy in force applies, not the trust.yaml in the
+// working tree.
 func TestOwnPolicyDecidesNothing(t *testing.T) {
 	before := fileTree(t, "trust.yaml", trust1, "deployments/shop/compose.yaml", one)
 	mine := strings.Replace(trust1, "version: 1", "version: 2", 1) + "allow:\n  - {deployment: shop, privileges: [privileged]}\n"
@@ -216,9 +216,8 @@ func TestOwnPolicyDecidesNothing(t *testing.T) {
 	}
 }
 
-// TestTreeIsGits compares ids with those that git gave (git hash-object, git
-// write-tree).
-func TestTreeIsGits(t *testing.T) {
+// TestTreeMatchesGit compares object IDs with those from git hash-object and git write-tree.
+func TestTreeMatchesGit(t *testing.T) {
 	tree := mustTree(t,
 		File{Path: "deployments/a/run", Mode: Executable, Data: []byte("#!/bin/sh\n")},
 		File{Path: "deployments/a.b/x", Mode: Plain, Data: []byte("hello\n")},
@@ -243,7 +242,7 @@ func TestTreeRefuses(t *testing.T) {
 			t.Errorf("%s: no error", name)
 		}
 	}
-	// Names that git forbids are found when the tree is read.
+	// Names that git forbids are detected when the tree is read.
 	tree := mustTree(t, File{Path: "trust.yaml", Data: []byte(trust1)}, File{Path: "deployments/../x"})
 	in := Input{Tree: tree, Now: time.Unix(1, 0)}
 	in.Trust, _ = signing.LoadTreeTrust(tree, tree.Root)
@@ -252,7 +251,7 @@ func TestTreeRefuses(t *testing.T) {
 	}
 }
 
-// TestStalled says that nothing of it happens as long as the branch is stalled.
+// TestStalled checks that a preview warns if the branch is stalled.
 func TestStalled(t *testing.T) {
 	before := fileTree(t, "trust.yaml", trust1)
 	p := offline(t, before, before, func(in *Input) { in.Stalled = "trust change 0123 awaits bob\nmore" })
@@ -261,7 +260,8 @@ func TestStalled(t *testing.T) {
 	}
 }
 
-// TestPolicyOutdates names what a new policy would not take any more.
+// TestPolicyOutdates checks that a preview names the deployments that a new policy would no longer
+// accept.
 func TestPolicyOutdates(t *testing.T) {
 	pinned := "services: {web: {image: \"web:1@sha256:" + strings.Repeat("a", 64) + "\"}}\n"
 	files := []string{"deployments/shop/compose.yaml", one, "deployments/blog/compose.yaml", pinned}
@@ -281,9 +281,9 @@ func TestPlanAnnouncesRotation(t *testing.T) {
 	}
 }
 
-// TestWhoHandsDataOver says who has to sign a file that goes on with another
-// deployment's volume, and refuses it where nobody can.
-func TestWhoHandsDataOver(t *testing.T) {
+// TestTakeOverApprovals checks the required approvals for taking over another deployment's volume,
+// and that the take-over is refused if no one can approve it.
+func TestTakeOverApprovals(t *testing.T) {
 	const file, old = "deployments/blog/compose.yaml", "deployments/shop/compose.yaml"
 	const data = "services: {web: {image: \"web:1\", volumes: [\"data:/d\"]}}\nvolumes: {data: {%s}}\n"
 	for _, test := range []struct{ name, rules, needs, refused string }{

@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// restoreOutcome is what the node of a realCluster does when it has to restore a volume.
+// restoreOutcome selects how the node of a realCluster behaves when it has to restore a volume.
 type restoreOutcome int
 
 const (
@@ -32,7 +32,7 @@ type realCluster struct {
 	view    *cluster.View
 	tree    *Tree
 	restore restoreOutcome
-	// attempts counts the restores that failed, and stops the replicas that were stopped.
+	// attempts counts failed restores, and stops counts stopped replicas.
 	attempts, stops int
 }
 
@@ -79,7 +79,7 @@ func (c *realCluster) input() scheduler.Input {
 	return scheduler.InputOf(c.state.Read(), c.view, c.now)
 }
 
-// claim stands for the log entry of an accepted commit.
+// claim appends a log entry in place of the claim for an accepted commit.
 func (c *realCluster) claim() {
 	c.apply(&cluster.ReportVolumes{Node: "n1"})
 	c.view.Claim++

@@ -108,7 +108,7 @@ var (
 	replacedLines = regexp.MustCompile(`in place of ([^.]*)`)
 )
 
-// followAdvice edits the fields of a volume as a reason of jaco status volumes says.
+// followAdvice edits a volume's options as the advice from jaco status volumes suggests.
 func followAdvice(t *testing.T, options, reason string) string {
 	t.Helper()
 	fields := map[string]string{}

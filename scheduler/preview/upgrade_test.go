@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
-// TestUpgrades names the nodes whose jacod another cluster.yaml replaces.
+// TestUpgrades checks that a preview names the nodes whose jacod version a change to cluster.yaml
+// alters.
 func TestUpgrades(t *testing.T) {
 	running := &desired.Upgrade{Version: "v1.5.0", URL: "https://example.com/1"}
 	for name, test := range map[string]struct {

@@ -15,14 +15,14 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// database is a compose file of one service with a volume.
+// database returns a compose file of one service with a volume.
 func database(replicas int, options string) string {
 	return fmt.Sprintf("services: {db: {image: \"db:1\", volumes: [\"data:/data\"], deploy: {replicas: %d}}}\nvolumes: {data: {%s}}\n", replicas, options)
 }
 
-// settled gives a plan the state of three nodes that run what was accepted for long, and
-// that have told of their volumes: of the deployment blog, which is no more, node-3 has
-// one, and of an image's volume of shop node-1.
+// settled returns an option that gives a preview a converged cluster of three nodes that have
+// reported their volumes. node-3 has a volume of the removed deployment blog, and node-1 has an
+// unnamed volume of shop.
 func settled(t *testing.T, before *Tree) func(*Input) {
 	return func(in *Input) {
 		view := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}
@@ -56,8 +56,8 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 	}
 }
 
-// TestPlanNamesData says of each change that touches data what is left behind, and what
-// begins empty.
+// TestPlanNamesData checks that a preview lists the data that a change leaves behind, and the
+// volumes that start empty.
 func TestPlanNamesData(t *testing.T) {
 	const (
 		shop = "deployments/shop/compose.yaml"

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestPlanOfARenamedFolder: what becomes of its volumes is foretold, and happens.
+// TestPlanOfARenamedFolder checks that a preview correctly predicts what happens to the volumes of
+// a renamed deployment.
 func TestPlanOfARenamedFolder(t *testing.T) {
 	f := newFleet(t)
 	const text = "services: {db: {image: \"db:1\", volumes: [\"data:/d\"]}}\nvolumes: {data: {x-jaco-prune: true}}\n"
@@ -21,7 +22,7 @@ func TestPlanOfARenamedFolder(t *testing.T) {
 		name    string
 		change  func()
 		refused string
-		volumes []string // name on the engine, and action
+		volumes []string // engine name and action
 		warning string
 	}{
 		{"renamed with its data", func() { move("a", "b", "x-jaco-prune: true, x-jaco-from: a/data") }, "", []string{"jaco_a_data use"}, ""},

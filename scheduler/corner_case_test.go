@@ -7,8 +7,8 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestStartFirstOnFullNodes rolls where every node holds as many as it may: two
-// in one slot are one.
+// TestStartFirstOnFullNodes updates a service whose nodes are all at max_replicas_per_node. Two
+// replicas in one slot must count as one.
 func TestStartFirstOnFullNodes(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2, maxPerNode(1)))
@@ -20,9 +20,9 @@ func TestStartFirstOnFullNodes(t *testing.T) {
 	}
 }
 
-// TestStopFirstCountsWhatServes stops nothing that serves while another one
-// does not and cannot be replaced.
-func TestStopFirstCountsWhatServes(t *testing.T) {
+// TestStopFirstCountsServingReplicas checks that no serving replica is stopped while another
+// replica is unavailable and cannot be replaced.
+func TestStopFirstCountsServingReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, stopFirst))
 	m.settled(t)
@@ -39,8 +39,8 @@ func TestStopFirstCountsWhatServes(t *testing.T) {
 	}
 }
 
-// TestSickFirst begins a rollout with the slot that does not serve.
-func TestSickFirst(t *testing.T) {
+// TestUnhealthySlotUpdatesFirst checks that a rollout starts with the unhealthy slot.
+func TestUnhealthySlotUpdatesFirst(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
@@ -51,8 +51,9 @@ func TestSickFirst(t *testing.T) {
 	}
 }
 
-// TestStopFirstRestsOnOthers makes a stop void when another replica changes.
-func TestStopFirstRestsOnOthers(t *testing.T) {
+// TestStopDependsOnOtherReplicas checks that a plan that stops a replica is rejected if another
+// replica has changed.
+func TestStopDependsOnOtherReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3, stopFirst))
 	m.settled(t)
@@ -64,8 +65,8 @@ func TestStopFirstRestsOnOthers(t *testing.T) {
 	}
 }
 
-// TestPauseStopsWhatIsUnderWay pauses with a second replacement on its way.
-func TestPauseStopsWhatIsUnderWay(t *testing.T) {
+// TestPauseStopsPendingReplacement pauses a rollout while a second replacement is starting.
+func TestPauseStopsPendingReplacement(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
@@ -77,7 +78,7 @@ func TestPauseStopsWhatIsUnderWay(t *testing.T) {
 	}
 	m.report(m.get(t, "shop", "web", 1), cluster.Unhealthy, "connection refused", 0)
 	delete(m.fate, "v2-web")
-	m.fate[m.get(t, "shop", "web", 1).ID] = sickens
+	m.fate[m.get(t, "shop", "web", 1).ID] = turnsUnhealthy
 	m.fate[m.get(t, "shop", "web", 2).ID] = hangs
 	m.settled(t)
 	for _, r := range m.replicas {
@@ -87,9 +88,9 @@ func TestPauseStopsWhatIsUnderWay(t *testing.T) {
 	}
 }
 
-// TestWorkDoneReplacesWhatRan lets the new spec end well before the old
-// replica was stopped.
-func TestWorkDoneReplacesWhatRan(t *testing.T) {
+// TestCompletedRunReplacesOldReplica lets a replica of the new spec complete before the old replica
+// has been stopped.
+func TestCompletedRunReplacesOldReplica(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("job", "v1", 1, noCheck))
 	m.settled(t)
@@ -101,15 +102,15 @@ func TestWorkDoneReplacesWhatRan(t *testing.T) {
 	}
 }
 
-// TestOneTooMany keeps the better of two replicas that share a slot.
-func TestOneTooMany(t *testing.T) {
+// TestExtraReplicaIsStopped checks that the healthier of two replicas in one slot is kept.
+func TestExtraReplicaIsStopped(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	twin := *m.get(t, "shop", "web", 1)
 	older := m.get(t, "shop", "web", 1)
 	m.report(older, cluster.Unhealthy, "", 0)
-	m.fate[older.ID] = sickens
+	m.fate[older.ID] = turnsUnhealthy
 	twin.ID, twin.Serial, twin.Node = "twintwintwin", 9, "n2"
 	m.replicas[twin.ID] = &twin
 	m.settled(t)
@@ -121,9 +122,9 @@ func TestOneTooMany(t *testing.T) {
 	}
 }
 
-// TestIDsNeverComeBack retires a service whose replicas were made faster than the log
-// grew, and wants it again: the containers of before may still be somewhere.
-func TestIDsNeverComeBack(t *testing.T) {
+// TestIDsAreNeverReused removes a service whose serials grew faster than the log, and adds it again.
+// No ID may be reused, because old containers may still exist.
+func TestIDsAreNeverReused(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 200))
 	m.plan()
@@ -148,15 +149,15 @@ func TestIDsNeverComeBack(t *testing.T) {
 	}
 }
 
-// TestGateStaysOpen forgets no record without which a service would wait for its
-// dependency anew: the next plan would decide otherwise.
-func TestGateStaysOpen(t *testing.T) {
+// TestMetDependencyIsRemembered checks that the record that proves a service's dependencies were
+// met is kept. Otherwise the next plan would wait for them again.
+func TestMetDependencyIsRemembered(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1), svc("web", "v1", 1))
 	m.settled(t)
 	m.accept("shop", svc("db", "v1", 1), svc("web", "v2", 1, needs("db", desired.Healthy), constraint("node.labels.zone", true, "a")))
 	db, old := m.get(t, "shop", "db", 1), m.get(t, "shop", "web", 1)
-	m.fate[db.SpecHash] = sickens
+	m.fate[db.SpecHash] = turnsUnhealthy
 	m.report(db, cluster.Unhealthy, "", 0)
 	started := *old
 	started.ID, started.Serial, started.SpecHash = "startedstart", old.Serial+1, "v2-web"
@@ -176,7 +177,8 @@ func TestGateStaysOpen(t *testing.T) {
 	}
 }
 
-// TestTwoInOneSlot notices that a slot is empty although the numbers add up.
+// TestTwoInOneSlot checks that an empty slot is detected even if the total number of replicas is
+// correct.
 func TestTwoInOneSlot(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
@@ -188,7 +190,7 @@ func TestTwoInOneSlot(t *testing.T) {
 	}
 }
 
-// TestOptionalDependency does not wait for what is not required.
+// TestOptionalDependency checks that a service does not wait for an optional dependency.
 func TestOptionalDependency(t *testing.T) {
 	m := newSim(t, "n1")
 	web := svc("web", "v1", 1, needs("db", desired.Healthy))
@@ -200,8 +202,8 @@ func TestOptionalDependency(t *testing.T) {
 	}
 }
 
-// TestRetiredServiceHoldsUpConvergence converges when what was taken out of a
-// deployment is gone.
+// TestRetiredServiceHoldsUpConvergence checks that a deployment converges only after its removed
+// services have stopped.
 func TestRetiredServiceHoldsUpConvergence(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1), svc("old", "v1", 1))
@@ -216,8 +218,8 @@ func TestRetiredServiceHoldsUpConvergence(t *testing.T) {
 	}
 }
 
-// TestSurplusHoldsUpConvergence does so while scaling down is not done, and
-// TestMonitorHoldsUpConvergence while a new replica is being watched.
+// TestSurplusHoldsUpConvergence checks that a deployment converges only after scaling down has
+// finished.
 func TestSurplusHoldsUpConvergence(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 2))
@@ -228,6 +230,8 @@ func TestSurplusHoldsUpConvergence(t *testing.T) {
 	}
 }
 
+// TestMonitorHoldsUpConvergence checks that a deployment converges only after a new replica is
+// stable.
 func TestMonitorHoldsUpConvergence(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, noCheck, stopFirst))
@@ -245,8 +249,8 @@ func TestMonitorHoldsUpConvergence(t *testing.T) {
 	}
 }
 
-// TestPinnedSlotDoesNotHinderOthers places a new slot of a service while one
-// of its slots waits for the node of its volume.
+// TestPinnedSlotDoesNotHinderOthers checks that a new slot is placed while another slot waits for
+// the node of its volume.
 func TestPinnedSlotDoesNotHinderOthers(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
@@ -259,8 +263,8 @@ func TestPinnedSlotDoesNotHinderOthers(t *testing.T) {
 	}
 }
 
-// TestUnknownSpecHoldsItsPort takes a replica whose spec the view has dropped
-// for one like the present spec.
+// TestUnknownSpecHoldsItsPort checks that a replica whose spec is no longer in the view is assumed
+// to hold the ports of the current spec.
 func TestUnknownSpecHoldsItsPort(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, hostPort(80)))
@@ -276,8 +280,7 @@ func TestUnknownSpecHoldsItsPort(t *testing.T) {
 	}
 }
 
-// TestResumeDoesNotWait starts a slot in back-off at once when a commit asks
-// for another try.
+// TestResumeDoesNotWait checks that a commit that retries a rollout skips the slot's back-off.
 func TestResumeDoesNotWait(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, stopFirst))
@@ -301,8 +304,8 @@ func TestResumeDoesNotWait(t *testing.T) {
 	}
 }
 
-// TestWantedAgainWhileStopping takes scaling down back before it is done: the
-// deployment is whole only once the slot is filled anew.
+// TestWantedAgainWhileStopping reverts a scale-down before it has finished. The deployment must
+// converge only once the slot has a new replica.
 func TestWantedAgainWhileStopping(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
@@ -320,7 +323,7 @@ func TestWantedAgainWhileStopping(t *testing.T) {
 	}
 }
 
-// TestNothingToMove leaves records alone while the node of a replica is away.
+// TestNothingToMove checks that no record changes while a replica's node is unavailable.
 func TestNothingToMove(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.label("n2", "disk", "big")
