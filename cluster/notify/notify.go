@@ -160,7 +160,7 @@ func (n *Notifier) wanted(settings *desired.Notifications) map[string]*running {
 
 // start finishes setting up a receiver and starts its goroutine.
 func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *running, working *sync.WaitGroup) {
-	if _, ever := r.book.told[driftSubject]; !ever { // do not report earlier drift to a new receiver
+	if _, ever := r.book.told[driftSubject]; !ever { // no drift delivery is on record, so report only future drift
 		r.book.told[driftSubject] = driftTold(snapshot.AuditHead().Number)
 	}
 	r.scanned, r.wake = r.book.told.number(), make(chan struct{}, 1)

@@ -23,8 +23,8 @@ const (
 	lastRetry  = 5 * time.Minute
 	// giveUp is the age after which a message is no longer retried.
 	giveUp = 24 * time.Hour
-	// failuresToRecord is the number of consecutive failures at which an audit event is recorded. A
-	// transient failure does not deserve one.
+	// failuresToRecord is the number of consecutive failures at which an audit event is recorded,
+	// so that a transient failure is only logged. Giving up on a message is always recorded.
 	failuresToRecord = 3
 	recordTimeout    = 10 * time.Second
 )
