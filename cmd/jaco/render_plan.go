@@ -52,7 +52,7 @@ func planTitle(p *preview.Plan) string {
 
 func refusalLine(r preview.Refusal) string {
 	if strings.HasPrefix(r.Message, r.File) {
-		return r.Message // the message already starts with the location
+		return r.Message // there is no file, or the message already starts with it
 	}
 	var b strings.Builder
 	b.WriteString(r.File)

@@ -203,8 +203,9 @@ func describeBehind(d *cluster.DeploymentState) string {
 	return s
 }
 
-// convergedError implements --exit-code. It returns nil if sync is not stalled and everything that
-// t selects is synced and healthy.
+// convergedError implements --exit-code. It returns an error if sync is stalled. Otherwise it
+// checks the accepted commit with judgeWait, so it returns nil only if --wait would succeed for
+// that commit.
 func convergedError(status *cluster.Status, t target) error {
 	if status.Sync.State == cluster.SyncStalled {
 		return &statusError{exitNotConverged, fmt.Errorf("sync is stalled: %s", status.Sync.Reason)}
