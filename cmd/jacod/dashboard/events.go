@@ -17,8 +17,9 @@ const (
 	changedEvent = "data: changed\n\n"
 )
 
-// events streams a server-sent event whenever a page may have changed. The stream ends with the
-// request's session, after a last event that makes the page show the login form.
+// events streams a server-sent event whenever a page may have changed. After a logout or a
+// revocation of the token, it sends a last event, which makes the page show the login form, and
+// ends the stream. If the session expires, the stream ends without an event.
 func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	select {
 	case d.streams <- struct{}{}:

@@ -23,7 +23,7 @@ type deploymentPage struct {
 	Pending   []cluster.PendingStatus
 	Revisions []cluster.DeploymentRevision
 	Records   []cluster.AuditRecord // newest first
-	Lines     []LogLine             // most recent log lines
+	Lines     []LogLine             // most recent log lines; nil without a login
 	LinesOf   string                // why Lines may be incomplete, or ""
 }
 

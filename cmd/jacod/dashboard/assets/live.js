@@ -1,5 +1,5 @@
-// Keeps the page as the cluster is: the server says that something changed, and the content is
-// fetched again. The script also holds the session of the loopback dashboard.
+// Keeps the page up to date: whenever the server sends a change event, the script fetches the page
+// again. The script also holds the session of the loopback dashboard.
 "use strict";
 
 const live = document.getElementById("live");
@@ -10,8 +10,8 @@ function say(text, on) {
   live.classList.toggle("on", on);
 }
 
-// Makes one element as another is, and touches nothing that is the same already: focus, what is
-// typed, selected or scrolled stays. Elements with an id are found wherever they moved to.
+// Patches the element "was" to match the element "is". Unchanged nodes are left in place, which
+// preserves focus, input, selection and scroll position. Siblings with an id are matched by that id.
 function update(was, is) {
   for (const { name, value } of [...is.attributes]) {
     if (was.getAttribute(name) !== value) was.setAttribute(name, value);
@@ -23,7 +23,7 @@ function update(was, is) {
   const wanted = new Set([...is.children].map((e) => e.id));
   let at = was.firstChild;
   for (const next of [...is.childNodes]) {
-    while (at && at.id && !wanted.has(at.id)) { // it is gone
+    while (at && at.id && !wanted.has(at.id)) { // the new page lacks this element
       const gone = at;
       at = at.nextSibling;
       gone.remove();
@@ -48,7 +48,7 @@ function update(was, is) {
   }
 }
 
-// Shows for a moment that a state has changed.
+// Briefly highlights an element whose state has changed.
 function point(element) {
   if (matchMedia("(prefers-reduced-motion: reduce)").matches) return;
   element.animate([{ backgroundColor: "color-mix(in srgb, currentColor 25%, transparent)" }, { backgroundColor: "transparent" }], 1500);
@@ -141,7 +141,7 @@ async function refresh() {
   if (again) { again = false; refresh(); }
 }
 
-// What is searched for is found while it is typed, and stands in the address.
+// Searches as the user types, and keeps the query in the URL.
 let typing = 0;
 function search(form) {
   const fields = [...new FormData(form)].filter(([, value]) => value !== "");
@@ -174,7 +174,7 @@ document.addEventListener("click", async (event) => {
   setTimeout(() => { button.textContent = "Copy"; }, 2000);
 });
 
-// The same words as the server's span.
+// Formats a duration. It must match span in functions.go.
 function span(seconds) {
   if (seconds < 60) return Math.floor(seconds) + " s";
   if (seconds < 7200) return Math.floor(seconds / 60) + " min";
@@ -189,7 +189,7 @@ setInterval(() => {
   }
 }, 5000);
 
-// Some pages have figures that change without anything happening.
+// Refreshes pages whose data changes without a change event, every data-soft seconds.
 let waited = 0;
 setInterval(() => {
   const soft = Number(document.querySelector("main").dataset.soft);
@@ -198,7 +198,7 @@ setInterval(() => {
   refresh();
 }, 1000);
 
-// A page that nobody sees does not listen: browsers keep six connections to a server at most.
+// A hidden page closes its event stream, because browsers allow only six connections per server.
 let events = null;
 function listen() {
   if (document.hidden) {
@@ -208,7 +208,7 @@ function listen() {
   }
   if (events) return;
   events = new EventSource("/events");
-  events.onopen = refresh; // what changed while nobody listened
+  events.onopen = refresh; // catch up on changes made while the stream was closed
   events.onmessage = refresh;
   events.onerror = () => say("the node does not answer", false);
 }
