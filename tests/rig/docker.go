@@ -212,8 +212,7 @@ func (d *Docker) RunContainer(ctx context.Context, spec RunSpec) (string, error)
 	return created.ID, d.Do(ctx, http.MethodPost, "/containers/"+created.ID+"/start", nil, nil)
 }
 
-// Remove kills and removes a container and its anonymous volumes, as an
-// operator's "docker rm -f" does.
+// Remove kills and removes a container and its anonymous volumes, like "docker rm -f -v".
 func (d *Docker) Remove(ctx context.Context, container string) error {
 	return d.Do(ctx, http.MethodDelete, "/containers/"+url.PathEscape(container)+"?force=1&v=1", nil, nil)
 }

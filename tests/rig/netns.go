@@ -167,8 +167,8 @@ func output(cmd *exec.Cmd) (string, error) {
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// CommandError is returned when a command exits with a non-zero status. Code is -1 if the command
-// could not be started.
+// CommandError is returned when a command fails. Code is its exit status, or -1 if it could not be
+// started or was killed by a signal.
 type CommandError struct {
 	Args   []string
 	Code   int

@@ -12,9 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sweep removes everything that belongs to rigs whose ID starts with "jaco-"+prefix, even if
-// another process created them. The prefix must not be empty, because other runs may be in
-// progress.
+// Sweep removes the processes, cgroups, directories, namespaces and WireGuard sockets of all rigs
+// whose ID starts with "jaco-"+prefix, even if another process created them. The prefix must not be
+// empty, because other runs may be in progress.
+//
+// Sweep does not remove the bridges and iptables rules of a Host. Only Host.Close does.
 func Sweep(ctx context.Context, prefix string) error {
 	if prefix == "" {
 		return errors.New("sweep rigs: empty prefix")

@@ -163,7 +163,7 @@ func (t *tally) broke(kind Kind) {
 	t.count(kind).Broken++
 }
 
-// answered counts a request that c.last answered.
+// answered counts a request that c.lastReplica answered.
 func (t *tally) answered(c *client, began time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,8 +5,8 @@
 //	suite NAME: N passed, N failed, N skipped in 1m15s
 //
 // The exit status is 1 if a test failed or a suite ran no tests. If JACO_REQUIRE_RIG is set or
-// CI=true, it is also 1 if a test was skipped with a reason that does not start with "on purpose:
-// ".
+// CI=true, it is also 1 if a test was skipped with a reason that does not start with
+// "on purpose: ".
 //
 // Suites spend much of their time waiting for engines, so -at-once can run several in parallel.
 // Their output is not interleaved. The last messages of the failed tests are repeated at the end.
