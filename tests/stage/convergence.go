@@ -22,7 +22,7 @@ func (c *Cluster) Head() string {
 //
 //   - every running node has accepted that commit
 //   - every member is ready
-//   - every deployment is fully rolled out and healthy at its newest revision
+//   - there is at least one deployment, and each is rolled out and healthy at its newest revision
 //   - the engines have exactly one running container per slot
 func (c *Cluster) Settle(within time.Duration) {
 	c.T.Helper()
@@ -65,7 +65,8 @@ func (c *Cluster) checkConverged(ctx context.Context, head string) (answers []st
 }
 
 // statusConverged reports whether a status shows that its node has accepted head, there is a
-// leader, all nodes are ready and all deployments have converged.
+// leader, all nodes are ready and all deployments have converged. It returns false if there are no
+// deployments.
 func statusConverged(status *cluster.Status, head string) bool {
 	own := Node(status, status.Cluster.Node)
 	if own == nil || own.Accepted != head || status.Sync.Accepted != head || status.Cluster.Leader == "" {
