@@ -28,7 +28,7 @@ type ArchiveConfig struct {
 	Secrets   BackupSecrets
 	// Isolated reports whether each deployment has its own repositories.
 	Isolated func() bool
-	// AskVoters has a voter run a request and write its result to w.
+	// AskVoters sends a request to a voter, and writes the result to w.
 	AskVoters func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error
 	// Records returns the cluster's backup records, which hold the identity of each target.
 	Records func() []cluster.Backup
@@ -231,8 +231,9 @@ func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, of agen
 	return targetError(at, err)
 }
 
-// removeLocal deletes backups from the given repositories and maintains those. An older repository
-// with nothing to delete is maintained only now and then, and its errors are left for List to report.
+// removeLocal deletes backups from the given repositories, and runs maintenance on those
+// repositories. An older repository with nothing to delete is maintained at most once per
+// idleMaintenanceInterval, and its errors are left for List to report.
 func (a *archiver) removeLocal(ctx context.Context, r *repositories, keys []string, ids []backupID) error {
 	var failed error
 	for _, key := range keys {

@@ -45,8 +45,9 @@ func Meet(ctx context.Context, config config.Config, server, tokenFile string, s
 	if err != nil {
 		return nil, fmt.Errorf("--token-file: %w", err)
 	}
-	// If the port is in use, either jacod has it, which serves as well, or another program does,
-	// which the preflight checks report.
+	// Open the control port, so that the member can connect back to it. If the port is in use,
+	// either jacod has it, which works as well, or another program does, which the preflight checks
+	// report.
 	if port, err := rpc.OpenPort(ctx, config.Listen, nil); err == nil {
 		defer port.Close()
 	}

@@ -121,8 +121,8 @@ func (c *certificateStore) Answer(ctx context.Context, q *rpc.StorageQuestion) (
 	return nil, fmt.Errorf("%w: the certificate storage knows no %q", cluster.ErrInvalid, q.Operation)
 }
 
-// freshState returns a state that is at least as new as the leader's. Without a leader it returns the
-// local state.
+// freshState returns a state that is at least as new as the leader's. If it cannot catch up with a
+// leader in time, it returns the local state, and keeps doing so for localReadDuration.
 func (c *certificateStore) freshState(ctx context.Context) *cluster.Snapshot {
 	c.mu.Lock()
 	ask := !c.deps.Clock().Before(c.localReadsUntil)

@@ -38,16 +38,17 @@ func newClusterSecrets(m *member) *clusterSecrets {
 	return &clusterSecrets{member: m, values: map[string][]byte{}, repositories: map[cluster.BackupRepository][]string{}}
 }
 
-// grantsOf returns what a node needs according to this node's own view and state.
+// grantsOf returns the secrets and backups that a node may access, according to this node's own
+// view and state.
 func (m *member) grantsOf(node string) cluster.SecretGrants {
 	return m.state.Read().SecretGrants(m.verifier.View(), node)
 }
 
-// isolatesSecrets reports whether non-voters get only their own secrets. Before that, older members
-// still expect the identity of cluster.yaml and one repository per target.
+// isolatesSecrets reports whether non-voters get only the secrets that they need. Before log format
+// 10, older members still expect the key of cluster.yaml and one repository per target.
 func (m *member) isolatesSecrets() bool { return m.state.Read().Format() >= cluster.FormatRevocation }
 
-// key returns the identity of cluster.yaml, or errVotersOnly.
+// key returns the key that decrypts the values in cluster.yaml, or errVotersOnly.
 func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {
 	m := s.member
 	if !m.isolatesSecrets() {

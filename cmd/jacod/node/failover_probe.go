@@ -18,14 +18,16 @@ const (
 	fastLostProbeRounds   = 120
 )
 
-// silences returns how long each node has been unreachable, for the scheduler's failover decisions.
+// silences returns the probe results for the Down nodes that probeLostNodes has checked. The
+// scheduler uses them to decide on failovers.
 func (t *term) silences() map[string]cluster.Silence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.unreachable.All()
 }
 
-// lostWithData lists the nodes that are Down and fence a volume that is live or may still be in use.
+// lostWithData lists the Down nodes that have a volume with failover (cluster.Volume.Fenced), if
+// that volume is the live copy or the node still has replicas that have not ended.
 func (t *term) lostWithData() []string {
 	snapshot, lost := t.member.state.Read(), map[string]bool{}
 	for _, n := range snapshot.Nodes() {

@@ -50,8 +50,8 @@ type feedDeps struct {
 	Build func(overlay []cluster.ReplicaReport, before *cluster.EdgeState) (cluster.EdgeState, bool)
 	// MeshNode returns this node's mesh record from the state.
 	MeshNode func() (cluster.MeshNode, bool)
-	// Clean returns the newest state index at which no containers of ended replicas remained on
-	// this node.
+	// Clean returns the newest state index at which no ended replica had a running or starting
+	// container on this node (agent.Agent.Clean).
 	Clean func() uint64
 	// LastRelease returns the index at which a replica that may still run was last taken out of
 	// traffic (cluster.Snapshot.LastRelease).

@@ -114,9 +114,9 @@ func (c *contact) Silence() time.Duration {
 	return max(0, c.uptime()-c.record.Heard)
 }
 
-// Current implements agent.Contact. If the state has reached the leader's read index and this node
-// is not Down in it, no failover can have been decided after that index, because the log orders the
-// two.
+// Current implements agent.Contact. The state must have reached the leader's read index, and must
+// not show this node as Down. A leader starts a failover only while the node is Down, so such a
+// state also includes any failover that began during the outage, even after that index.
 func (c *contact) Current() bool {
 	c.mu.Lock()
 	index, known := c.index, c.confirmed

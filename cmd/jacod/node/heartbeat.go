@@ -26,8 +26,8 @@ const (
 	// engineStatusTimeout is how long a starting node delays its heartbeats to wait for the engine's
 	// status.
 	engineStatusTimeout = 2 * time.Second
-	// leaderIndexInterval is how often a follower asks for the leader's last index, so that it can
-	// detect backdated entries.
+	// leaderIndexInterval is how often a follower asks for the leader's applied index, so that it
+	// can detect backdated entries.
 	leaderIndexInterval = 30 * time.Second
 )
 
@@ -107,8 +107,9 @@ func (p *heartbeatSender) send(ctx context.Context) {
 	p.fetchLeaderIndex(ctx, leader)
 }
 
-// fetchLeaderIndex asks the leader for its last index. The verifier treats later entries as new,
-// and the state is current once it has reached that index.
+// fetchLeaderIndex asks the leader for its applied index, after a change of leader or term and
+// otherwise every leaderIndexInterval. The verifier treats later entries as new, and the state is
+// current once it has reached that index.
 func (p *heartbeatSender) fetchLeaderIndex(ctx context.Context, leader string) {
 	m, term, now := p.member, p.member.consensus.Term(), p.member.clock()
 	if leader == p.leader && term == p.term && now.Sub(p.askedAt) < leaderIndexInterval {

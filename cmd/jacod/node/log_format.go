@@ -33,7 +33,8 @@ func (t *term) raiseFormat(ctx context.Context) error {
 	return nil
 }
 
-// tryRaiseFormat raises the format if all members can read it. It blocks admissions while it runs.
+// tryRaiseFormat raises the format if all members can read it and none is on an upgrade trial. It
+// blocks admissions while it runs.
 func (t *term) tryRaiseFormat(ctx context.Context) error {
 	t.admitting.Lock()
 	defer t.admitting.Unlock()

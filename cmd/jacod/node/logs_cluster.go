@@ -25,7 +25,7 @@ const (
 	followOverlap = time.Minute
 )
 
-// Lines implements rpc.Log. It returns the log lines of the replicas on all nodes.
+// Lines implements rpc.Log. It calls each for the log lines of the replicas on all nodes.
 func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	m := a.member
 	l := clusterLogs{

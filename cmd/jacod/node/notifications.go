@@ -59,7 +59,8 @@ type secretResolver struct {
 
 var _ notify.Secrets = secretResolver{}
 
-// Secret implements notify.Secrets: the secret is a file name or an encrypted value.
+// Secret implements notify.Secrets. The secret is an encrypted value, or a name from secret_files
+// in jacod.yaml.
 func (s secretResolver) Secret(ctx context.Context, secret string) ([]byte, error) {
 	if !desired.IsEncrypted(secret) {
 		return s.files.secret(secret)

@@ -17,8 +17,7 @@ type peerService struct {
 	member *member
 }
 
-// peerLogService implements rpc.PeerLog. It is a separate type because its Join method differs from
-// that of rpc.JoinServer.
+// peerLogService serves the requests with which other members write to the log or get a read index.
 type peerLogService struct {
 	member *member
 }
@@ -97,8 +96,8 @@ func (n peerService) Heartbeat(_ context.Context, beat cluster.Heartbeat) (time.
 	return n.member.clock(), nil
 }
 
-// Soft implements rpc.PeerLiveness. The returned index is the end of the log, because member.term
-// is set only after all entries of earlier terms are applied.
+// Soft implements rpc.PeerLiveness. It returns the leader's applied index, which covers all entries
+// of earlier terms, because member.term is set only after those are applied.
 func (n peerService) Soft(context.Context) (*cluster.LeaderStatus, error) {
 	t := n.member.term.Load()
 	if t == nil {
@@ -107,8 +106,9 @@ func (n peerService) Soft(context.Context) (*cluster.LeaderStatus, error) {
 	return t.status(), nil
 }
 
-// Release implements rpc.PeerLiveness. It refuses an index that the leader has not applied: no
-// node could confirm it, and the leader would stop waiting for any of them before it stops replicas.
+// Release implements rpc.PeerLiveness. It refuses an index that the leader has not applied. No node
+// could confirm such an index, so all would time out, and later releases would wait for none of
+// them.
 func (n peerService) Release(ctx context.Context, q cluster.ReleaseRequest) error {
 	t := n.member.term.Load()
 	if t == nil {

@@ -28,7 +28,8 @@ var (
 	}
 )
 
-// maxWorkerTokens is the number of tokens in the state above which a worker gets no more.
+// maxWorkerTokens is the number of tokens in the state at which the leader stops issuing tokens for
+// workers.
 const maxWorkerTokens = 10_000
 
 // permit returns an error unless the node may add the command to the log now.

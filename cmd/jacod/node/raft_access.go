@@ -61,8 +61,9 @@ func (m *member) refusedRaftText() string {
 }
 
 // isConfirmedLeader reports whether other members follow the sender, which may have been promoted
-// while this node was offline. One known voter is enough, because it could lead by itself. Workers
-// count only if this node has no leader and no known voter has one: all may have been replaced.
+// while this node was offline. One known voter's confirmation is enough, because that voter is
+// already trusted to lead. Workers are asked only if neither this node nor any known voter reports
+// a leader, because all known voters may have been replaced.
 func (m *member) isConfirmedLeader(ctx context.Context, sender string, voters []string) bool {
 	var knownVoters, workers []string
 	for _, peer := range m.knownMembers() {

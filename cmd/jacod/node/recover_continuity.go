@@ -27,7 +27,8 @@ type continuity struct {
 	confirmed bool       // the cluster had no outage then, only this node did
 }
 
-// begin marks the cluster as steady, for a node that has just created or joined it.
+// begin marks the cluster as steady. It is called when this node creates or joins the cluster, and
+// when another voter confirms that the cluster had no outage.
 func (c *continuity) begin(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,8 +52,9 @@ func (c *continuity) steady(now time.Time) bool {
 	return now.Sub(c.lastLed) <= outageGap && (c.confirmed || now.Sub(c.returned) >= cutOffWindow)
 }
 
-// trackContinuity is called with every heartbeat of this node. After an outage it asks the voters
-// whether they had one too, so that a rolling restart does not count as an outage of the cluster.
+// trackContinuity is called with every heartbeat of this node. After an outage it wakes
+// confirmContinuity, which asks the voters whether they had an outage too. That way a rolling
+// restart does not count as an outage of the cluster.
 func (m *member) trackContinuity() {
 	if m.consensus.Quorum() && m.continuity.noteLeader(time.Now()) {
 		poke(m.leaderBack)

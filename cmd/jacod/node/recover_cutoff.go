@@ -107,8 +107,9 @@ func (n peerService) LogEnd(context.Context) (rpc.LogState, error) {
 	}, err
 }
 
-// CutOff implements rpc.PeerRecovery. Only a voter can recover a cluster, and only while the cluster
-// has no leader. So the claim is refused if this node or another voter is steady (continuity).
+// CutOff implements rpc.PeerRecovery. Only a voter can recover a cluster, and only while the
+// cluster has no leader. So a cut-off is refused if it comes from a worker, or if this node or
+// another voter is steady (see continuity).
 func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at time.Time) error {
 	m := n.member
 	saved := m.saved.Load()
@@ -121,7 +122,8 @@ func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at t
 	if have := consensus.EpochOf(m.consensus.Term()); epoch <= have {
 		return fmt.Errorf("%w: node %s is in epoch %d itself", cluster.ErrConflict, m.info.Node, have)
 	}
-	// The sender must not be able to shorten the question to the other voters with its deadline.
+	// Ignore the sender's deadline. A short deadline would otherwise make the requests to the other
+	// voters fail, and the cut-off would be accepted.
 	if slices.Contains(saved.IgnoreCutOff, node) || m.continuity.steady(time.Now()) || m.hasSteadyVoter(context.WithoutCancel(ctx), node) {
 		m.refusedCutOff.Store(&refusedPeer{by: node, at: m.clock()})
 		return fmt.Errorf("%w: node %s refuses the cut-off: its cluster is running", cluster.ErrConflict, m.info.Node)

@@ -38,7 +38,7 @@ func (m *member) syncOwn(ctx context.Context) error {
 // repository. It restarts the sync when the repository's location or credential changes.
 func (m *member) runSync(ctx context.Context, owner string) error {
 	if err := m.waitInitialized(ctx); err != nil {
-		return nil // the term ended first
+		return nil // ctx ended first
 	}
 	for ctx.Err() == nil {
 		snapshot := m.state.Read()
@@ -157,7 +157,8 @@ func (m *member) syncRepository(ctx context.Context, repository gitsync.Reposito
 // clock must be repeated.
 const misdatedCheckInterval = 10 * time.Second
 
-// misdated reports whether some node waits for the last claim to be made again.
+// misdated reports whether the last claim should be proposed again with a new timestamp, because a
+// wrong clock made the nodes disagree about it.
 func (m *member) misdated() bool {
 	heard := func() map[string]cluster.NodeSoft {
 		leader, _ := m.consensus.Leader()

@@ -103,8 +103,9 @@ func (u *unitKeys) Key(ctx context.Context, unit string) (agent.Key, error) {
 	return key, nil
 }
 
-// key returns a unit's key from the cache, or else from a voter. A rotation of the cluster secret
-// outdates the cache, but the cached key still serves while no voter answers.
+// key returns a unit's key from the cache. Otherwise a voter derives the key, and a worker asks the
+// voters for it. A rotation of the cluster secret outdates the cache, but the cached key is still
+// used while no voter responds.
 func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, error) {
 	u.prune()
 	m := u.member

@@ -39,7 +39,7 @@ func (m *member) stopWithMachine(ctx context.Context) {
 		if err := datadir.SaveNote(m.config.DataDir, turnedOffFile, turnedOffList{ids}); err != nil {
 			m.logger.Warn("not noted which containers end with the machine", "error", err)
 		}
-		// The unit's stop timeout covers only jacod itself.
+		// systemd's stop timeout allows only for jacod itself, so extend it.
 		if err := host.Notify(ctx, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", longest.Microseconds())); err != nil {
 			m.logger.Warn("cannot notify systemd", "error", err)
 		}

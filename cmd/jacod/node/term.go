@@ -124,7 +124,7 @@ func (t *term) soft() map[string]cluster.NodeSoft {
 	return t.liveness.Soft(t.member.clock())
 }
 
-// agreement returns whether the other nodes have accepted a claim that this node refused.
+// agreement counts the nodes that agree and disagree with this node's refusal of the newest claim.
 func (t *term) agreement(view *cluster.View) cluster.Agreement {
 	return cluster.AgreementWith(view, t.member.info.Node, t.member.state.Read().Nodes(), t.soft())
 }

@@ -72,8 +72,9 @@ func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*
 	return revoked, nil
 }
 
-// recordRevocations writes a log entry for each token that is revoked through its owner or its
-// issuing node. Nodes refuse these tokens without the entry, which is for the audit log.
+// recordRevocations writes a log entry for each token that became invalid because its owner or its
+// issuing node was removed, or a key of its owner was compromised. Nodes refuse these tokens even
+// without the entry, which is for the audit log.
 func (t *term) recordRevocations(ctx context.Context) error {
 	m := t.member
 	for {

@@ -100,7 +100,8 @@ func defaultOwner(signers map[string]cluster.TokenOwner, login string) string {
 	return ""
 }
 
-// checkpoint returns this node's checkpoint, and waits until the node follows the log.
+// checkpoint returns this node's checkpoint. It retries until ctx ends while the verifier cannot
+// vouch for the state (verifier.ErrUnsettled).
 func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 	for {
 		data, err := m.verifier.Checkpoint(m.state.Read())

@@ -18,8 +18,10 @@ const (
 	releaseRetryDelay = 100 * time.Millisecond
 )
 
-// release waits until every node has stopped sending traffic to the replicas in the request, or has
-// timed out.
+// release waits until every node that is not Down has stopped sending traffic to the replica in the
+// request. A node that has not reached the request's index is skipped after
+// cluster.ReleasePatience. A node that has reached it but still uses the replica is awaited until
+// ctx or the term ends.
 func (t *term) release(ctx context.Context, q cluster.ReleaseRequest) error {
 	for {
 		changed := t.member.state.Changed()
