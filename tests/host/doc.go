@@ -1,4 +1,4 @@
-// Package host is the suite of whole machines. Each boots Debian's systemd in namespaces of
-// its own, and has an engine, a firewall and nothing of JACO. What it does to them stands in
-// the documentation: the commands are read from there.
+// Package host tests JACO on complete machines. Each machine boots Debian's systemd in its own
+// namespaces, and starts with Docker and a firewall but without JACO. The tests read the commands
+// that they run from the documentation, so they also check that the documentation works.
 package host

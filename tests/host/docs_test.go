@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// documented are the commands that stand below a heading of a page of a checkout, in the order
-// in which a reader would type them. Comments are taken off.
+// documented returns the commands in the code blocks under a heading of a documentation page, in
+// order and without trailing comments. page is relative to the checkout at root.
 func documented(t *testing.T, root, page, heading string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, page))
@@ -38,7 +38,8 @@ func documented(t *testing.T, root, page, heading string) []string {
 	return commands
 }
 
-// without are the commands but those that begin in one of these ways; each must be there.
+// without returns commands without those that start with one of the given prefixes. It fails the
+// test if a prefix matches no command.
 func without(t *testing.T, commands []string, begins ...string) []string {
 	t.Helper()
 	for _, begin := range begins {

@@ -16,11 +16,11 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "host") }
 
-// wholeTime is how long a cluster may take to be whole after something happened to a machine.
+// wholeTime is how long the cluster may take to become healthy again after a machine was disrupted.
 const wholeTime = 3 * time.Minute
 
-// TestHost does to two machines what the documentation says and what happens to machines,
-// one after the other.
+// TestHost installs JACO on two machines as documented, puts them through restarts, firewall
+// changes, reboots and power cuts, and uninstalls JACO from one of them.
 func TestHost(t *testing.T) {
 	packages(t)
 	all := newMachines(t)
@@ -54,36 +54,36 @@ func TestHost(t *testing.T) {
 		})
 		all.t = t
 		if !passed {
-			t.FailNow() // each step goes on from where the one before ended
+			t.FailNow() // each step depends on the state that the previous step left
 		}
 	}
 }
 
-// packages makes those of this checkout for this machine's kind.
+// packages builds this checkout's packages for the host's architecture.
 func packages(t *testing.T) {
 	t.Helper()
 	run(t, nil, "make", "-C", "../..", "packages", "ARCHES="+runtime.GOARCH)
 }
 
-// hosts are two machines, the first of which has the fleet repository.
+// hosts is the pair of machines under test. The first holds the fleet repository.
 type hosts struct {
 	*machines
 	one, two *machine
 }
 
-// finding is one of `jaco bootstrap check -o json`.
+// finding is one entry in the output of `jaco bootstrap check -o json`.
 type finding struct{ Check, Level, Text, Command string }
 
 func (m *machine) findings() (all []finding) {
 	m.t.Helper()
-	out, _ := m.try("jaco bootstrap check -o json") // status 1 where something is an error
+	out, _ := m.try("jaco bootstrap check -o json") // exits with status 1 if any finding is an error
 	if err := json.Unmarshal([]byte(out), &all); err != nil {
 		m.t.Fatalf("%s: %v\n%s", m.name, err, out)
 	}
 	return slices.DeleteFunc(all, func(f finding) bool { return f.Level == "ok" })
 }
 
-// installed does what docs/install.md says, and then what the check says.
+// installed follows docs/install.md, and then runs the fixes that `jaco bootstrap check` suggests.
 func (h *hosts) installed() {
 	t := h.t
 	for _, m := range []*machine{h.one, h.two} {
@@ -93,7 +93,7 @@ func (h *hosts) installed() {
 			m.run("cd && " + command)
 		}
 		for _, f := range m.findings() {
-			// There is no time server here, and init looks for a pool by itself.
+			// The test network has no time server, and init picks an address pool automatically.
 			if f.Command != "" && f.Check != "clock" && f.Check != "pool" {
 				m.run(f.Command)
 			}
@@ -107,7 +107,7 @@ func (h *hosts) installed() {
 	}
 }
 
-// importImage makes the image app:1 of the machine's busybox.
+// importImage builds the image app:1 from the machine's busybox binary.
 func (m *machine) importImage() {
 	m.t.Helper()
 	m.run(`d=$(mktemp -d) && mkdir -p $d/bin $d/www $d/data $d/tmp $d/etc && cp /bin/busybox $d/bin/
@@ -116,10 +116,13 @@ func (m *machine) importImage() {
 		tar -C $d -c . | docker import -c 'ENV PATH=/bin' -c 'CMD ["httpd","-f","-p","8080","-h","/www"]' - app:1 && rm -r $d`)
 }
 
-// fleet has a service on each machine, on two networks, and one that notes in a volume that it began, and that
-// it was told to end: by SIGINT, as PostgreSQL is. To SIGTERM both are deaf, as a first process
-// is that does not ask for it. When the first ends with status 0, it is to begin anew
-// only after a shutdown.
+// fleet is a compose file with two services. web runs on every machine and joins two networks.
+// counter appends a line to a file in its volume when it starts and when it receives its stop
+// signal, which is SIGINT, as for PostgreSQL. Both ignore SIGTERM, because they run as PID 1
+// without a handler for it.
+//
+// counter exits with status 0 when stopped, so its restart policy does not restart it. It must
+// still start again after the machine was shut down.
 const fleet = `services:
   web:
     image: app:1
@@ -140,7 +143,7 @@ volumes: {data: {}}
 networks: {side: {}}
 `
 
-// deploy signs and pushes a fleet as its operator does, and waits for it.
+// deploy writes the compose file for the given round, signs and pushes it, and waits until it runs.
 func (h *hosts) deploy(round int) {
 	h.t.Helper()
 	h.one.write("root/fleet/deployments/shop/compose.yaml", fmt.Sprintf(fleet, round))
@@ -169,7 +172,7 @@ func (h *hosts) formed() {
 	h.whole()
 }
 
-// operator has root sign with a key of its own.
+// operator gives the root user an SSH key and configures git to sign with it.
 func (m *machine) operator() {
 	m.t.Helper()
 	m.run(`ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/id_ed25519
@@ -177,8 +180,8 @@ func (m *machine) operator() {
 		git config --global gpg.format ssh && git config --global user.signingkey ~/.ssh/id_ed25519.pub`)
 }
 
-// whole waits until everything is healthy, and until what runs on each machine finds what
-// runs on the other by its name, and reaches it, in either network.
+// whole waits until the cluster is healthy, and the containers on each machine can resolve and
+// reach both web replicas, over either network.
 func (h *hosts) whole() {
 	h.t.Helper()
 	h.one.eventually(wholeTime, "everything to be whole", func() (bool, string) {
@@ -194,7 +197,8 @@ func (h *hosts) whole() {
 	}
 }
 
-// starts is how often the counter began, and how often it was told to end, by its volume.
+// starts returns how often the counter service has started and received its stop signal, as
+// recorded in its volume.
 func (h *hosts) starts() (began, ended int) {
 	h.t.Helper()
 	for _, m := range []*machine{h.one, h.two} {
@@ -213,7 +217,7 @@ func (h *hosts) edgeRestarted() {
 	h.whole()
 }
 
-// guarded turns the host's firewall off, and on again while containers run.
+// guarded disables ufw and enables it again while containers run.
 func (h *hosts) guarded() {
 	h.one.run("ufw --force disable")
 	h.whole()
@@ -221,8 +225,9 @@ func (h *hosts) guarded() {
 	h.whole()
 }
 
-// otherFirewall has rules of nftables beside ufw on a machine, as many an /etc/nftables.conf
-// has them: whatever is not named is dropped. Status says what that does to containers.
+// otherFirewall adds default-drop nftables rules next to ufw, like those in a typical
+// /etc/nftables.conf. It checks that status reports their effect on containers, and stops reporting
+// it once they are removed.
 func (h *hosts) otherFirewall() {
 	const chain = "{ type filter hook %s priority 0; policy drop; ct state established,related accept; %s accept; }"
 	h.one.write("root/nft.conf", "table inet mine {\nchain input "+fmt.Sprintf(chain, "input", "iifname { lo, lan0 }")+
@@ -268,7 +273,7 @@ func (h *hosts) powerCut() {
 	h.deploy(3)
 }
 
-// portTaken has another program on both ports of jacod for ten seconds of its start.
+// portTaken starts jacod while another program occupies both of its ports for ten seconds.
 func (h *hosts) portTaken() {
 	h.two.run(`systemctl stop jacod
 		for p in 7000 7080; do timeout 10 nc -l 127.0.0.1 $p >/dev/null & done
@@ -283,7 +288,8 @@ func (h *hosts) portTaken() {
 	}
 }
 
-// noNetwork boots a machine whose cable is out for 20 s, and nothing waits for it.
+// noNetwork boots a machine with its link down for 20 s, and with systemd's wait for the network
+// disabled.
 func (h *hosts) noNetwork() {
 	h.two.run("systemctl mask -q systemd-networkd-wait-online")
 	h.two.powerOff()
@@ -298,7 +304,7 @@ func (h *hosts) noNetwork() {
 	h.whole()
 }
 
-// uninstalled takes the second machine out of the cluster, and JACO off it.
+// uninstalled removes the second machine from the cluster and uninstalls JACO from it.
 func (h *hosts) uninstalled() {
 	t := h.t
 	h.one.write("root/fleet/cluster.yaml", "nodes:\n  node-2: {availability: removed}\n")

@@ -17,30 +17,32 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// machines are the machines of a test, and the network between them.
+// machines holds the state that a test's machines share, including the network between them.
 type machines struct {
 	t        *testing.T
-	prefix   string // of all names, which the suite's runner sweeps up by
+	prefix   string // prefix of all resource names; the suite runner cleans up by it
 	dir      string
 	template string
 	count    int
 }
 
-// machine is one of them. Its network's addresses end with its number.
+// machine is one systemd-nspawn container. The last byte of its address is 10 plus its number.
 type machine struct {
 	*machines
 	name    string
 	number  int
 	address netip.Addr
 	root    string
-	boots   *exec.Cmd // systemd-nspawn, while it is on
+	boots   *exec.Cmd // the systemd-nspawn process; nil while the machine is off
 }
 
 const (
-	// bootTime bounds a boot until systemd says that it is over, and endTime an orderly end.
+	// bootTime is the timeout for systemd to finish booting, and endTime the timeout for a clean
+	// shutdown.
 	bootTime = 2 * time.Minute
 	endTime  = 2 * time.Minute
-	// bridge is the link between the machines, in a network namespace of its own.
+	// bridge is the name of the bridge that connects the machines. It has its own network
+	// namespace.
 	bridge = "br0"
 )
 
@@ -59,7 +61,7 @@ func newMachines(t *testing.T) *machines {
 	return all
 }
 
-// add makes a machine and boots it.
+// add creates a machine and boots it.
 func (all *machines) add() *machine {
 	t := all.t
 	t.Helper()
@@ -70,10 +72,11 @@ func (all *machines) add() *machine {
 	run(t, nil, "cp", "-a", all.template, m.root)
 	m.write("etc/hostname", m.name+"\n")
 	m.write("etc/hosts", "127.0.0.1 localhost\n127.0.1.1 "+m.name+"\n")
-	m.write("etc/resolv.conf", "nameserver 10.77.0.1\n") // nobody is there
+	m.write("etc/resolv.conf", "nameserver 10.77.0.1\n") // no DNS server listens there
 	m.write("etc/machine-id", "")
 	m.write("etc/systemd/network/lan.network", fmt.Sprintf("[Match]\nName=lan0\n[Network]\nAddress=%s/24\nGateway=10.77.0.1\nIPv6AcceptRA=no\n", m.address))
-	// A container that writes to its cgroups finds them read-only.
+	// The cgroup file systems are mounted read-only in the container. Remount them writable before
+	// systemd starts.
 	m.write("sbin/boot", "#!/bin/sh\nfor g in /sys/fs/cgroup /sys/fs/cgroup/*/; do mount -o remount,bind,rw \"${g%/}\" 2>/dev/null; done\nexec /lib/systemd/systemd\n")
 	check(t, os.Chmod(filepath.Join(m.root, "sbin/boot"), 0o755))
 	run(t, nil, "systemctl", "--root="+m.root, "enable", "--quiet", "systemd-networkd")
@@ -103,11 +106,11 @@ func (m *machine) boot() {
 	})
 }
 
-// port is the machine's end of its cable, in the network between all.
+// port returns the name of the bridge's end of the machine's veth pair.
 func (m *machine) port() string { return "port" + strconv.Itoa(m.number) }
 
-// turnOn lets the machine boot. Its network namespace is new, so that nothing of the
-// kernel's state outlives the machine that had it.
+// turnOn starts the machine without waiting for it to boot. Each boot gets a new network namespace,
+// so that no kernel network state survives a reboot.
 func (m *machine) turnOn() {
 	m.t.Helper()
 	ns, lan := m.prefix+"-"+m.name, m.prefix+"-lan"
@@ -117,7 +120,7 @@ func (m *machine) turnOn() {
 	script := `for g in "$@"; do echo $$ >"$g/cgroup.procs"; shift; done
 		exec systemd-nspawn --directory="$ROOT" --machine="$NAME" --register=no --keep-unit --network-namespace-path="/run/netns/$NS" \
 			--capability=all --system-call-filter="@keyring bpf" --bind=/dev/net/tun --console=read-only --resolv-conf=off --link-journal=no /sbin/boot`
-	m.boots = exec.Command("bash", append([]string{"-euc", script, "boot"}, m.groups()...)...) //nolint:gosec // it outlives a step, and cutPower ends it
+	m.boots = exec.Command("bash", append([]string{"-euc", script, "boot"}, m.groups()...)...) //nolint:gosec // the process outlives a subtest; cutPower kills it
 	m.boots.Env = append(os.Environ(), "ROOT="+m.root, "NAME="+m.name, "NS="+ns, "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network")
 	console, err := os.Create(m.root + ".console")
 	check(m.t, err)
@@ -127,7 +130,7 @@ func (m *machine) turnOn() {
 	check(m.t, m.boots.Start())
 }
 
-// groups are cgroups of the machine's own, one in each hierarchy.
+// groups creates a cgroup for the machine in each hierarchy and returns their paths.
 func (m *machine) groups() []string {
 	m.t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -140,7 +143,7 @@ func (m *machine) groups() []string {
 		}
 		group := filepath.Join(fields[4], m.prefix+"-"+m.name)
 		check(m.t, os.MkdirAll(group, 0o755))
-		for _, name := range []string{"cpuset.cpus", "cpuset.mems"} { // version 1 begins with none
+		for _, name := range []string{"cpuset.cpus", "cpuset.mems"} { // empty in a new cgroup v1 group
 			if data, err := os.ReadFile(filepath.Join(fields[4], name)); err == nil {
 				check(m.t, os.WriteFile(filepath.Join(group, name), data, 0))
 			}
@@ -153,15 +156,15 @@ func (m *machine) groups() []string {
 	return groups
 }
 
-// forgetGroups removes them, with those that were made in them.
+// forgetGroups removes the machine's cgroups and their descendants.
 func (m *machine) forgetGroups() {
 	for _, group := range m.groups() {
-		// Inner ones first; one that is busy stays for the runner's sweep.
-		_ = exec.Command("find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", "+").Run() //nolint:gosec // ends by itself
+		// Remove children first. A busy cgroup is left for the suite runner to clean up.
+		_ = exec.Command("find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", "+").Run() //nolint:gosec // short-lived, so it needs no context
 	}
 }
 
-// leader is the machine's first process.
+// leader returns the host PID of the machine's init process.
 func (m *machine) leader() (string, error) {
 	if m.boots == nil {
 		return "", fmt.Errorf("%s is off", m.name)
@@ -175,7 +178,8 @@ func (m *machine) leader() (string, error) {
 	return first, nil
 }
 
-// end waits for a machine that was told to end, and takes its network away.
+// end sends signal to the machine's init process, waits for the machine to exit, and removes its
+// network.
 func (m *machine) end(signal syscall.Signal) {
 	m.t.Helper()
 	first, err := m.leader()
@@ -186,17 +190,17 @@ func (m *machine) end(signal syscall.Signal) {
 	ended := make(chan error, 1)
 	go func() { ended <- m.boots.Wait() }()
 	select {
-	case <-ended: // its status says how it ended, which is known
+	case <-ended: // the exit status only reflects the signal
 	case <-time.After(endTime):
 		m.t.Fatalf("%s does not end", m.name)
 	}
 	m.boots = nil
-	ip(m.t, "-n "+m.prefix+"-lan link del "+m.port()) // a namespace takes its time to go
+	ip(m.t, "-n "+m.prefix+"-lan link del "+m.port()) // the kernel deletes namespaces asynchronously
 	ip(m.t, "netns del "+m.prefix+"-"+m.name)
 }
 
-// powerOff ends the machine in order, cutPower at once.
-func (m *machine) powerOff() { m.t.Helper(); m.end(syscall.Signal(34 + 4)) } // SIGRTMIN+4: systemd(1)
+// powerOff shuts the machine down cleanly. cutPower, below, kills it.
+func (m *machine) powerOff() { m.t.Helper(); m.end(syscall.Signal(34 + 4)) } // SIGRTMIN+4; see systemd(1)
 
 func (m *machine) cutPower() {
 	m.t.Helper()
@@ -205,7 +209,7 @@ func (m *machine) cutPower() {
 	}
 }
 
-// try runs a script as root on the machine, and returns what it printed.
+// try runs a script as root on the machine and returns its combined output.
 func (m *machine) try(script string) (string, error) {
 	first, err := m.leader()
 	if err != nil {
@@ -213,7 +217,7 @@ func (m *machine) try(script string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", "-t", first, "-m", "-u", "-i", "-n", "-p", "-C", "-r", "-w", "env", "-i", //nolint:gosec // the test's own
+	cmd := exec.CommandContext(ctx, "nsenter", "-t", first, "-m", "-u", "-i", "-n", "-p", "-C", "-r", "-w", "env", "-i", //nolint:gosec // the script comes from the test
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "USER=root", "LANG=C.UTF-8", "DEBIAN_FRONTEND=noninteractive",
 		"bash", "-euo", "pipefail", "-c", script)
 	var out bytes.Buffer
@@ -222,7 +226,7 @@ func (m *machine) try(script string) (string, error) {
 	return strings.TrimSpace(out.String()), err
 }
 
-// run is try for what has to succeed.
+// run is like try, but fails the test if the script fails.
 func (m *machine) run(script string) string {
 	m.t.Helper()
 	out, err := m.try(script)
@@ -242,10 +246,10 @@ func ip(t *testing.T, line string) {
 	run(t, nil, "ip", strings.Fields(line)...)
 }
 
-// run runs a program here and returns the last line that it printed.
+// run runs a program on the host and returns the last line of its standard output.
 func run(t *testing.T, env []string, name string, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), name, args...) // cleaning up takes some too
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), name, args...) // cleanup functions also call run
 	var stderr bytes.Buffer
 	cmd.Env, cmd.Stderr = append(os.Environ(), env...), &stderr
 	out, err := cmd.Output()

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// firstRelease is the commit whose fleets and data every later version takes over.
+// firstRelease is the commit of the first release. Every later version must accept its fleet
+// repositories and data.
 const firstRelease = "813dd17"
 
-// TestUpgrade installs the first release as its README says, and then the packages of this
-// one: what runs is not touched.
+// TestUpgrade installs the first release as its README describes, and upgrades it with this
+// checkout's packages. The upgrade must not replace running containers.
 func TestUpgrade(t *testing.T) {
 	old := t.TempDir()
 	run(t, nil, "git", "-C", "../..", "archive", "--output", filepath.Join(old, "release.tar"), firstRelease)
@@ -28,7 +29,7 @@ func TestUpgrade(t *testing.T) {
 	m.operator()
 	for _, command := range without(t, documented(t, old, "README.md", "## Install"), "make build") {
 		if strings.HasPrefix(command, "jaco bootstrap init") {
-			command += " --pool 10.128.0.0/10" // it finds none by itself
+			command += " --pool 10.128.0.0/10" // the first release does not pick a pool automatically
 		}
 		m.run("cd /root/jaco && " + command)
 	}
@@ -59,12 +60,13 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// upgradeTime is for one node, which is on trial for the better part of a minute, or starts
-// four times.
+// upgradeTime is the timeout for upgrading one node. It covers the new version's trial period of
+// almost a minute, or four attempts to start it.
 const upgradeTime = 4 * time.Minute
 
-// TestUpgradeByCommit names a version that runs and one that does not start, and leaves the rest
-// to the node and to systemd.
+// TestUpgradeByCommit sets the version in cluster.yaml, first to one that works and then to one
+// that fails to start. The node and systemd must complete the first upgrade and roll back the
+// second without help.
 func TestUpgradeByCommit(t *testing.T) {
 	packages(t)
 	m := newMachines(t).add()
@@ -85,7 +87,8 @@ func TestUpgradeByCommit(t *testing.T) {
 	m.run("systemd-run -q busybox httpd -f -p 127.0.0.1:8099 -h /srv")
 	const running = "docker ps --no-trunc --format '{{.ID}} {{.Names}}' | sort; systemctl show -p MainPID jacod jacod-edge"
 	before := m.run(running)
-	// runs waits until v98.0.0 does, and status says that reason or none.
+	// runs waits until the node is ready on v98.0.0 and its status contains reason. If reason is
+	// empty, the status must have no reason.
 	runs := func(reason string) {
 		t.Helper()
 		m.eventually(upgradeTime, "v98.0.0 to run", func() (bool, string) {
@@ -119,7 +122,7 @@ func TestUpgradeByCommit(t *testing.T) {
 	runs("jacod v99.0.0 was given up")
 }
 
-// TestTarball installs on a machine without a package manager that fits.
+// TestTarball installs JACO on a machine without a supported package manager.
 func TestTarball(t *testing.T) {
 	packages(t)
 	m := newMachines(t).add()
@@ -128,7 +131,7 @@ func TestTarball(t *testing.T) {
 	if out := m.run("/usr/local/bin/jaco version && jaco bootstrap check -o json >/dev/null && stat -c %G /run/jaco/jaco.sock"); !strings.HasSuffix(out, "\njaco") {
 		t.Errorf("after the tarball:\n%s", out)
 	}
-	// Its data may be anywhere.
+	// The services must also work with a custom data directory.
 	m.write("etc/jaco/jacod.yaml", "data_dir: /srv/jaco\n")
 	m.run("systemctl restart jacod-edge jacod && systemctl is-active jacod jacod-edge && test -e /srv/jaco/lock && test -e /srv/jaco/edge/lock")
 }
