@@ -14,18 +14,18 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "idle-cluster") }
 
-// idleTime is how long nothing may happen.
+// idleTime is how long the idle cluster is observed.
 const idleTime = 60 * time.Second
 
 // Limits for an idle node in a cluster of three nodes and nine replicas. The benchmark idle-cpu
 // allows each process 1 % of a core. This test may share the machine, so it only catches busy loops.
 const (
-	maxCPU    = 5        // percent of a core
-	maxMemory = 80 << 20 // of jacod and the edge together, 25 MiB of it for packets where WireGuard is a part of the edge
+	maxCPU    = 5        // percent of one core
+	maxMemory = 80 << 20 // jacod and the edge together; includes 25 MiB of packet buffers if WireGuard runs inside the edge
 )
 
-// TestIdleCluster lets nothing happen to three nodes: none writes to the log,
-// and none takes more than it may of its machine.
+// TestIdleCluster checks that three idle nodes write no raft entries and stay within the CPU and
+// memory limits.
 func TestIdleCluster(t *testing.T) {
 	c, index := idle(t)
 	before := usages(c)
@@ -49,8 +49,9 @@ func TestIdleCluster(t *testing.T) {
 	}
 }
 
-// BenchmarkIdle measures what each process takes, in percent of a core: of the leader, and
-// of the busier of its followers. The busiest of all is what the budget is for.
+// BenchmarkIdle reports the CPU usage of jacod and the edge, in percent of one core, on the leader
+// and on the busier follower. The metric %process is the maximum of these, and the budget applies
+// to it.
 func BenchmarkIdle(b *testing.B) {
 	c, _ := idle(b)
 	shares := map[string]float64{}
@@ -78,8 +79,8 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-// idle returns three nodes with nine replicas and nothing to do, and the index
-// of their last entry.
+// idle returns an idle cluster with three nodes and nine replicas, and the index of its last raft
+// entry.
 func idle(t rig.TB) (*stage.Cluster, uint64) {
 	t.Helper()
 	c := stage.NewCluster(t, stage.ClusterConfig{Settings: map[string]any{"log": map[string]string{"format": "text", "level": "info"}}})
@@ -89,19 +90,19 @@ func idle(t rig.TB) (*stage.Cluster, uint64) {
 	return c, c.Quiet(30 * time.Second)
 }
 
-// node is what a node's two processes have taken.
+// node is the resource usage of a node's two processes.
 type node struct{ jacod, edge usage }
 
-// since is what each took of a core since then, in percent.
+// since returns each process's CPU usage since before, in percent of one core.
 func (n node) since(before node, elapsed time.Duration) (jacod, edge float64) {
 	share := func(now, then usage) float64 { return 100 * (now.cpu - then.cpu).Seconds() / elapsed.Seconds() }
 	return share(n.jacod, before.jacod), share(n.edge, before.edge)
 }
 
-// memory is what both hold.
+// memory returns the combined memory usage of both processes, in bytes.
 func (n node) memory() int64 { return n.jacod.memory + n.edge.memory }
 
-// usages is what the processes of each node have taken so far.
+// usages returns the current resource usage of each node, by node name.
 func usages(c *stage.Cluster) map[string]node {
 	taken := map[string]node{}
 	for _, m := range c.Members() {
@@ -114,24 +115,24 @@ func usages(c *stage.Cluster) map[string]node {
 	return taken
 }
 
-// usage is what a process has taken so far, and hold now.
+// usage is a process's total CPU time and current memory usage.
 type usage struct {
 	cpu time.Duration
-	// memory is without their program, which the kernel reads from its file again when it
-	// needs the room for something else.
+	// memory is in bytes. It excludes file-backed pages, such as the executable, because the kernel
+	// can evict them.
 	memory int64
 }
 
-// tick is the unit of times in /proc/PID/stat: the kernel shows 100 a second to
-// every process, whatever it counts in.
+// tick is the unit of the times in /proc/PID/stat. The kernel reports 100 ticks per second
+// regardless of its internal timer frequency.
 const tick = 10 * time.Millisecond
 
 func usageOf(t rig.TB, pid int) usage {
 	t.Helper()
 	stat := string(rig.Must[[]byte](t)(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))))
-	// The second field is the name in parentheses, which may hold anything.
+	// The second field is the command name in parentheses, which can contain any character.
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	number := func(field int) int64 { // as proc(5) counts them
+	number := func(field int) int64 { // field is numbered as in proc(5)
 		return rig.Must[int64](t)(strconv.ParseInt(fields[field-3], 10, 64))
 	}
 	status := string(rig.Must[[]byte](t)(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))))

@@ -1,3 +1,3 @@
-// Package idlecluster is the suite of what three nodes take of their machines
-// with nothing to do. It measures, and wants a machine that does nothing else.
+// Package idlecluster measures the CPU and memory usage of an idle three-node cluster. For accurate
+// numbers, run it on an otherwise idle machine.
 package idlecluster
