@@ -1,3 +1,3 @@
-// Package idle is the suite of guarantee G8: with nothing to do, nothing is
-// written and the engine is asked only what its events do not tell.
+// Package idle tests guarantee G8: an idle node writes no raft entries, and polls the engine only
+// for information that engine events do not provide.
 package idle

@@ -15,18 +15,18 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "idle") }
 
-// idleTime is how long nothing may happen.
+// idleTime is how long the idle node is observed.
 const idleTime = 60 * time.Second
 
-// rounds are all that an idle node asks its engine: what no event tells of. Each has that many
-// requests, and is due that often.
+// rounds lists the only engine requests that an idle node may send. They poll for information that
+// no event provides. Each entry gives the number of requests per poll and the poll interval.
 var rounds = map[string]struct {
 	requests int
 	every    time.Duration
 }{
 	"GET /containers/{id}/stats": {9, time.Minute}, // for jaco status usage
-	"GET /info":                  {1, time.Minute}, // which disk may be full
-	// The container from within which the node's one network is tried.
+	"GET /info":                  {1, time.Minute}, // to find the disk whose free space is checked
+	// These two find the container from which the node probes its only network.
 	"GET /containers/json":      {1, 30 * time.Second},
 	"GET /containers/{id}/json": {1, 30 * time.Second},
 }
@@ -42,7 +42,7 @@ func TestIdle(t *testing.T) {
 		t.Fatalf("the proxy does not see what jacod asks: %v", counts)
 	}
 	checked(t, s)
-	// Reports are coalesced: let the last one be written.
+	// Reports are coalesced, so wait until the last one is written.
 	index := quiet(t, s)
 
 	began := time.Now()
@@ -52,7 +52,7 @@ func TestIdle(t *testing.T) {
 		t.Errorf("%d raft entries in %s of idleness, want none:\n%s", after-index, idleTime, s.Jaco("audit", "--since", "70s", "-o", "wide"))
 	}
 	counts, watched := proxy.Counts(), time.Since(began)
-	delete(counts, "GET /events") // the stream, should it have to be opened again
+	delete(counts, "GET /events") // the event stream may have to reconnect
 	for request, n := range counts {
 		most := 0
 		if round, ok := rounds[request]; ok {
@@ -64,8 +64,8 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// checked waits until the engine has run every container's healthcheck: the first
-// answer is news, which jacod looks at.
+// checked waits until the engine reports every container as healthy. A container's first
+// healthcheck result causes an event, which makes jacod inspect the container.
 func checked(t *testing.T, s *stage.Stage) {
 	t.Helper()
 	rig.Eventually(t, 30*time.Second, "the engine to have checked all containers", func(ctx context.Context) (bool, string) {
@@ -82,8 +82,7 @@ func checked(t *testing.T, s *stage.Stage) {
 	})
 }
 
-// quiet waits until the log has not grown for two seconds, and returns its
-// index.
+// quiet waits until the raft log has not grown for two seconds, and returns its last index.
 func quiet(t *testing.T, s *stage.Stage) uint64 {
 	t.Helper()
 	var index uint64
