@@ -18,14 +18,15 @@ import (
 
 //rig:program live ./examples/live
 
-// The ports of pebble and its DNS server in the LAN; each has the one after it too.
+// The LAN ports of Pebble, the ACME test server, and of its DNS server. Each also uses the next
+// higher port.
 const (
 	pebblePort = 14000
 	pebbleDNS  = 8053
 )
 
-// TestBrowser deploys the example as it is there to be copied, and has a browser open
-// it that trusts pebble's root.
+// TestBrowser deploys the example in examples/ingress and opens it in a browser that trusts
+// Pebble's root certificate.
 func TestBrowser(t *testing.T) {
 	stage.Full(t)
 	const domain = "live.example.com"
@@ -69,7 +70,7 @@ func TestBrowser(t *testing.T) {
 	keep(t, "live.png", rig.Must[[]byte](t)(page.Screenshot(ctx)))
 }
 
-// keep writes an artefact to the folder for them, which git ignores.
+// keep writes a test artifact to the repository's tmp directory, which git ignores.
 func keep(t *testing.T, name string, data []byte) {
 	t.Helper()
 	path := filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "tmp", name)
@@ -82,7 +83,8 @@ func keep(t *testing.T, name string, data []byte) {
 	t.Logf("screenshot: %s", path)
 }
 
-// startPebble runs an authority in the LAN for which one domain leads to one address.
+// startPebble starts an ACME CA in the LAN, with a DNS server that resolves domain to the given
+// address.
 func startPebble(t *testing.T, lan *rig.LAN, domain string, to netip.Addr) *pebble.CA {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleTime)

@@ -16,10 +16,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// requestTime bounds one request.
+// requestTime is the timeout for one request.
 const requestTime = 10 * time.Second
 
-// client is somebody in the LAN who reaches one ingress node by any name.
+// client is an HTTP client in the LAN that sends every request to one ingress node, whatever the
+// URL's host.
 type client struct {
 	*http.Client
 	node string
@@ -30,8 +31,8 @@ func (f *trial) dial(ctx context.Context, m stage.Member, port string) (net.Conn
 	return f.Rig.LAN.NetNS.DialContext(ctx, "tcp", net.JoinHostPort(m.Node.Address.String(), port))
 }
 
-// clientOf connects to a node wherever the name in a URL is said to be. Without
-// TLS settings it trusts what the system does.
+// clientOf returns a client that connects to m without resolving host names. If settings is nil,
+// the client trusts the system's root certificates.
 func (f *trial) clientOf(m stage.Member, settings *tls.Config) client {
 	return client{node: m.Name(), Client: &http.Client{
 		Timeout: requestTime,
@@ -49,16 +50,16 @@ func (f *trial) clientOf(m stage.Member, settings *tls.Config) client {
 	}}
 }
 
-// answer is what a request got.
+// answer is an HTTP response whose body has been read.
 type answer struct {
 	*http.Response
 	body string
 }
 
-// replica is the container that answered, by its host name.
+// replica returns the host name of the container that served the request.
 func (a answer) replica() string { return a.Header.Get("Replica") }
 
-// get asks for a URL.
+// get sends a GET request for url.
 func (c client) get(ctx context.Context, url string) (answer, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -76,8 +77,8 @@ func (c client) do(request *http.Request) (answer, error) {
 	return answer{response, string(body)}, errors.Join(err, response.Body.Close())
 }
 
-// answered waits until every node answers a URL with 200, and returns the
-// containers that did.
+// answered waits until every node responds to url with status 200. It returns the host name of the
+// serving container, by node name.
 func (f *trial) answered(url string, settings *tls.Config) map[string]string {
 	f.t.Helper()
 	replicas := map[string]string{}
@@ -87,7 +88,7 @@ func (f *trial) answered(url string, settings *tls.Config) map[string]string {
 	return replicas
 }
 
-// answers waits until a node answers a URL with a status.
+// answers waits until m responds to url with the given status, and returns the response.
 func (f *trial) answers(m stage.Member, url string, settings *tls.Config, status int) (a answer) {
 	f.t.Helper()
 	c := f.clientOf(m, settings)
@@ -101,7 +102,7 @@ func (f *trial) answers(m stage.Member, url string, settings *tls.Config, status
 	return a
 }
 
-// echo sends a text by the TCP route and returns what came back.
+// echo sends text through m's TCP route and returns the reply.
 func (f *trial) echo(m stage.Member, text string) (string, error) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), requestTime)
 	defer cancel()
@@ -124,7 +125,7 @@ func (f *trial) echo(m stage.Member, text string) (string, error) {
 	return string(back), nil
 }
 
-// trouble is what a node's edge has logged as such.
+// trouble returns the warnings and errors that m's edge has logged.
 func (f *trial) trouble(m stage.Member) string {
 	log, err := os.ReadFile(filepath.Join(m.Node.Dir, "jacod.log"))
 	if err != nil {

@@ -1,4 +1,3 @@
-// Package ingress is the suite of routes: what a signed commit declares is
-// answered on every ingress node, wherever the replicas run and whatever they were
-// asked.
+// Package ingress tests routes. Every ingress node must serve the routes that a signed commit
+// declares, wherever the replicas run, and must keep serving them after malformed requests.
 package ingress

@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// askEvery is how often each node is asked for a replica that is not healthy.
+	// askEvery is the interval between requests to a node while waiting for it to stop using an
+	// unhealthy replica.
 	askEvery = time.Millisecond
-	// silence is how many requests in a row others answer when a replica gets none:
-	// they take turns, and there are three.
+	// silence is the number of consecutive responses from other replicas after which a replica
+	// counts as out of rotation. Requests go round-robin to three replicas.
 	silence = 30
 )
 
-// unhealthy holds how long nodes send requests to a replica that is not healthy
-// against the limits.
+// unhealthy checks that every node stops sending requests to an unhealthy replica within the time
+// limits.
 func unhealthy(f *trial) {
 	f.HoldsHealth(f.t, "shop", "web", func(sick *stage.Endpoint) map[string]stage.LastUse {
 		uses := map[string]stage.LastUse{}
@@ -32,9 +33,8 @@ func unhealthy(f *trial) {
 	}, f.back)
 }
 
-// lastAnswer asks a node until a replica answers no more, and returns when the last
-// request began that it answered; where it answered none, because it was gone before the
-// first, when that began.
+// lastAnswer sends requests through c until the replica sick no longer serves any. It returns the
+// start time of the last request that sick served, or of the first request if sick served none.
 func lastAnswer(ctx context.Context, c client, sick *stage.Endpoint) (time.Time, error) {
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
@@ -61,8 +61,8 @@ func lastAnswer(ctx context.Context, c client, sick *stage.Endpoint) (time.Time,
 	return last, nil
 }
 
-// back makes a replica well again, or has the scheduler replace it, and waits until
-// every node sends requests to all three.
+// back makes sick healthy again, or lets the scheduler replace it, and waits until every node sends
+// requests to all three replicas.
 func (f *trial) back(sick *stage.Endpoint) {
 	f.t.Helper()
 	f.Recover(sick)
@@ -83,7 +83,7 @@ func (f *trial) back(sick *stage.Endpoint) {
 	}
 }
 
-// maintenance wants an answer that says why there is none.
+// maintenance checks that a route without a healthy replica responds with an explanation.
 func maintenance(f *trial) {
 	one := stage.PeersOf(f.Endpoints(), "shop", "one")[0]
 	for _, m := range f.Members() {
@@ -97,7 +97,8 @@ func maintenance(f *trial) {
 	f.answered("http://one.example.com/", nil)
 }
 
-// unserved wants a node to say why a service does not answer, and when to come back.
+// unserved checks that m responds for service with status 503, a Retry-After header, and a body
+// that names the service and contains why.
 func (f *trial) unserved(m stage.Member, service, why string) {
 	f.t.Helper()
 	a := f.answers(m, "http://"+service+".example.com/", nil, http.StatusServiceUnavailable)

@@ -19,20 +19,23 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "ingress") }
 
 const (
-	// nodes are one more than vote, and more than any service has replicas.
+	// nodes exceeds both the number of voters and the replica count of any service.
 	nodes      = 4
 	settleTime = 60 * time.Second
-	// serveTime is how long a route may take until it is served everywhere.
+	// serveTime is how long it may take until every node serves a route.
 	serveTime = 10 * time.Second
-	// checkEvery is the time between two healthchecks.
+	// checkEvery is the healthcheck interval.
 	checkEvery = time.Second
-	// routesFile is where the routes are.
+	// routesFile is the path of the file that declares the routes.
 	routesFile = "deployments/shop/jaco.yaml"
 )
 
-// compose has a service of one replica, which only its own node has a network for;
-// one with a replica on each node and two networks; one on a network that has no way
-// out; and one that nobody runs.
+// compose returns a compose file with four services:
+//
+//   - one has a single replica, so its network exists on only one node.
+//   - web has three replicas and two networks.
+//   - vault is on an internal network.
+//   - nobody has no replicas.
 func compose() string {
 	text := stage.PeerCompose(
 		stage.Peers{Name: "one", Replicas: 1, Networks: []string{"alone"}, Check: checkEvery},
@@ -52,14 +55,14 @@ const routes = `routes:
   - {listen: 7007/tcp, service: one, port: 7007}
 `
 
-// trial is the cluster that is asked.
+// trial is the cluster under test, with the current test or subtest.
 type trial struct {
 	*stage.Cluster
 	t           *testing.T
-	certificate *identity // that own.example.com has
+	certificate *identity // the current certificate of own.example.com
 }
 
-// TestRoutes asks every node for every route, in one cluster.
+// TestRoutes requests every route from every node. The subtests share one cluster.
 func TestRoutes(t *testing.T) {
 	f := &trial{t: t, certificate: new(identity)}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{
@@ -98,7 +101,8 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-// elsewhere asks for services whose networks the asked node may not have.
+// elsewhere checks that every node serves the HTTP and TCP routes, even if the service's network
+// does not exist on that node.
 func elsewhere(f *trial) {
 	for _, service := range []string{"one", "vault", "web"} {
 		for node, replica := range f.answered("http://"+service+".example.com/", nil) {
@@ -114,7 +118,7 @@ func elsewhere(f *trial) {
 	}
 }
 
-// runs reports whether a host name is that of a service's container.
+// runs reports whether host is the host name of one of service's containers.
 func (f *trial) runs(service, host string) bool {
 	f.t.Helper()
 	for _, e := range stage.PeersOf(f.Endpoints(), "shop", service) {
@@ -125,8 +129,8 @@ func (f *trial) runs(service, host string) bool {
 	return false
 }
 
-// internal wants a certificate for a name that the world does not know, which those
-// accept who trust the authority that status tells of.
+// internal checks that a route with `tls: internal` serves a certificate that verifies against the
+// root certificate in status.
 func internal(f *trial) {
 	roots := x509.NewCertPool()
 	f.Eventually(serveTime, "the root of the cluster's own authority", func(status *cluster.Status) (bool, string) {
@@ -136,7 +140,8 @@ func internal(f *trial) {
 	f.answered("https://secure.example.com/", &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12})
 }
 
-// said wants every node to say the same of the routes: all are ready but one.
+// said checks that status reports the ingress as ready on every node, and every route as ready
+// except the one without replicas.
 func said(f *trial) {
 	f.Eventually(serveTime, "routes that are ready", func(status *cluster.Status) (bool, string) {
 		for _, r := range status.Routes {

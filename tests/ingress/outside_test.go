@@ -23,13 +23,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// authority is where certificates would be ordered. It counts who comes.
+// authority is a fake ACME CA that only counts incoming connections.
 type authority struct {
 	url  string
 	came atomic.Int64
 }
 
-// watchAuthority listens in the LAN until the test ends.
+// watchAuthority starts a fake CA in the LAN, which runs until the test ends.
 func (f *trial) watchAuthority() *authority {
 	f.t.Helper()
 	listener := rig.Must[net.Listener](f.t)(f.Rig.LAN.NetNS.Listen(f.t.Context(), "tcp", f.Rig.LAN.Address.String()+":0"))
@@ -39,16 +39,16 @@ func (f *trial) watchAuthority() *authority {
 		for {
 			conn, err := listener.Accept()
 			if err != nil {
-				return // closed
+				return // the listener was closed
 			}
 			a.came.Add(1)
-			_ = conn.Close() // whoever came sees it fail
+			_ = conn.Close() // the client's request fails
 		}
 	}()
 	return a
 }
 
-// observed wants each node's requests in its metrics and in its log.
+// observed checks that requests appear in each node's metrics and access log.
 func observed(f *trial) {
 	f.answered("http://web.example.com/seen", nil)
 	figure := regexp.MustCompile(`(?m)^jaco_route_requests_total\{code="200",deployment="shop",domain="web\.example\.com",path="/",service="web"\} [1-9]`)
@@ -73,7 +73,7 @@ func observed(f *trial) {
 	}
 }
 
-// grep are the lines of a text that hold a part.
+// grep returns the lines of text that contain part.
 func grep(text, part string) string {
 	var found strings.Builder
 	for line := range strings.Lines(text) {
@@ -84,15 +84,15 @@ func grep(text, part string) string {
 	return found.String()
 }
 
-// misfits sends each node what is no request, or what parsers could read in two ways,
-// and wants its edge to be the same process afterwards.
+// misfits sends malformed and ambiguous requests to each node. It checks that they are rejected and
+// that the edge does not restart.
 func misfits(f *trial) {
 	const head = "POST / HTTP/1.1\r\nHost: web.example.com\r\nConnection: close\r\n"
 	for _, m := range f.Members() {
 		before := rig.Must[int](f.t)(m.EdgePID())
 		for _, test := range []struct {
 			name, port, sent string
-			status           int // 0: none, or 431 before all is sent
+			status           int // 0 accepts no response, or a 431 before the request is fully sent
 		}{
 			{"two lengths", "80", head + "Content-Length: 0\r\nContent-Length: 5\r\n\r\nGET /", 400},
 			{"an unknown coding", "80", head + "Transfer-Encoding: xchunked\r\n\r\n0\r\n\r\n", 501},
@@ -113,8 +113,8 @@ func misfits(f *trial) {
 	f.answered("http://web.example.com/", nil)
 }
 
-// raw sends bytes and returns the status of the answer, 0 for a connection that ended
-// without one.
+// raw sends raw bytes to a port of m and returns the HTTP status of the response, or 0 if the
+// connection closed without one.
 func (f *trial) raw(m stage.Member, port, sent string) (int, error) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), requestTime)
 	defer cancel()
@@ -127,7 +127,7 @@ func (f *trial) raw(m stage.Member, port, sent string) (int, error) {
 	if err := conn.SetDeadline(deadline); err != nil {
 		return 0, err
 	}
-	_, _ = io.WriteString(conn, sent) // the node may hang up in the middle of it
+	_, _ = io.WriteString(conn, sent) // the node may close the connection during the write
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if ctx.Err() != nil {
 		return 0, fmt.Errorf("neither answered nor ended: %w", ctx.Err())
@@ -138,8 +138,8 @@ func (f *trial) raw(m stage.Member, port, sent string) (int, error) {
 	return response.StatusCode, response.Body.Close()
 }
 
-// strangers asks for names that no route has, by TLS and without: they are refused, and
-// nobody goes to the authority for them.
+// strangers requests host names that have no route, over HTTP and TLS. The nodes must reject them
+// without contacting the CA.
 func strangers(f *trial, a *authority) {
 	for _, m := range f.Members() {
 		f.answers(m, "http://unknown.example.com/", nil, http.StatusNotFound)
@@ -161,19 +161,19 @@ func strangers(f *trial, a *authority) {
 	f.answered("https://secure.example.com/", &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12})
 }
 
-// wrongRoutes are routes that are refused, with what is said of each.
+// wrongRoutes is the golden file that lists invalid routes and their error messages.
 const wrongRoutes = "desired/testdata/routes-wrong.golden"
 
-// wrong pushes 40 wrong routes: each is named with its file and line, and what was
-// served before goes on.
+// wrong pushes 40 invalid routes. Status must report each with its file and line, and the previous
+// routes must still be served.
 func wrong(f *trial) {
 	root := rig.Must[string](f.t)(rig.ModuleRoot())
 	known := string(rig.Must[[]byte](f.t)(os.ReadFile(filepath.Join(root, wrongRoutes))))
 	text, count := "routes:\n", 0
 	for line := range strings.Lines(known) {
-		// Those of one line that are wrong by themselves, whatever stands beside them.
+		// Pick single-line routes that are invalid regardless of the other routes.
 		for _, wrong := range []string{"- {domain: a.example.com, path: ", "- {domain: a.example.com, timeout: ", "- {domain: \"", "- {listen: "} {
-			if strings.HasPrefix(line, wrong) && !strings.Contains(line, "6432/tcp") { // a port that a service has there
+			if strings.HasPrefix(line, wrong) && !strings.Contains(line, "6432/tcp") { // only conflicts with a service in the golden file's test
 				text, count = text+"  "+line, count+1
 			}
 		}
@@ -204,8 +204,9 @@ func wrong(f *trial) {
 	f.Settle(settleTime)
 }
 
-// webhook has the git host deliver to the cluster's name, by a balancer that ends TLS: the
-// authority is asked for a certificate, and gives none.
+// webhook sends webhook deliveries to the cluster's webhook domain, as a load balancer that
+// terminates TLS would. The cluster must also request a certificate for the domain, which the fake
+// CA never issues.
 func webhook(f *trial, a *authority) {
 	f.Deploy(map[string]string{"cluster.yaml": fmt.Sprintf(
 		"ingress: {acme: {ca: %q, staging_first: false}, webhook_domain: hook.example.com, trusted_proxies: [%s/32]}\n", a.url, f.Rig.LAN.Address)})
@@ -242,7 +243,8 @@ func webhook(f *trial, a *authority) {
 	}, f)
 }
 
-// alone kills jacod and then the edge: the new edge serves from what it kept.
+// alone kills jacod and the edge on one node, and restarts only the edge. The edge must serve
+// routes from its saved state.
 func alone(f *trial) {
 	m := f.Members()[2]
 	f.Kill(m)

@@ -21,7 +21,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// identity is a certificate of the user's own, which signed itself, with its key.
+// identity is a user-supplied, self-signed certificate and its key, both in PEM.
 type identity struct{ certificate, key []byte }
 
 func newIdentity(f *trial, names ...string) identity {
@@ -38,15 +38,16 @@ func newIdentity(f *trial, names ...string) identity {
 	}
 }
 
-// trust is a client that trusts this certificate and no other.
+// trust returns a client TLS configuration that trusts only this certificate.
 func (i identity) trust() *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(i.certificate)
 	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 }
 
-// own deploys a route with a certificate from an encrypted file, to nodes of which one
-// runs the deployment and one does not vote, replaces it, and looks for its key in what they keep.
+// own deploys a route whose certificate comes from an encrypted file, and then replaces the
+// certificate. Every node must serve it, including the worker and the nodes that do not run the
+// deployment. No node may store either private key in plaintext.
 func own(f *trial) {
 	const file, secret, route = "deployments/lone/jaco.yaml", "deployments/lone/own.sops.json", "  - {domain: %s.example.com, tls: own-tls, service: web, port: 8080}\n"
 	first := newIdentity(f, "own.example.com")
@@ -71,25 +72,25 @@ func own(f *trial) {
 	}
 }
 
-// sealed is an identity as the deployment has it in the repository.
+// sealed returns i as an encrypted secret file for the deployment "lone".
 func (f *trial) sealed(i identity) string {
 	f.t.Helper()
 	recipient := f.Any().Jaco("status", "recipient", "lone")
 	return stage.SecretFile(f.t, recipient, map[string]string{"certificate": string(i.certificate), "key": string(i.key)})
 }
 
-// notInClear wants no file below a directory to hold one of the keys. A line of PEM
-// is looked for, as the ends of lines may be written in another way.
+// notInClear fails the test if a file below directory contains the private key of one of the
+// identities. It searches for a single PEM line, because line breaks may be encoded differently.
 func (f *trial) notInClear(directory string, identities ...identity) {
 	f.t.Helper()
 	files := 0
 	f.Check(filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
-			return nil // it went away meanwhile, or holds nothing
+			return nil // deleted during the walk, or not a regular file
 		}
 		data, err := os.ReadFile(path)
 		if err != nil {
-			return nil // likewise
+			return nil // deleted during the walk
 		}
 		files++
 		for _, i := range identities {
