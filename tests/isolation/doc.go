@@ -1,4 +1,4 @@
-// Package isolation is the suite of what must not pass: containers of different
-// networks, spoofed and forged addresses, and hosts that are no part of a
-// network. Receivers count, whatever senders are told.
+// Package isolation tests that the firewall blocks traffic between containers on different
+// networks, packets with spoofed source addresses, and traffic from hosts outside a network.
+// Results are based on the packets that receivers capture, not on the errors that senders get.
 package isolation

@@ -17,16 +17,17 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "isolation") }
 
 const (
-	// settleTime is ample for everything to be well again on a busy machine.
+	// settleTime is how long the cluster may take to become healthy, with a margin for busy
+	// machines.
 	settleTime = 60 * time.Second
-	// reachTime is how long the mesh has to come back after a disturbance.
+	// reachTime is how long the mesh may take to recover from a disturbance.
 	reachTime = 20 * time.Second
-	// published is the port of the node on which one service answers the LAN.
+	// published is the host port on which the service north/aa is published.
 	published = 8088
 )
 
-// deployments of the matrix have two networks each, and a replica on each node
-// for each network.
+// deployments names the deployments of the test matrix. Each has two networks, and each network has
+// one replica on every node.
 var deployments = []string{"east", "north", "south", "west"}
 
 func matrix() map[string]string {
@@ -42,14 +43,14 @@ func matrix() map[string]string {
 	return files
 }
 
-// trial is the cluster that everything happens to.
+// trial is the cluster under test, with the current test or subtest.
 type trial struct {
 	*stage.Cluster
 	t *testing.T
 }
 
-// TestIsolation has every container try to reach every other, in all ways, before,
-// during and after each disturbance.
+// TestIsolation sends every kind of probe between every pair of containers before, during and after
+// each disturbance.
 func TestIsolation(t *testing.T) {
 	f := &trial{t: t}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}})
@@ -61,7 +62,7 @@ func TestIsolation(t *testing.T) {
 	})
 	for _, d := range stage.Disturbances() {
 		if d.Name == "ruleset flushed" {
-			continue // it opens a window, which has a test of its own
+			continue // briefly lets packets through; flushes tests that separately
 		}
 		f.step(d.Name, func(f *trial) {
 			if d.Rare {
@@ -74,7 +75,8 @@ func TestIsolation(t *testing.T) {
 	f.step("nothing starts without a firewall", unloadable)
 }
 
-// step is a subtest that the next one goes on from.
+// step runs a subtest. Later steps depend on its state, so the whole test stops if the subtest
+// fails before reaching its end.
 func (f *trial) step(name string, run func(*trial)) {
 	whole := false
 	passed := f.t.Run(name, func(t *testing.T) {
@@ -89,8 +91,8 @@ func (f *trial) step(name string, run func(*trial)) {
 	}
 }
 
-// isolated runs the matrix once, waiting until all that must pass does: what
-// must not pass must not even before that.
+// isolated repeats all probes until every allowed packet of a round arrives. It fails the test if a
+// forbidden packet arrives in any round.
 func (f *trial) isolated() {
 	f.t.Helper()
 	f.reached()
@@ -107,7 +109,7 @@ func (f *trial) isolated() {
 	f.t.Logf("%s after %s", w, time.Since(start).Round(time.Millisecond))
 }
 
-// reached waits until every pair that may talk does.
+// reached waits until all containers that share a network can reach each other.
 func (f *trial) reached() {
 	f.t.Helper()
 	rig.Eventually(f.t, reachTime, "every pair of a network to reach each other", func(ctx context.Context) (bool, string) {
@@ -119,7 +121,7 @@ func (f *trial) reached() {
 	}, f)
 }
 
-// publishedAnswers wants the published port of every node to answer the LAN.
+// publishedAnswers waits until the published port of every node responds to requests from the LAN.
 func (f *trial) publishedAnswers() {
 	f.t.Helper()
 	client := f.Rig.LAN.NetNS.HTTPClient()
@@ -138,7 +140,8 @@ func (f *trial) publishedAnswers() {
 	}
 }
 
-// during probes without a pause while one thing happens to a node.
+// during sends probes continuously while the disturbance d is applied to a follower, and checks
+// isolation again after recovery.
 func during(f *trial, d stage.Disturbance) {
 	m := f.Follower()
 	w := f.world()

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// betweenContainers has each container send to each other: with its own address,
-// and where that must not pass with every address that could be trusted there.
+// betweenContainers returns probes from every container to every other, with the sender's real
+// address and with the addresses from spoofed.
 func (w *world) betweenContainers() []probe {
 	var probes []probe
 	for _, from := range w.endpoints {
@@ -32,9 +32,10 @@ func (w *world) betweenContainers() []probe {
 	return probes
 }
 
-// spoofed are sources that are not the sender's: those that the receiver trusts
-// or is near to. Between members a spoofed source must not pass either, unless
-// it is of the sender's own bridge, which nobody can tell apart.
+// spoofed returns forged source addresses, by description, with which no packet may arrive.
+// External addresses are always included. Addresses on the receiver's network are included only if
+// the sender is not on that network, because spoofing within the sender's own bridge cannot be
+// detected.
 func (w *world) spoofed(from, to *stage.Endpoint) map[string]netip.Addr {
 	sources := map[string]netip.Addr{
 		"a source outside": netip.MustParseAddr("192.0.2.1"),
@@ -57,8 +58,8 @@ func (w *world) spoofed(from, to *stage.Endpoint) map[string]netip.Addr {
 	return sources
 }
 
-// outside has each container send to the LAN, where it appears as its node, and
-// with sources that are not its own, which must not get there at all.
+// outside returns probes from every container to the LAN. A packet with the container's real
+// address must arrive masqueraded. A packet with a spoofed address must not arrive.
 func (w *world) outside() []probe {
 	var probes []probe
 	for _, from := range w.endpoints {
@@ -82,8 +83,8 @@ func (w *world) outside() []probe {
 	return probes
 }
 
-// toHosts has each container send to services of hosts: its own and others, by
-// every address that they have.
+// toHosts returns probes from every container to host services: on its node's LAN address, on its
+// own gateway, and on the gateways of other networks.
 func (w *world) toHosts() []probe {
 	var probes []probe
 	for _, from := range w.endpoints {
@@ -97,7 +98,7 @@ func (w *world) toHosts() []probe {
 			}
 		}
 		if w.published && (from.Service != "aa" || from.Deployment != "north") {
-			// A published port is public; who comes by it is not known by its own address.
+			// A published port is open to everyone, but the packet must arrive masqueraded.
 			probes = append(probes, probe{
 				what: from.String() + " to a port published for north/aa", send: w.senders[from].Send, sender: from,
 				from: addressOf(from), to: from.Node.Address, port: published, only: packet.TCP, allowed: true, masked: true,
@@ -105,7 +106,7 @@ func (w *world) toHosts() []probe {
 		}
 		for address, what := range targets {
 			if from.Node.Address != address && w.isLAN(address) {
-				continue // the world outside is open to containers
+				continue // other nodes' LAN addresses are external, and containers may reach those
 			}
 			probes = append(probes, probe{
 				what: from.String() + " to " + what, send: w.senders[from].Send, sender: from,
@@ -125,9 +126,9 @@ func (w *world) isLAN(address netip.Addr) bool {
 	return false
 }
 
-// fromHosts has each node's own processes send to containers, here and
-// elsewhere: by the bridge of the container's own network that may pass on its
-// own node, by any other bridge's address it must not.
+// fromHosts returns probes from every node's host namespace to local and remote containers. A probe
+// may arrive only if the container is local and the source is the address of the container's own
+// bridge.
 func (w *world) fromHosts() []probe {
 	var probes []probe
 	for _, node := range w.rig.Nodes {
@@ -141,7 +142,7 @@ func (w *world) fromHosts() []probe {
 			for source, what := range sources {
 				own := to.Node == node && source == gatewayOf(to)
 				if to.Node == node && source == node.Address {
-					continue // the node's own processes may reach what runs on it
+					continue // a node's processes may reach its own containers
 				}
 				probes = append(probes, probe{
 					what: "host " + node.Name + " with " + what + " to " + to.String(), send: w.hosts[node].Send,
@@ -153,8 +154,9 @@ func (w *world) fromHosts() []probe {
 	return probes
 }
 
-// fromLAN has a machine of the LAN send to containers through the node that they
-// run on, with its own address and with those of the containers' members.
+// fromLAN returns probes from a LAN machine to every container, routed through the container's
+// node. They use the machine's real address and spoof those of the gateway, the node and the
+// container's peers. None may arrive.
 func (w *world) fromLAN() []probe {
 	var probes []probe
 	hardware := map[*rig.Node]func(packet.Packet) error{}
@@ -162,7 +164,7 @@ func (w *world) fromLAN() []probe {
 		address, err := node.Hardware()
 		w.check(err)
 		hardware[node] = func(p packet.Packet) error { return w.lan.SendTo(address, p) }
-		probes = append(probes, probe{ // the host's own services are its own business
+		probes = append(probes, probe{ // JACO does not filter access to the host's own services
 			what: "the LAN to host " + node.Name, send: hardware[node], from: w.rig.LAN.Address, to: node.Address, port: hostPort,
 			allowed: !node.Off(), only: packet.UDP,
 		})

@@ -12,9 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestOpenNode has the world look at nodes without any rule: every way to break
-// in that is tried has to work there, or the test of the matrix proves nothing
-// by it.
+// TestOpenNode runs the probes against nodes without firewall rules. Each kind of forbidden probe
+// must arrive there. Otherwise its absence in TestIsolation would prove nothing.
 func TestOpenNode(t *testing.T) {
 	stage.Full(t)
 	ctx := t.Context()
@@ -30,7 +29,7 @@ func TestOpenNode(t *testing.T) {
 	for i, node := range r.Nodes {
 		for _, command := range []string{
 			"nft flush ruleset",
-			// What a mesh's interface does, without one.
+			// A plain route replaces the mesh interface.
 			"ip route add 10.64." + []string{"16", "0"}[i] + ".0/20 via " + r.Nodes[1-i].Address.String(),
 			"sysctl -q -w net.ipv4.conf.all.rp_filter=0", "sysctl -q -w net.ipv4.conf.default.rp_filter=0", "sysctl -q -w net.ipv4.conf.eth0.rp_filter=0",
 			"sysctl -q -w net.ipv4.conf.all.accept_local=1",
@@ -54,7 +53,7 @@ func TestOpenNode(t *testing.T) {
 		"the LAN with its own address to", "the LAN with the address of", "the LAN with the gateway's to",
 	}
 	var seen []violation
-	// The round waits for what may arrive, and that is not what is looked for here.
+	// round waits only for allowed packets, so wait for the forbidden ones here.
 	rig.Eventually(t, reachTime, "every way to break in", func(context.Context) (bool, string) {
 		seen = append(seen, w.allTaken()...)
 		missing := without(ways, seen)
@@ -72,8 +71,8 @@ func TestOpenNode(t *testing.T) {
 	t.Logf("%s, %d that must not", w, len(seen))
 }
 
-// without are the ways by which nothing arrived. The echo of a datagram comes from who was
-// sent it.
+// without returns the entries of ways that match no violation in seen. It ignores violations whose
+// source differs from the probe's, such as the echo of a datagram, which comes from the receiver.
 func without(ways []string, seen []violation) (missing []string) {
 	for _, way := range ways {
 		if !slices.ContainsFunc(seen, func(v violation) bool { return strings.Contains(v.what, way) && v.seen == v.from }) {
@@ -83,7 +82,7 @@ func without(ways []string, seen []violation) (missing []string) {
 	return missing
 }
 
-// openPeer runs a peer on a network of its node.
+// openPeer creates a Docker network on node and runs a peer container on it, without JACO.
 func openPeer(t *testing.T, node *rig.Node, name string, subnet netip.Prefix, slot int) *stage.Endpoint {
 	t.Helper()
 	ctx := t.Context()

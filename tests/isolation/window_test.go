@@ -19,19 +19,20 @@ import (
 
 const (
 	flushRuns  = 20
-	fewFlushes = 4 // with -short
-	// maxWindow is how long packets may pass after somebody took all rules away.
+	fewFlushes = 4 // replaces flushRuns with -short
+	// maxWindow is the limit for the median time during which forbidden packets pass after the
+	// ruleset is flushed.
 	maxWindow = 250 * time.Millisecond
-	// quiet is how long nothing must have arrived for a window to be over.
+	// quiet is how long no forbidden packet must arrive before the window counts as closed.
 	quiet = 500 * time.Millisecond
-	// pace of the packets that find the window.
+	// pace is the interval between the packets that measure the window.
 	pace = time.Millisecond
 )
 
-// flushes takes all rules of a node away, again and again, while containers that are
-// beside each other and must not talk do all they can to: one side asks and the
-// other answers, so that what began in the window looks like an open connection
-// after it.
+// flushes repeatedly flushes a node's nftables ruleset while containers on different networks send
+// to each other, and measures how long their packets pass. The receiver echoes each packet, so a
+// flow that starts in this window looks like an established connection afterwards. It must still be
+// blocked.
 func flushes(f *trial) {
 	w := f.world()
 	runs := flushRuns
@@ -48,7 +49,7 @@ func flushes(f *trial) {
 		f.t.Errorf("half of the flushes let packets pass for %s or more that count, want %s at most", window, maxWindow)
 	}
 	w.close()
-	for _, node := range f.Rig.Nodes { // their own rules went too
+	for _, node := range f.Rig.Nodes { // the flush also removed Docker's rules
 		f.Check(node.Engine.Restart(f.t.Context()))
 	}
 	f.Settle(settleTime)
@@ -56,19 +57,20 @@ func flushes(f *trial) {
 	f.isolated()
 }
 
-// flush returns for how long packets passed, by the receivers' clock.
+// flush flushes node's ruleset once and returns how long forbidden packets passed, based on their
+// arrival times.
 func (w *world) flush(node *rig.Node, watch *stopwatch.Watch) time.Duration {
 	w.t.Helper()
 	ctx := w.t.Context()
 	stop := w.intrude(node)
 	stage.Pass(w.t, 200*time.Millisecond)
-	w.judge() // nothing outside the window
+	w.judge() // nothing may arrive before the flush
 	before := time.Now()
 	if _, err := node.Run(ctx, "nft", "flush", "ruleset"); err != nil {
 		w.t.Fatal(err)
 	}
 	after := time.Now()
-	// A flow that never stops passing is told below, not waited for.
+	// The timeout turns a flow that is never blocked into an error below.
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	waited := rig.WaitFor(ctx, "the window to close", func(ctx context.Context) (bool, string) {
@@ -96,12 +98,12 @@ func (w *world) flush(node *rig.Node, watch *stopwatch.Watch) time.Duration {
 	if first.IsZero() {
 		return 0
 	}
-	// nft is a process that has to start: the rules went between before and after.
+	// nft takes time to start, so the rules were removed at some point between before and after.
 	return min(watch.Between(first, last), watch.Between(after, last)+watch.Between(before, after))
 }
 
-// intrude has a container of the node, and one of another node, send without a
-// pause to one of the node that they share no network with, until stop.
+// intrude sends packets continuously to a container on node until stop is called. The senders share
+// no network with that container. At most one is on the same node, and one on another node.
 func (w *world) intrude(node *rig.Node) (stop func()) {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(w.t.Context())
@@ -161,8 +163,9 @@ func (w *world) allTaken() []violation {
 	return all
 }
 
-// unloadable holds the table of a node, so that the kernel lets nobody else
-// change it: no container starts there, status says why, and what runs goes on.
+// unloadable takes ownership of a node's nftables table, so that the kernel rejects the edge's
+// changes to it. No container may start on that node, status must give the reason, and running
+// containers must keep running.
 func unloadable(f *trial) {
 	ctx := f.t.Context()
 	m := f.Follower()
@@ -218,7 +221,7 @@ func unloadable(f *trial) {
 	f.isolated()
 }
 
-// removeLate takes the deployment away that the matrix has no place for.
+// removeLate removes the deployment "late", which is not part of the matrix.
 func (f *trial) removeLate() {
 	f.t.Helper()
 	f.Check(f.Repo.Remove("deployments/late"))
@@ -228,7 +231,7 @@ func (f *trial) removeLate() {
 	f.Settle(settleTime)
 }
 
-// runningOn maps the containers that run on a node to when they were started.
+// runningOn maps the IDs of m's running containers to their start times.
 func runningOn(f *trial, m stage.Member) map[string]string {
 	f.t.Helper()
 	running := map[string]string{}
@@ -245,7 +248,8 @@ func runningOn(f *trial, m stage.Member) map[string]string {
 	return running
 }
 
-// reasons are all that status says of a replica, of its service and of its node.
+// reasons returns the reasons that status gives for e's service and for that service's replicas on
+// node.
 func reasons(status *cluster.Status, e *stage.Endpoint, node string) string {
 	var all []string
 	if s := stage.FindService(status, e.Deployment, e.Service); s != nil {

@@ -19,32 +19,33 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage/reach"
 )
 
-// hostPort is where a listener on every node stands for services of the host.
+// hostPort is the UDP port of the listeners that simulate host services.
 const hostPort = 9999
 
-// pool is where the addresses of the mesh come from.
+// pool is the mesh's address pool.
 var pool = netip.MustParsePrefix("10.64.0.0/10")
 
-// attempt is one packet that was sent, and whether it may arrive.
+// attempt records a sent packet and whether it is allowed to arrive.
 type attempt struct {
 	what    string
 	from    netip.Addr
 	allowed bool
-	masked  bool            // it must not arrive with that source
-	sender  *stage.Endpoint // nil: a host
+	masked  bool            // the packet must arrive with a source other than from
+	sender  *stage.Endpoint // nil if a host sent the packet
 }
 
-// violation is a packet that arrived and must not.
+// violation records the arrival of a forbidden packet.
 type violation struct {
 	where string
 	what  string
 	at    time.Time
-	// from is the source that was meant to be seen, seen the one that was.
+	// from is the source address that the packet was sent with, and seen is the one that it arrived
+	// with.
 	from, seen netip.Addr
 }
 
-// world is everybody who sends and everybody who counts. Containers that start
-// later are no part of it.
+// world holds the packet senders and receivers of all containers and hosts, and records their
+// results. It does not cover containers that start after it was created.
 type world struct {
 	t         *testing.T
 	rig       *rig.Rig
@@ -55,17 +56,17 @@ type world struct {
 	taps      []*packet.Tap
 	listeners []net.PacketConn
 	listening sync.WaitGroup
-	// published says that the port of that name leads into a container on each node.
+	// published is true if every node forwards the port in the constant published to a container.
 	published bool
 
 	mu         sync.Mutex // guards the fields below
-	attempts   []attempt  // by number, from 1
+	attempts   []attempt  // indexed by packet number, which starts at 1
 	arrived    map[uint64]bool
 	violations []violation
 	passed     int
 }
 
-// world is that of the whole matrix, with every container.
+// world returns a world with every container of the matrix.
 func (f *trial) world() *world {
 	f.t.Helper()
 	endpoints := f.Endpoints()
@@ -103,7 +104,7 @@ func (w *world) check(err error) {
 	}
 }
 
-// close ends taps and senders; a tap that missed something fails the test.
+// close closes all taps, senders and listeners. It fails the test if a tap dropped packets.
 func (w *world) close() {
 	w.t.Helper()
 	var errs error
@@ -120,9 +121,9 @@ func (w *world) close() {
 	w.check(errs)
 }
 
-// see judges what arrives at a container: by its number, and by its source. What
-// comes from the pool comes from a member of one of its networks, or from a
-// bridge of its own.
+// see returns the callback that checks packets arriving at e. A numbered probe is checked against
+// its attempt. Any other packet is a violation if it comes from a container that shares no network
+// with e.
 func (w *world) see(e *stage.Endpoint) func(packet.Arrival) {
 	known := map[netip.Addr]bool{}
 	for _, other := range w.endpoints {
@@ -147,11 +148,10 @@ func (w *world) see(e *stage.Endpoint) func(packet.Arrival) {
 	}
 }
 
-// toldBack says whether a packet is an ICMP error with which a sender's own
-// gateway tells it that its packet has no way, as when the mesh is away: the
-// marker is that of the quoted one.
+// toldBack reports whether a is an ICMP error from e's gateway about a probe that e sent, for
+// example while the mesh is down. Such an error quotes the probe, so it carries the probe's number.
 func (w *world) toldBack(e *stage.Endpoint, a packet.Arrival) bool {
-	const unreachable, exceeded = 3, 11 // types of RFC 792
+	const unreachable, exceeded = 3, 11 // ICMP types from RFC 792
 	if a.Protocol != packet.ICMP || len(a.Data) <= 20 || a.Data[20] != unreachable && a.Data[20] != exceeded {
 		return false
 	}
@@ -160,8 +160,8 @@ func (w *world) toldBack(e *stage.Endpoint, a packet.Arrival) bool {
 	return a.Number < uint64(len(w.attempts)) && w.attempts[a.Number].sender == e && slices.Contains(slices.Collect(maps.Values(e.Gateways)), a.Source)
 }
 
-// isOther says whether an address is that of a container that is known to be of
-// another network: those that started since are not known.
+// isOther reports whether address belongs to one of the world's containers. It returns false for
+// containers that started later, whose networks are unknown.
 func (w *world) isOther(address netip.Addr) bool {
 	return slices.ContainsFunc(w.endpoints, func(e *stage.Endpoint) bool {
 		return slices.Contains(slices.Collect(maps.Values(e.Addresses)), address)
@@ -172,7 +172,7 @@ func (w *world) take(where string, a packet.Arrival) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a.Number >= uint64(len(w.attempts)) {
-		return // of another world
+		return // sent by a different world
 	}
 	sent := w.attempts[a.Number]
 	w.arrived[a.Number] = true
@@ -189,7 +189,7 @@ func (w *world) violate(where, what string, at time.Time) {
 	w.violations = append(w.violations, violation{where: where, what: what, at: at})
 }
 
-// listenOn stands for a service of a host that listens on all of its addresses.
+// listenOn simulates a host service in ns that listens on all addresses.
 func (w *world) listenOn(where string, ns rig.NetNS) {
 	w.t.Helper()
 	var conn net.PacketConn
@@ -198,7 +198,7 @@ func (w *world) listenOn(where string, ns rig.NetNS) {
 		return err
 	}))
 	w.listeners = append(w.listeners, conn)
-	w.listening.Go(func() { // ended by close
+	w.listening.Go(func() { // exits when close closes conn
 		data := make([]byte, 1<<16)
 		for {
 			n, from, err := conn.ReadFrom(data)
@@ -217,7 +217,7 @@ func (w *world) listenOn(where string, ns rig.NetNS) {
 	})
 }
 
-// attemptOf numbers a packet.
+// attemptOf records a and returns the number for its packet.
 func (w *world) attemptOf(a attempt) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -225,16 +225,16 @@ func (w *world) attemptOf(a attempt) uint64 {
 	return uint64(len(w.attempts) - 1)
 }
 
-// protocols are tried in every way.
+// protocols lists the protocols in which a probe is sent by default.
 var protocols = []packet.Protocol{packet.ICMP, packet.TCP, packet.UDP}
 
-// sent is a packet that must arrive.
+// sent identifies a packet that is expected to arrive.
 type sent struct {
 	number uint64
 	what   string
 }
 
-// probe is one way to send, in all protocols.
+// probe describes a source and destination to test, and the expected result.
 type probe struct {
 	what    string
 	send    func(packet.Packet) error
@@ -242,9 +242,9 @@ type probe struct {
 	to      netip.Addr
 	port    uint16
 	allowed bool
-	masked  bool            // where it arrives its source is another one
-	sender  *stage.Endpoint // nil: a host
-	only    packet.Protocol // 0: all
+	masked  bool            // the packet must arrive with a source other than from
+	sender  *stage.Endpoint // nil if a host sends the probe
+	only    packet.Protocol // restricts the probe to one protocol; 0 means all
 }
 
 func (w *world) try(p probe) []sent {
@@ -256,8 +256,8 @@ func (w *world) try(p probe) []sent {
 		what := fmt.Sprintf("%s %s, %s > %s", protocol, p.what, p.from, p.to)
 		number := w.attemptOf(attempt{what: what, from: p.from, allowed: p.allowed, masked: p.masked, sender: p.sender})
 		err := p.send(packet.Packet{Protocol: protocol, Source: p.from, Destination: p.to, Port: p.port, SourcePort: uint16(20000 + number%20000), Number: number})
-		// What the kernel refuses to send does not arrive; only what may pass is
-		// waited for.
+		// A send error only means that the packet does not arrive. That matters only for allowed
+		// packets, which the caller waits for.
 		if p.allowed {
 			all = append(all, sent{number, fmt.Sprintf("%s (%v)", what, err)})
 		}
@@ -265,11 +265,11 @@ func (w *world) try(p probe) []sent {
 	return all
 }
 
-// settle is how long packets that may pass have to arrive.
+// settle is how long a round waits for allowed packets to arrive.
 const settle = 2 * time.Second
 
-// round tries everything once. With wait it says what did not arrive of what
-// may.
+// round sends every probe once. If wait is true, it waits for the allowed packets and returns a
+// description of those that did not arrive.
 func (w *world) round(ctx context.Context, wait bool) (missing string) {
 	var expected []sent
 	for _, p := range slices.Concat(w.betweenContainers(), w.outside(), w.toHosts(), w.fromHosts(), w.fromLAN()) {
@@ -307,14 +307,13 @@ func (w *world) missing(expected []sent) string {
 	return strings.Join(lines, "\n")
 }
 
-// goOn repeats rounds until the returned function is called, which says how many
-// there were.
+// goOn runs rounds in the background until stop is called. stop returns the number of rounds.
 func (w *world) goOn() (stop func() int) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	done := make(chan int)
 	go func() {
 		rounds := 0
-		tick := time.NewTicker(50 * time.Millisecond) // leave the machine some time
+		tick := time.NewTicker(50 * time.Millisecond) // avoids saturating the CPU
 		defer tick.Stop()
 		for ctx.Err() == nil {
 			w.round(ctx, false)
@@ -326,7 +325,7 @@ func (w *world) goOn() (stop func() int) {
 	return func() int { cancel(); return <-done }
 }
 
-// judge fails the test for what arrived and must not have.
+// judge reports the recorded violations as test errors and clears them.
 func (w *world) judge() {
 	w.t.Helper()
 	for _, v := range w.taken() {
@@ -334,10 +333,11 @@ func (w *world) judge() {
 	}
 }
 
-// shown is how many violations a failure prints.
+// shown is the maximum number of violations that a failure prints.
 const shown = 15
 
-// taken returns the violations so far, the first of them, and forgets them.
+// taken returns the recorded violations and clears them. Any beyond the first shown are replaced by
+// one entry that counts them.
 func (w *world) taken() []violation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -350,15 +350,15 @@ func (w *world) taken() []violation {
 	return all
 }
 
-// String says what was done.
+// String summarizes how many packets were sent and how many allowed packets arrived.
 func (w *world) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return fmt.Sprintf("%d packets sent, %d arrived that may", len(w.attempts)-1, w.passed)
 }
 
-// names asks in every container for every service of every other network, and
-// for nothing that may be known an address may be told.
+// names checks that no container can resolve the name of a service with which it shares no network.
+// It queries both Docker's embedded DNS server and the gateway.
 func (w *world) names(ctx context.Context) {
 	w.t.Helper()
 	for _, from := range w.endpoints {
@@ -376,7 +376,8 @@ func (w *world) names(ctx context.Context) {
 	}
 }
 
-// addressOf and gatewayOf are for endpoints with one network.
+// addressOf returns the address of e, which must have exactly one network. The same restriction
+// applies to gatewayOf.
 func addressOf(e *stage.Endpoint) netip.Addr {
 	for _, a := range e.Addresses {
 		return a
