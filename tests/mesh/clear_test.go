@@ -19,21 +19,21 @@ const (
 	etherIPv6 = 0x86dd
 )
 
-// seen is what a tap told.
+// seen counts the packets that a tap captured, by kind.
 type seen struct {
 	mu     sync.Mutex // guards the fields below
-	plain  int        // packets with a container's payload that can be read
-	mesh   int        // of WireGuard
+	plain  int        // packets that contain a container's payload in plaintext
+	mesh   int        // WireGuard packets
 	other  map[string]int
 	sample []byte
 }
 
-// inTheClear watches the LAN while all containers talk: there is WireGuard, the
-// control port's TLS and git over ssh, and nothing that a container said. The
-// same watch on a node's own side of the mesh does find it.
+// inTheClear captures LAN traffic while all containers exchange data. The capture may contain
+// WireGuard, TLS on the control port and git over SSH, but no container payload in plaintext. As a
+// control, a capture inside a node must contain that payload.
 func inTheClear(f *trial) {
 	lan, inside := &seen{other: map[string]int{}}, &seen{other: map[string]int{}}
-	f.Deploy(map[string]string{"cluster.yaml": "sync: {interval: 5s}\n"}) // git is polled meanwhile
+	f.Deploy(map[string]string{"cluster.yaml": "sync: {interval: 5s}\n"}) // so that the capture includes git polls
 	taps := []*packet.Tap{
 		rig.Must[*packet.Tap](f.t)(packet.Listen(f.Rig.LAN.NetNS, lan.take(f.gitPort()))),
 		rig.Must[*packet.Tap](f.t)(packet.Listen(f.Rig.Node().NetNS, inside.take(0))),
@@ -44,7 +44,7 @@ func inTheClear(f *trial) {
 	f.Check(reach.All(f.t.Context(), f.Endpoints()))
 	for _, tap := range taps {
 		if err := tap.Close(); err != nil {
-			f.t.Logf("%v", err) // what was seen is judged all the same
+			f.t.Logf("%v", err) // a partial capture is still checked
 		}
 	}
 	f.t.Logf("the LAN has seen %d packets of WireGuard; a node %d with payload", lan.mesh, inside.plain)
@@ -61,7 +61,7 @@ func inTheClear(f *trial) {
 	f.Settle(settleTime)
 }
 
-// gitPort is where the repository is served in the LAN.
+// gitPort returns the port of the git server in the LAN.
 func (f *trial) gitPort() uint16 { return f.Port(f.RepositoryURL()) }
 
 func (s *seen) take(git uint16) func(packet.Arrival) {
@@ -74,7 +74,7 @@ func (s *seen) take(git uint16) func(packet.Arrival) {
 		}
 		switch {
 		case a.EtherType == etherARP:
-		case a.EtherType == etherIPv6 && len(a.Data) > 40 && (a.Data[6] == 58 || a.Data[6] == 0): // neighbours, groups
+		case a.EtherType == etherIPv6 && len(a.Data) > 40 && (a.Data[6] == 58 || a.Data[6] == 0): // neighbor discovery and multicast group messages
 		case a.EtherType != etherIPv4:
 			s.other[fmt.Sprintf("ethertype %#x", a.EtherType)]++
 		case a.Protocol == packet.UDP && (a.Port == wireGuardPort || a.SourcePort == wireGuardPort):
@@ -90,9 +90,9 @@ func (s *seen) take(git uint16) func(packet.Arrival) {
 	}
 }
 
-// isTLS looks at a segment's payload: one that begins a record says so (RFC 8446,
-// 5.1), others go on with bytes that nobody can tell from noise, so that only
-// readable text is held against them.
+// isTLS reports whether the TCP payload of an IPv4 packet could be TLS. A segment that starts a
+// record has a record header (RFC 8446, section 5.1). Other segments look random, so isTLS rejects
+// only payloads that are mostly printable text.
 func isTLS(data []byte) bool {
 	header := int(data[0]&15) * 4
 	if len(data) < header+20 {

@@ -1,4 +1,3 @@
-// Package mesh is the suite of the networks across nodes: containers of one
-// network reach each other wherever they run, whatever happens to the nodes,
-// and nobody on the way can read it.
+// Package mesh tests networks that span nodes. Containers on the same network must reach each other
+// on any node and after any disturbance, and their traffic between nodes must be encrypted.
 package mesh

@@ -17,12 +17,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// toldTime bounds how long a client waits for a server whose node is gone. Without
-// being told it would wait for a quarter of an hour.
+// toldTime is how long a client may wait for a connection error after the server's node is lost.
+// With the kernel's defaults it would wait about 15 minutes.
 const toldTime = 3 * time.Minute
 
-// powerLost takes the power of a node while others are connected to a container on
-// it. Who asked it something is told, and so is who only waits; nobody else notices.
+// powerLost powers off a node while a container on another node has connections to it. Both a
+// connection with unacknowledged data and an idle connection must fail. Traffic between the other
+// nodes must be unaffected.
 func powerLost(f *trial) {
 	// Earlier steps may have left a node without replicas.
 	leader, web := f.Leader().Name(), stage.PeersOf(f.Endpoints(), "shop", "web")
@@ -50,7 +51,7 @@ func powerLost(f *trial) {
 	if !errors.Is(err, unix.ECONNRESET) {
 		f.t.Errorf("who asked a node without power was told %v, want a reset", err)
 	}
-	// On a busy machine the client may have given up before the node was down.
+	// On a busy machine the connection may time out before the node is marked down.
 	_, err = waits.Read(make([]byte, 1))
 	f.t.Logf("who waited was told after %s: %v", time.Since(start).Round(100*time.Millisecond), err)
 	if !errors.Is(err, unix.ECONNRESET) && !errors.Is(err, unix.ETIMEDOUT) {
@@ -71,14 +72,14 @@ func powerLost(f *trial) {
 		node := stage.Node(status, gone.Name())
 		return node != nil && node.State == cluster.NodeReady, stage.Summary(status)
 	})
-	f.Deploy(shop(9)) // some of it on the node that is back
+	f.Deploy(shop(9)) // places replicas on the restarted node
 	f.Settle(settleTime)
 	f.MeshReady(settleTime)
 	f.reached()
 }
 
-// connected is a connection from a container that has been answered. It is kept alive as
-// the container's network says, and not as Go would choose.
+// connected opens a TCP connection from a container and completes one echo on it. The connection
+// uses the keepalive settings of the container's network namespace instead of Go's defaults.
 func connected(f *trial, from *stage.Endpoint, to netip.AddrPort) net.Conn {
 	f.t.Helper()
 	var conn net.Conn

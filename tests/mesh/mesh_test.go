@@ -18,17 +18,19 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "mesh") }
 
 const (
-	// settleTime is ample for everything to be well again on a busy machine.
+	// settleTime is how long the cluster may take to become healthy, with a margin for busy
+	// machines.
 	settleTime = 60 * time.Second
-	// reachTime is how long the mesh has to come back after a disturbance.
+	// reachTime is how long the mesh may take to recover from a disturbance.
 	reachTime = 20 * time.Second
-	// flowEvery is between two datagrams of a flow, and flowSeldom with -short.
+	// flowEvery is the interval between the datagrams of a flow. flowSeldom replaces it with
+	// -short.
 	flowEvery  = 5 * time.Millisecond
 	flowSeldom = 20 * time.Millisecond
 )
 
-// shop has a network with two replicas on each node, another one, and a service
-// that is on both.
+// shop returns a deployment with two networks. The service web, with the given number of replicas,
+// is on front, store is on back, and api is on both.
 func shop(web int) map[string]string {
 	return map[string]string{stage.Path("shop"): stage.PeerCompose(
 		stage.Peers{Name: "web", Replicas: web, Networks: []string{"front"}},
@@ -37,15 +39,14 @@ func shop(web int) map[string]string {
 	)}
 }
 
-// trial is the cluster that everything happens to.
+// trial is the cluster under test, with the current test or subtest.
 type trial struct {
 	*stage.Cluster
 	t *testing.T
 }
 
-// TestMesh disturbs one thing after the other in the same cluster. After each,
-// every pair has to reach each other again. One node writes its rules by
-// iptables-legacy.
+// TestMesh applies a series of disturbances to one cluster. After each, all containers that share a
+// network must reach each other again. One node uses iptables-legacy.
 func TestMesh(t *testing.T) {
 	f := &trial{t: t}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{
@@ -62,7 +63,7 @@ func TestMesh(t *testing.T) {
 	f.step("the end of jacod is not felt", jacodsEnd)
 	for _, d := range stage.Disturbances() {
 		f.step(d.Name, func(f *trial) {
-			if !d.Rare { // suite isolation does these with -short
+			if !d.Rare { // the isolation suite covers these with -short
 				stage.Full(f.t)
 			}
 			disturbed(f, d)
@@ -77,7 +78,8 @@ func TestMesh(t *testing.T) {
 	f.step("who talks to a node that loses power is told", powerLost)
 }
 
-// step is a subtest that the next one goes on from.
+// step runs a subtest. Later steps depend on its state, so the whole test stops if the subtest
+// fails before reaching its end.
 func (f *trial) step(name string, run func(*trial)) {
 	whole := false
 	passed := f.t.Run(name, func(t *testing.T) {
@@ -92,11 +94,12 @@ func (f *trial) step(name string, run func(*trial)) {
 	}
 }
 
-// reached waits until every pair reaches each other, and says how long it took.
+// reached waits until all containers that share a network can reach each other, and logs how long
+// that took.
 func (f *trial) reached() { f.reachedUnlessLost(nil) }
 
-// reachedUnlessLost waits no longer once the others take a node for lost: a busy machine may
-// be that slow.
+// reachedUnlessLost is like reached, but stops waiting if node is marked down, which can happen on
+// a busy machine. node may be nil.
 func (f *trial) reachedUnlessLost(node *stage.Member) {
 	f.t.Helper()
 	start := time.Now()
@@ -114,7 +117,7 @@ func (f *trial) reachedUnlessLost(node *stage.Member) {
 	f.t.Logf("all pairs after %s", time.Since(start).Round(time.Millisecond))
 }
 
-// lost reports whether another node takes one for lost.
+// lost reports whether any other node's status shows node as down.
 func (f *trial) lost(ctx context.Context, node stage.Member) bool {
 	for _, m := range f.Members() {
 		status, err := m.TryStatus(ctx)
@@ -130,8 +133,8 @@ func (f *trial) lost(ctx context.Context, node stage.Member) bool {
 	return false
 }
 
-// flows starts one flow from each node to each other, between replicas of web
-// on nodes that are not left out.
+// flows starts a datagram flow between web replicas for each ordered pair of nodes. It skips the
+// node named by without.
 func (f *trial) flows(without string) []*reach.Flow {
 	f.t.Helper()
 	first := map[string]*stage.Endpoint{}
@@ -160,7 +163,7 @@ func (f *trial) flows(without string) []*reach.Flow {
 	return flows
 }
 
-// whole ends flows, of which none may have lost a datagram.
+// whole stops the flows and fails the test if any of them lost a datagram or sent none.
 func (f *trial) whole(flows []*reach.Flow) {
 	f.t.Helper()
 	results := make(chan reach.Result)
@@ -174,9 +177,9 @@ func (f *trial) whole(flows []*reach.Flow) {
 	}
 }
 
-// disturbed does one thing to a follower while packets flow, and wants all well
-// after it. Flows between other nodes must not notice; all must not where the
-// disturbance is not felt.
+// disturbed applies d to a follower while flows run, and checks that the cluster recovers. Flows
+// between the other nodes must lose no packets. Unless d.Felt is set, neither may the follower's
+// flows.
 func disturbed(f *trial, d stage.Disturbance) {
 	m := f.Follower()
 	without := ""
@@ -203,8 +206,8 @@ func disturbed(f *trial, d stage.Disturbance) {
 	f.reached()
 }
 
-// jacodsEnd kills jacod on every node: no packet is lost, and no answer of DNS,
-// while it is away and when it is back.
+// jacodsEnd kills and restarts jacod on every node. No packet may be lost, no DNS query may fail,
+// and no edge may restart.
 func jacodsEnd(f *trial) {
 	ctx := f.t.Context()
 	flows := f.flows("")
@@ -239,8 +242,8 @@ func jacodsEnd(f *trial) {
 	}
 }
 
-// askOn asks for a name again and again until the context ends, and says what
-// went wrong first.
+// askOn repeatedly resolves the name "api" from e until ctx is done. It returns a description of
+// the first failure, or "" if there was none.
 func askOn(ctx context.Context, e *stage.Endpoint) string {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -260,8 +263,8 @@ func askOn(ctx context.Context, e *stage.Endpoint) string {
 	}
 }
 
-// brokenPair wants both nodes of a pair between which no UDP passes to be named.
-// The mesh looks at its peers every half a minute.
+// brokenPair checks that status names the nodes a and b, between which the caller has blocked UDP.
+// It then unblocks them and waits for recovery. The mesh checks its peers every 30 seconds.
 func brokenPair(f *trial, a, b string) {
 	f.Eventually(75*time.Second, "the pair to be named", func(status *cluster.Status) (bool, string) {
 		said := strings.Join(status.Cluster.Warnings, "\n")
@@ -285,7 +288,8 @@ func brokenPair(f *trial, a, b string) {
 	f.reached()
 }
 
-// peersWell says whether a node has proved its peers by full-size packets.
+// peersWell reports whether node has at least two peers and has probed every peer successfully with
+// full-size packets.
 func peersWell(node *cluster.NodeStatus) bool {
 	for _, p := range node.Peers {
 		if p.MTU < 1280 || p.RTT <= 0 {

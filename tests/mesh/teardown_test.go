@@ -15,14 +15,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// teardown takes a node into the cluster and out again. Its network must be what
-// it was before.
+// teardown adds a node to the cluster and removes it again. After `jacod edge cleanup`, the node's
+// network configuration must be the same as before it joined.
 func teardown(f *trial) {
 	ctx := f.t.Context()
 	var before map[string]string
 	m := f.AddDaemonAfter(func(node *rig.Node) { before = facts(f, node) })
 	f.Join(m)
-	f.Deploy(shop(8)) // two on each of four
+	f.Deploy(shop(8)) // two replicas on each of the four nodes
 	f.Settle(settleTime)
 	f.MeshReady(settleTime)
 	if diff := cmp.Diff(before, facts(f, m.Node)); !strings.Contains(diff, "table inet jaco") || !strings.Contains(diff, m.Node.WireGuard) {
@@ -55,8 +55,8 @@ func teardown(f *trial) {
 	f.Check(m.Node.PowerOff(ctx))
 }
 
-// facts are everything of a node's network that a mesh could change, in a form
-// that does not hang on when something was made.
+// facts returns a snapshot of all network settings on node that the mesh could change. It omits
+// values that depend on time or creation order.
 func facts(f *trial, node *rig.Node) map[string]string {
 	f.t.Helper()
 	ctx := f.t.Context()
@@ -66,7 +66,7 @@ func facts(f *trial, node *rig.Node) map[string]string {
 		f.Check(err)
 		return out
 	}
-	// A fresh address is tentative for a second or two, and has no routes until then.
+	// A new IPv6 address is tentative for a second or two, and has no routes until then.
 	rig.Eventually(f.t, settleTime, "no tentative address", func(context.Context) (bool, string) {
 		out := run("ip", "-6", "-o", "addr", "show", "tentative")
 		return out == "", out
@@ -87,13 +87,13 @@ func facts(f *trial, node *rig.Node) map[string]string {
 	return found
 }
 
-// passing are the fields of iproute2's JSON that change by themselves.
+// passing lists the volatile fields in iproute2's JSON output.
 var passing = []string{
 	"ifindex", "link_index", "valid_life_time", "preferred_life_time", "stats", "stats64", "txqlen", "hello_timer", "tcn_timer", "topology_change_timer",
 	"gc_timer", "operstate", "expires", "root_path_cost", "topology_change", "topology_change_detected",
 }
 
-// lasting drops the fields that change by themselves, and sorts.
+// lasting removes the volatile fields from iproute2's JSON output and sorts its entries.
 func lasting(f *trial, out string) string {
 	var list []map[string]any
 	if out != "" {
@@ -127,7 +127,7 @@ func strip(value any) {
 	}
 }
 
-// withoutCounters drops "[12:345]", which iptables-save prints.
+// withoutCounters removes the counters, such as "[12:345]", that iptables-save prints.
 func withoutCounters(rules string) string {
 	return lines(rules, func(string) bool { return true })
 }
