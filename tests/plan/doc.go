@@ -1,5 +1,4 @@
-// Package plan is the suite of `jaco status plan` and of the privilege gate: what
-// a plan says is what then happens on the engine, a privilege is honoured when
-// root allows it and never before, and a volume goes only when a signed commit
-// gave it up.
+// Package plan tests `jaco status plan` and privilege checks. The engine must end up with the
+// changes that the plan predicted. A privilege takes effect only after a root signer grants it, and
+// a volume is deleted only if a signed commit allows that.
 package plan

@@ -23,7 +23,8 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "plan") }
 
-// plan runs `jaco status plan` on the work tree, as it is before the commit.
+// plan runs `jaco status plan` on the work tree, including uncommitted changes, and expects the
+// given exit code.
 func plan(t *testing.T, s *stage.Stage, code int) *preview.Plan {
 	t.Helper()
 	args := []string{"status", "plan", s.Repo.Dir, "-o", "json"}
@@ -40,7 +41,7 @@ func plan(t *testing.T, s *stage.Stage, code int) *preview.Plan {
 	return p
 }
 
-// slots maps each slot to the id of the container that runs in it.
+// slots maps each slot to the ID of its running container.
 func slots(s *stage.Stage) map[string]string {
 	held := map[string]string{}
 	for _, c := range s.Containers() {
@@ -51,8 +52,8 @@ func slots(s *stage.Stage) map[string]string {
 	return held
 }
 
-// change writes files without committing, asks for the plan, pushes, waits, and
-// holds the engine's containers against the plan.
+// change writes files, computes the plan, and then commits and pushes them. It checks that the
+// containers change as planned, and returns the plan.
 func change(t *testing.T, s *stage.Stage, files map[string]string) *preview.Plan {
 	t.Helper()
 	s.Check(s.Repo.Write(files))
@@ -94,7 +95,7 @@ func compare(t *testing.T, s *stage.Stage, p *preview.Plan, before map[string]st
 	}, s.Daemon)
 }
 
-// hostConfig is the part of a container that says how isolated it is.
+// hostConfig holds a container's isolation settings, as the engine reports them.
 type hostConfig struct {
 	Privileged           bool
 	CapAdd, SecurityOpt  []string
@@ -111,7 +112,7 @@ func inspect(t *testing.T, s *stage.Stage, slot string) hostConfig {
 	return out.HostConfig
 }
 
-// volumes lists the engine's volumes of this cluster.
+// volumes returns the sorted names of the engine's volumes that JACO created.
 func volumes(ctx context.Context, s *stage.Stage) ([]string, error) {
 	var out struct {
 		Volumes []struct {
@@ -132,7 +133,8 @@ func volumes(ctx context.Context, s *stage.Stage) ([]string, error) {
 	return names, nil
 }
 
-// trust returns the policy in the work tree with another version, and an `allow`.
+// trust returns the work tree's trust.yaml with its version raised by one to version, and its
+// `allow` section replaced by allow.
 func trust(t *testing.T, s *stage.Stage, version int, allow string) map[string]string {
 	t.Helper()
 	data := rig.Must[[]byte](t)(os.ReadFile(filepath.Join(s.Repo.Dir, "trust.yaml")))
@@ -191,7 +193,7 @@ func TestPlan(t *testing.T) {
 	})
 	t.Run("root allows them", func(t *testing.T) {
 		p := change(t, s, trust(t, s, 2, allowed))
-		if len(p.Replicas) != 3 { // one is replaced, two go
+		if len(p.Replicas) != 3 { // one is replaced and two are removed
 			t.Errorf("the plan of the policy alone has %+v", p.Replicas)
 		}
 		h := inspect(t, s, "shop/api.1")
