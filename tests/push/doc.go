@@ -1,4 +1,4 @@
-// Package push is the suite of the main job: over every transport, a signed
-// push runs, changes roll, and what is retired goes. It also looks for secrets
-// in clear, which guarantee G7 rules out.
+// Package push tests the main workflow: a signed push is deployed over every transport, changes are
+// rolled out, and removed services stop. It also tests guarantee G7, that secrets are never written
+// in plaintext.
 package push

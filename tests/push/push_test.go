@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "push") }
 
-// services are three services of three replicas each.
+// services returns three services with three replicas each.
 func services(tag string, env map[string]string) []stage.Service {
 	var all []stage.Service
 	for _, name := range []string{"api", "web", "worker"} {
@@ -33,18 +33,18 @@ func services(tag string, env map[string]string) []stage.Service {
 	return all
 }
 
-// TestTransports pushes over each transport and lets jacod find out by itself:
-// by fsnotify, by webhook, and by poll. The first of these nodes goes on with the
-// life of a deployment.
+// TestTransports pushes over each transport and checks that jacod detects the push: with fsnotify
+// for the embedded repository, by webhook for HTTP, and by polling for SSH. The node with the
+// embedded repository also runs the deployment lifecycle tests.
 func TestTransports(t *testing.T) {
 	for _, transport := range []stage.Transport{stage.Embedded, stage.HTTP, stage.SSH} {
 		t.Run(string(transport), func(t *testing.T) {
 			if transport == stage.HTTP {
-				stage.Full(t) // suite cluster deploys by HTTP and webhook too
+				stage.Full(t) // the cluster suite also covers HTTP and webhooks
 			}
 			settings := map[string]any{}
 			s := stage.New(t, stage.Config{Transport: transport, Settings: settings})
-			if transport == stage.SSH { // a poll that a test can wait for
+			if transport == stage.SSH { // shorten the poll interval
 				s.Commit(map[string]string{"cluster.yaml": "sync: {interval: 5s}\n"})
 				s.Push()
 				s.Converge()
@@ -66,7 +66,7 @@ func TestTransports(t *testing.T) {
 					t.Errorf("container %s is %s with labels %v", c.Names, c.State, c.Labels)
 				}
 			}
-			if transport != stage.Embedded { // which has no credential
+			if transport != stage.Embedded { // the embedded repository has no credential
 				keepsSecrets(t, s)
 				return
 			}
@@ -77,7 +77,7 @@ func TestTransports(t *testing.T) {
 	}
 }
 
-// moves has the cluster fetch from a server what it had on its own disk.
+// moves switches the cluster from its embedded repository to a git server.
 func moves(t *testing.T, s *stage.Stage) {
 	root := filepath.Join(t.TempDir(), "served")
 	fleet := filepath.Join(root, "fleet.git")
@@ -90,10 +90,11 @@ func moves(t *testing.T, s *stage.Stage) {
 	s.Jaco("bootstrap", "repo", "--url", server.URL("fleet.git"), "--token-file", token)
 	commit := s.Commit(map[string]string{stage.Path("moved"): stage.Compose(stage.Service{Name: "api", Tag: "1", Replicas: 1})})
 	push()
-	s.Jaco("status", "--wait", "--revision", commit, "--timeout", "60s") // asks who follows the repository
+	s.Jaco("status", "--wait", "--revision", commit, "--timeout", "60s") // queries the node that polls the repository
 }
 
-// deliver posts a push notification as a git host does.
+// deliver posts two push webhooks. The one with a forged signature must be rejected, and the valid
+// one accepted.
 func deliver(t *testing.T, s *stage.Stage) {
 	t.Helper()
 	body := []byte(`{"ref":"refs/heads/main"}`)
@@ -120,7 +121,8 @@ func deliver(t *testing.T, s *stage.Stage) {
 	}
 }
 
-// running reports whether the deployment runs that revision whole.
+// running reports whether the named deployment is synced and healthy at revision, with count
+// services that each have the given number of healthy replicas.
 func running(status *cluster.Status, name, revision string, count, replicas int) bool {
 	d := stage.Deployment(status, name)
 	if d == nil || d.Revision != revision || d.Sync != cluster.AxisSynced || d.Health != cluster.HealthHealthy || len(d.Services) != count {
@@ -134,8 +136,8 @@ func running(status *cluster.Status, name, revision string, count, replicas int)
 	return true
 }
 
-// life rolls changes, retires a service and a deployment, and breaks one of two
-// deployments in the same commit.
+// life tests a deployment's lifecycle: a rollout, scaling, a commit that makes one of two
+// deployments invalid, and the removal of a service and a deployment.
 func life(t *testing.T, s *stage.Stage) {
 	s.In(t)
 	s.Deploy(map[string]string{
@@ -213,9 +215,9 @@ func life(t *testing.T, s *stage.Stage) {
 	})
 }
 
-// roll pushes a change and watches the engine until it runs: at no moment are
-// fewer than 2 of a service's 3 replicas healthy, by the engine's own check or,
-// before its first one, by the agent's.
+// roll pushes a change and polls the engine until the rollout is complete. At least 2 of each
+// service's 3 replicas must be healthy throughout. Until the engine has run a container's first
+// healthcheck, the agent's result counts instead.
 func roll(t *testing.T, s *stage.Stage, files map[string]string) {
 	t.Helper()
 	commit := s.Commit(files)
@@ -246,7 +248,7 @@ func roll(t *testing.T, s *stage.Stage, files map[string]string) {
 	}, s.Daemon)
 }
 
-// healthyReplicas are those of a deployment that status calls healthy.
+// healthyReplicas returns the IDs of the deployment's replicas that status reports as healthy.
 func healthyReplicas(status *cluster.Status, deployment string) map[string]bool {
 	healthy := map[string]bool{}
 	for _, service := range stage.Deployment(status, deployment).Services {
@@ -298,7 +300,8 @@ func equal(a, b map[string]bool) bool {
 	return true
 }
 
-// drift removes and stops containers by hand; each is back within 2 s.
+// drift removes, stops and kills containers directly in the engine. A replacement for each must be
+// created within 2 s.
 func drift(t *testing.T, s *stage.Stage) {
 	s.In(t)
 	s.Deploy(map[string]string{stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 3})})
@@ -332,7 +335,7 @@ func drift(t *testing.T, s *stage.Stage) {
 				}
 				return len(containers) == 3 && gone, fmt.Sprintf("%d containers, victim gone: %t", len(containers), gone)
 			}, s.Daemon)
-			// How long the engine takes to start it then is not ours.
+			// The limit excludes the time that the engine takes to start the container.
 			if took := watch.Since(hurt); took > 2*time.Second {
 				t.Errorf("the replacement was made after %s, want 2 s at most", took)
 			}

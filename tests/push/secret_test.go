@@ -15,9 +15,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// keepsSecrets looks for the repository's credential and the webhook's secret,
-// in clear, in everything that jacod writes and says (guarantee G7), once it
-// has unsealed the credential anew and used it.
+// keepsSecrets checks that the repository credential and the webhook secret do not appear in
+// plaintext in jacod's data directory, log or output (guarantee G7). It first restarts jacod and
+// deploys, so that jacod has decrypted and used the credential.
 func keepsSecrets(t *testing.T, s *stage.Stage) {
 	t.Helper()
 	s.Check(s.Daemon.Restart(t.Context()))
@@ -42,7 +42,7 @@ func keepsSecrets(t *testing.T, s *stage.Stage) {
 		name  string
 		files map[string][]byte
 	}{{"data directory", data}, {"what jacod says", readAll(t, said)}} {
-		// Where the repository's address is not found, nothing would be.
+		// As a control, the search must find the repository URL, which is not secret.
 		if len(hits(where.files, map[string][]byte{"the URL": []byte(s.RepositoryURL())})) == 0 {
 			t.Errorf("%s: the search does not find the repository's address", where.name)
 		}
@@ -59,7 +59,8 @@ func keepsSecrets(t *testing.T, s *stage.Stage) {
 	}
 }
 
-// secrets are what must not be found, in the forms that programs write.
+// secrets returns the byte strings that must not be found, in their common encodings, by
+// description.
 func secrets(t *testing.T, s *stage.Stage) map[string][]byte {
 	t.Helper()
 	credential := s.Credential()
@@ -69,7 +70,7 @@ func secrets(t *testing.T, s *stage.Stage) map[string][]byte {
 		"the credential in base64": []byte(base64.StdEncoding.EncodeToString(credential)),
 		"the credential in hex":    []byte(hex.EncodeToString(credential)),
 	}
-	if _, password, isToken := bytes.Cut(credential, []byte(":")); isToken { // no key has a colon
+	if _, password, isToken := bytes.Cut(credential, []byte(":")); isToken { // a private key contains no colon
 		found["the password"] = password
 		return found
 	}
@@ -84,7 +85,7 @@ func secrets(t *testing.T, s *stage.Stage) map[string][]byte {
 	return found
 }
 
-// hits says which file holds which secret.
+// hits returns a description of each occurrence of a secret in a file.
 func hits(files, secrets map[string][]byte) []string {
 	var found []string
 	for path, data := range files {
@@ -97,7 +98,7 @@ func hits(files, secrets map[string][]byte) []string {
 	return found
 }
 
-// readAll reads the regular files below a directory, by their path in it.
+// readAll returns the contents of the regular files below root, by relative path.
 func readAll(t *testing.T, root string) map[string][]byte {
 	t.Helper()
 	files := map[string][]byte{}

@@ -17,7 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// ear stands for a forge and a chat: it records what it is told.
+// ear is a fake git forge and chat server that records the notifications it receives.
 type ear struct {
 	address string
 
@@ -25,7 +25,7 @@ type ear struct {
 	told []string
 }
 
-// listen serves one in the rig's LAN.
+// listen starts an ear in the rig's LAN.
 func listen(t *testing.T, s *stage.Stage, token string) *ear {
 	t.Helper()
 	listener := rig.Must[net.Listener](t)(s.Rig.LAN.NetNS.Listen(t.Context(), "tcp", net.JoinHostPort(s.Rig.LAN.Address.String(), "0")))
@@ -64,7 +64,7 @@ func listen(t *testing.T, s *stage.Stage, token string) *ear {
 	return e
 }
 
-// hears waits until it was told something that begins so.
+// hears waits for a notification that starts with beginning.
 func (e *ear) hears(t *testing.T, beginning string) {
 	t.Helper()
 	var told []string
@@ -77,8 +77,8 @@ func (e *ear) hears(t *testing.T, beginning string) {
 	})
 }
 
-// TestPeopleAreTold has a deployment converge, drift and fail, on a real engine,
-// and each be told once.
+// TestPeopleAreTold makes a deployment converge, drift and fail on a real engine, and checks that
+// each notification is sent exactly once.
 func TestPeopleAreTold(t *testing.T) {
 	const token = "t0ken-of-the-stage"
 	file := filepath.Join(t.TempDir(), "token")
