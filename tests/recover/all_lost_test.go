@@ -13,9 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestAllLost takes the power of all nodes for good, and brings the cluster and its data back on
-// two new machines: the cluster from an S3 server, the data from a folder. The first machine has
-// the name of an old one, and another address.
+// TestAllLost powers off every node and restores the cluster on two new machines: the cluster state
+// from an S3 server, and the volume from a directory. The first new machine has the name of an old
+// node but a different address.
 func TestAllLost(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
 		if node.Name == "n4" {
@@ -68,7 +68,8 @@ func TestAllLost(t *testing.T) {
 	comeBack(t, c, first)
 }
 
-// savedFromNow waits for backups of the data and of each node that begin from now on.
+// savedFromNow waits until the volume and each node's cluster state have a successful backup that
+// started after the call.
 func savedFromNow(c *stage.Cluster) {
 	c.T.Helper()
 	now := time.Now()
@@ -82,7 +83,8 @@ func savedFromNow(c *stage.Cluster) {
 	})
 }
 
-// comeBack gives the old nodes their power again, which are a majority of what they remember.
+// comeBack powers the old nodes on again. Although they are a majority of the old membership, they
+// must learn of the recovery, stay without quorum, and not disturb the restored cluster.
 func comeBack(t *testing.T, c *stage.Cluster, first stage.Member) {
 	t.Helper()
 	lost := c.Members()[:3]
@@ -104,7 +106,7 @@ func database(more string) string {
 		"volumes:\n  data: {" + more + "x-jaco-backup: {to: nas, schedule: \"* * * * *\"}}\n"
 }
 
-// databaseFiles is where the data is, as this machine sees it.
+// databaseFiles returns the host path of the running database container's /data directory.
 func databaseFiles(t *testing.T, c *stage.Cluster) string {
 	t.Helper()
 	for _, m := range c.Running() {

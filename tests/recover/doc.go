@@ -1,2 +1,3 @@
-// Package recover is the suite of a cluster that has lost most of its voters for good.
+// Package recover tests disaster recovery after a cluster has permanently lost a majority of its
+// voters, or all of its nodes.
 package recover

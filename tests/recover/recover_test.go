@@ -15,11 +15,11 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "recover") }
 
-// patience is ample for whatever follows by itself on a busy machine.
+// patience is the timeout for the cluster's automatic reactions, with a margin for busy machines.
 const patience = 90 * time.Second
 
-// TestRecover takes the power of two of three voters, has the third go on with a node that
-// never voted, and gives the two their power back. No container of the cluster restarts.
+// TestRecover powers off two of three voters, recovers the cluster with the third voter and a
+// worker, and then brings the two lost nodes back. No container on the surviving nodes may restart.
 func TestRecover(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 4, Transport: stage.HTTP})
 	c.Deploy(map[string]string{stage.Path("web"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 4})})
@@ -91,7 +91,8 @@ func TestRecover(t *testing.T) {
 	t.Logf("$ jaco audit verify\n%s", survivor.Jaco("audit", "verify", "--anchor", c.Anchor))
 }
 
-// parts are a voter that stays, the node that never voted, and the other voters.
+// parts assigns the nodes their roles in the test: survivor is a voter other than the leader, other
+// is the worker, and lost holds the remaining two voters.
 func parts(c *stage.Cluster) (survivor, other stage.Member, lost []stage.Member) {
 	status := c.Leader().Status()
 	for i := range status.Nodes {
@@ -111,7 +112,8 @@ func parts(c *stage.Cluster) (survivor, other stage.Member, lost []stage.Member)
 	return survivor, other, lost
 }
 
-// replaced wants the cluster to have so many nodes, which run all there is.
+// replaced returns a condition that holds once the cluster has the given leader and number of
+// nodes, and all four web replicas run.
 func replaced(leader string, nodes int) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		web := stage.FindService(status, "web", "web")
@@ -119,7 +121,7 @@ func replaced(leader string, nodes int) func(*cluster.Status) (bool, string) {
 	}
 }
 
-// unchanged fails the test when a container has restarted or is gone.
+// unchanged fails the test if a container in before has restarted or no longer exists.
 func unchanged(t *testing.T, c *stage.Cluster, before map[string]string) {
 	t.Helper()
 	after := c.Started("web")

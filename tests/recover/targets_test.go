@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// targets are places for backups that outlive the nodes: an S3 server, an SSH server, and a
-// folder that every node has.
+// targets holds backup targets that outlive the nodes: an S3 server, an SFTP server, and a
+// directory that all nodes share.
 type targets struct {
 	*stage.Cluster
 	s3        *rig.S3
@@ -30,7 +30,7 @@ func newTargets(t *testing.T, c *stage.Cluster) *targets {
 	}
 }
 
-// all are the entries of backup.targets, with their secrets as seal gives them back.
+// all returns the entries of backup.targets, with each secret passed through seal.
 func (p *targets) all(seal func(string) string) map[string]map[string]any {
 	p.T.Helper()
 	host, text, err := net.SplitHostPort(p.ssh.Addr)
@@ -49,7 +49,8 @@ func (p *targets) all(seal func(string) string) map[string]map[string]any {
 	}
 }
 
-// clusterFile has the cluster's own state go to one of them.
+// clusterFile returns a cluster.yaml that declares all targets, and backs up the cluster state to
+// the named target every minute.
 func (p *targets) clusterFile(to string) string {
 	p.T.Helper()
 	recipient := strings.TrimSpace(p.Any().Jaco("status", "recipient", "cluster"))
@@ -59,7 +60,8 @@ func (p *targets) clusterFile(to string) string {
 	}})
 }
 
-// file writes what an operator keeps of a target outside of the cluster, and returns its name.
+// file writes the target file that an operator keeps outside the cluster for `jaco bootstrap
+// restore`, and returns its path.
 func (p *targets) file(name string) string {
 	p.T.Helper()
 	target := p.all(func(secret string) string { return secret })[name]
@@ -69,7 +71,7 @@ func (p *targets) file(name string) string {
 	return path
 }
 
-// marshal writes JSON, which is YAML too.
+// marshal encodes value as JSON, which is also valid YAML.
 func (p *targets) marshal(value any) string {
 	p.T.Helper()
 	return string(rig.Must[[]byte](p.T)(json.MarshalIndent(value, "", "  ")))
