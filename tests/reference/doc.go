@@ -1,3 +1,3 @@
-// Package reference is the suite that holds what the engine is asked for against what
-// docker compose asks it for, with the same file.
+// Package reference checks that JACO and Docker Compose send equivalent container creation requests
+// to the engine for the same compose file.
 package reference

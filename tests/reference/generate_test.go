@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// generated is how many files are made up.
+// generated is the number of random compose files to test.
 const generated = 200
 
-// fields are ways to write the fields of a service, of which a file has one each or none.
+// fields lists groups of alternative service fields. A generated service has at most one entry from
+// each group.
 var fields = [][]string{
 	{"command: serve --port 80 'two words'", "command: [serve, \"--port\", \"80\"]", "command: []"},
 	{"entrypoint: /web -x", "entrypoint: [/web]"},
@@ -44,7 +45,7 @@ var fields = [][]string{
 	{"annotations: {a: b}"},
 }
 
-// generate makes a file of one or two services up.
+// generate returns a random compose file with one or two services.
 func generate(random *rand.Rand) string {
 	var out strings.Builder
 	out.WriteString("services:\n")
@@ -53,7 +54,7 @@ func generate(random *rand.Rand) string {
 		for _, ways := range fields {
 			if random.IntN(3) == 0 {
 				line := ways[random.IntN(len(ways))]
-				fmt.Fprintf(&out, "    %s\n", strings.ReplaceAll(line, "18", fmt.Sprint(18+n))) // host ports of its own
+				fmt.Fprintf(&out, "    %s\n", strings.ReplaceAll(line, "18", fmt.Sprint(18+n))) // gives each service distinct host ports
 			}
 		}
 	}

@@ -9,24 +9,24 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// plain brings a request into a form that can be compared: without what both sides say in
-// other words, and without what docs/compose.md says is different here. Beside is where the
-// files beside the compose file are.
+// plain normalizes a request in place for comparison. It unifies equivalent notations, and removes
+// the intended differences that docs/compose.md lists. beside is the host directory that holds the
+// files next to the compose file.
 func plain(r request, beside string) request {
 	host := r["HostConfig"].(map[string]any)
 	for _, name := range []string{"AttachStdout", "AttachStderr", "NetworkingConfig"} {
 		delete(r, name)
 	}
-	for _, name := range []string{"NetworkMode", "RestartPolicy", "Links"} { // the cluster's part
+	for _, name := range []string{"NetworkMode", "RestartPolicy", "Links"} { // JACO manages these itself
 		delete(host, name)
 	}
-	if r["StopTimeout"] == 10.0 { // as the engine has it
+	if r["StopTimeout"] == 10.0 { // the engine's default
 		delete(r, "StopTimeout")
 	}
 	if check, ok := r["Healthcheck"].(map[string]any); ok {
-		delete(check, "StartInterval") // a replica is checked from its start on
+		delete(check, "StartInterval") // JACO sets this to check a replica right after it starts
 		if check["StartPeriod"] == check["Interval"] {
-			delete(check, "StartPeriod") // what that takes
+			delete(check, "StartPeriod") // StartInterval only applies during a start period
 		}
 		for name, usual := range map[string]float64{"Interval": 30e9, "Timeout": 30e9, "Retries": 3} {
 			if check[name] == usual {
@@ -41,7 +41,7 @@ func plain(r request, beside string) request {
 			}
 		}
 	}
-	// A variable without a value leaves the image's own here.
+	// JACO omits a variable without a value, so that the image's value applies.
 	r["Env"] = rewrite(r["Env"], func(text string) string {
 		if !strings.Contains(text, "=") {
 			return ""
@@ -63,7 +63,7 @@ func plain(r request, beside string) request {
 	return r
 }
 
-// logging takes out the bounds that logs have here without a word.
+// logging removes the default log driver, and the log size limits that JACO adds by default.
 func logging(host map[string]any) {
 	log, ok := host["LogConfig"].(map[string]any)
 	if !ok {
@@ -77,8 +77,9 @@ func logging(host map[string]any) {
 	}
 }
 
-// storage writes mounts and binds in one way. What lies beside the compose file is a path of
-// the machine there, and a copy or a volume here.
+// storage converts binds, mounts and tmpfs entries to one notation. Files next to the compose file
+// get the source "beside", because Compose mounts their host path whereas JACO mounts a copy or a
+// volume.
 func storage(host map[string]any, beside string) {
 	var all []any
 	binds, _ := host["Binds"].([]any)
@@ -111,7 +112,7 @@ func storage(host map[string]any, beside string) {
 	host["Mounts"] = all
 }
 
-// tmpfsOptions are options in an order, with the size in bytes.
+// tmpfsOptions splits tmpfs options into a list, with the size converted to bytes.
 func tmpfsOptions(text string) any {
 	var out []any
 	for option := range strings.SplitSeq(text, ",") {
@@ -129,7 +130,7 @@ func tmpfsOptions(text string) any {
 	return out
 }
 
-// rewrite changes each text of a list, and takes out those that become empty.
+// rewrite applies change to each string in list, and drops empty results.
 func rewrite(list any, change func(string) string) any {
 	items, _ := list.([]any)
 	var out []any
@@ -141,8 +142,8 @@ func rewrite(list any, change func(string) string) any {
 	return out
 }
 
-// sorted takes out what is empty, and puts lists in an order. The order of commands counts, and
-// stays.
+// sorted recursively removes zero values from v and sorts its lists. It leaves Cmd, Entrypoint and
+// Test unchanged, because their order matters. It returns nil if v is empty.
 func sorted(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

@@ -16,14 +16,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// request is what the engine was asked to create.
+// request is the decoded body of a container creation request.
 type request map[string]any
 
-// recorder stands before an engine and keeps what it is asked to create.
+// recorder is a proxy for the engine that records container creation requests.
 type recorder struct {
 	socket string
 
-	mu    sync.Mutex // guards made
+	mu    sync.Mutex // guards asked
 	asked []request
 }
 
@@ -67,7 +67,7 @@ func record(t *testing.T, engine *rig.Docker) *recorder {
 	return r
 }
 
-// take returns what was asked for since the last call.
+// take returns the requests that were recorded since the last call.
 func (r *recorder) take() []request {
 	r.mu.Lock()
 	defer r.mu.Unlock()

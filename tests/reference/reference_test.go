@@ -22,22 +22,22 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "reference") }
 
-// project is the name of every deployment here.
+// project is the name of every deployment and Compose project in this suite.
 const project = "shop"
 
-// bench has both sides ask one engine.
+// bench runs JACO's engine client and Docker Compose against one engine, through a recorder.
 type bench struct {
 	t       *testing.T
-	compose string // the program
+	compose string // path of the docker-compose executable
 	node    *rig.Node
 	engine  *docker.Engine
 	asked   *recorder
 	images  map[string]bool
 }
 
-// TestSameAsCompose creates the containers of files twice, by docker compose and as the
-// agent does, and compares what the engine was asked for: for generated files, and for those
-// in the folder that JACO_COMPOSE_CORPUS names.
+// TestSameAsCompose creates each compose file's containers with Docker Compose and with the agent's
+// engine client, and compares the requests. It tests generated files, and the files in the
+// directory JACO_COMPOSE_CORPUS, which defaults to testdata.
 func TestSameAsCompose(t *testing.T) {
 	b := newBench(t)
 	seed := time.Now().UnixNano()
@@ -69,7 +69,7 @@ func TestSameAsCompose(t *testing.T) {
 }
 
 func newBench(t *testing.T) *bench {
-	// JACO_TEST_COMPOSE names one that is elsewhere than where Debian has it.
+	// JACO_TEST_COMPOSE overrides Debian's path of the Compose plugin.
 	compose := cmp.Or(os.Getenv("JACO_TEST_COMPOSE"), "/usr/libexec/docker/cli-plugins/docker-compose")
 	version, err := exec.CommandContext(t.Context(), compose, "version").Output()
 	if err != nil || !strings.Contains(string(version), "version 2") {
@@ -81,7 +81,8 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// same compares one file, unless one of the two does not take it.
+// same compares the requests for the compose file text, and reports differences as test errors. It
+// returns false only if JACO or Docker Compose rejects the file.
 func (b *bench) same(t *testing.T, text string) bool {
 	dir := filepath.Join(t.TempDir(), project)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -108,7 +109,7 @@ func (b *bench) same(t *testing.T, text string) bool {
 	return taken
 }
 
-// image gives the rig's image the name that a file uses.
+// image tags the rig's test image with reference, so that the engine need not pull it.
 func (b *bench) image(t *testing.T, reference string) {
 	if b.images[reference] {
 		return
@@ -123,7 +124,7 @@ func (b *bench) image(t *testing.T, reference string) {
 	}
 }
 
-// ours is what the agent asks for, by service.
+// ours returns the normalized requests that JACO sends for d, by service.
 func (b *bench) ours(t *testing.T, d *desired.Deployment) map[string]request {
 	out := map[string]request{}
 	for _, s := range d.Services {
@@ -151,7 +152,8 @@ func (b *bench) ours(t *testing.T, d *desired.Deployment) map[string]request {
 	return out
 }
 
-// theirs is what docker compose asks for, by service.
+// theirs returns the normalized requests that Docker Compose sends for the project in dir, by
+// service. taken reports whether it sent any.
 func (b *bench) theirs(t *testing.T, dir string) (all map[string]request, taken bool) {
 	cmd := exec.CommandContext(t.Context(), b.compose, "--project-name", project, "--progress", "quiet", "create", "--no-build", "--pull", "never")
 	cmd.Dir = dir
@@ -162,13 +164,13 @@ func (b *bench) theirs(t *testing.T, dir string) (all map[string]request, taken 
 		labels, _ := asked["Labels"].(map[string]any)
 		out[fmt.Sprint(labels["com.docker.compose.service"])] = plain(asked, filepath.Dir(dir))
 	}
-	// What the engine refuses, it was asked for all the same.
+	// A request can be compared even if the engine rejected it.
 	if taken = len(out) > 0; err != nil {
 		t.Logf("docker compose: %v\n%s", err, output)
 	}
 	for _, c := range rig.Must[[]rig.Container](t)(b.node.Engine.Containers(t.Context(), "com.docker.compose.project="+project)) {
 		err := b.node.Engine.Do(t.Context(), http.MethodDelete, "/containers/"+c.ID+"?force=1&v=1", nil, nil)
-		if err != nil && !strings.Contains(err.Error(), "No such container") { // the engine was about to remove one that it refused
+		if err != nil && !strings.Contains(err.Error(), "No such container") { // the engine was already removing a container that it had rejected
 			t.Error(err)
 		}
 	}
