@@ -1,3 +1,3 @@
-// Package refusals is the suite of guarantee G3: what nobody entitled signed
-// changes nothing, is named with the way out, and stands in the audit log.
+// Package refusals tests guarantee G3: a commit without an authorized signature changes nothing,
+// appears in status with advice on how to fix it, and is recorded in the audit log.
 package refusals

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "refusals") }
 
-// trustWithBob lists bob as a signer who is not root.
+// trustWithBob is a trust policy in which bob is a signer but not a root signer.
 const trustWithBob = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -30,28 +30,31 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// play is what the cases share: one cluster, and people with keys.
+// play holds the cluster and the signing keys that all test cases share.
 type play struct {
 	*stage.Stage
 	bob, mallory *rig.Key
 	round        int
 }
 
-// files are a deployment that is told apart by its message.
+// files returns a deployment whose MESSAGE variable is message, so that each message yields a
+// different revision.
 func (p *play) files(message string) map[string]string {
 	return map[string]string{stage.Path("shop"): stage.Compose(stage.Service{
 		Name: "web", Tag: "1", Replicas: 1, Env: map[string]string{"MESSAGE": message},
 	})}
 }
 
-// refusal is one case: how the branch gets bad, and what is said of it.
+// refusal is a test case: a way to push an unacceptable commit, and the expected reason for its
+// refusal.
 type refusal struct {
 	name string
-	// spoil pushes something bad and returns the commit that must be named;
-	// "" where the head itself is.
+	// spoil pushes the bad change. It returns the commit that the refusal must name, or "" for the
+	// branch head.
 	spoil func(*play) string
 	want  signing.Reason
-	// mend is used where no command of the advice does; nil: follow the advice.
+	// mend repairs the repository if no command in the advice can. If mend is nil, the test follows
+	// the advice.
 	mend func(*play)
 }
 
@@ -86,8 +89,8 @@ var refusals = []refusal{
 	{"tampered object", tamper, signing.ReasonTampered, mendTampered},
 }
 
-// TestRefusals plays every case on one cluster: it must be left as if nothing
-// had happened.
+// TestRefusals runs every case on one cluster. A refused push must change nothing, and deployments
+// must work again after the repair.
 func TestRefusals(t *testing.T) {
 	s := stage.New(t, stage.Config{})
 	p := &play{Stage: s, bob: s.NewKey("bob"), mallory: s.NewKey("mallory")}
@@ -184,7 +187,8 @@ func (p *play) wantUnchanged(t *testing.T, before []string, accepted string) {
 	}
 }
 
-// wantSaid looks at what people see: status sync, --wait, and the audit log.
+// wantSaid checks that the refusal appears in `jaco status sync`, in `jaco status --wait`, and
+// exactly once in the audit log.
 func (p *play) wantSaid(t *testing.T, bad string, entry cluster.RefusalStatus) {
 	t.Helper()
 	out := p.Jaco("status", "sync")
@@ -241,8 +245,8 @@ func tamper(p *play) string {
 	return commit
 }
 
-// otherObject is the stored form of a blob with other content: a compose file
-// that nobody signed.
+// otherObject returns a loose git object that contains a compose file that no signed commit refers
+// to.
 func (p *play) otherObject() []byte {
 	p.T.Helper()
 	var b bytes.Buffer
