@@ -16,8 +16,8 @@ import (
 
 const nextPeerImage = "jaco-stage/peer:2"
 
-// shopWithData returns a deployment of db, which has a volume, the gate migrate, and web. The gate
-// probes db and exits, or never exits if hangs is set.
+// shopWithData returns a deployment with three services: db, which has a volume, the migration gate
+// migrate, and web. migrate probes db and exits, or never exits if hangs is set.
 func shopWithData(dbImage string, version int, hangs bool, web string) map[string]string {
 	entrypoint := `[/peer, -probe, "http://db:8080/healthz"]`
 	if hangs {
@@ -40,8 +40,8 @@ func shopWithData(dbImage string, version int, hangs bool, web string) map[strin
 	) + "volumes:\n  data: {}\n"}
 }
 
-// TestRollbackRespectsData upgrades the database in a revision whose web fails, and then pushes a
-// commit while a migration hangs. It is the suite's short form.
+// TestRollbackRespectsData upgrades the database in a revision whose web service fails, and then
+// pushes a commit while a migration hangs. It is the only test of the suite that runs with -short.
 func TestRollbackRespectsData(t *testing.T) {
 	next := stage.NewPeerImage(t)
 	next.Ref, next.Env = nextPeerImage, map[string]string{"RELEASE": "next"}
@@ -70,7 +70,8 @@ func databaseStays(t *testing.T, c *stage.Cluster) {
 		t.Errorf("status jobs lacks the run of the held revision: %+v", jobs)
 	}
 
-	// The agent accepts a new replica of the kept spec, and its provenance can be proved.
+	// The agent must accept a new replica of the spec that was not rolled back, and `jaco audit
+	// trace` must lead to the held revision.
 	old := stage.PeersOf(c.Endpoints(), "shop", "db")[0]
 	c.Check(old.Node.Engine.Remove(t.Context(), old.ID))
 	var container string

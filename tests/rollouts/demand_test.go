@@ -11,8 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// onDemand asks for runs of a job by signed tags. Each has one run, though the leader is killed
-// and the tag is pushed again; a tag that nobody signed has none, and status says so.
+// onDemand requests job runs with signed tags. Each tag must start exactly one run, even if the
+// leader is killed or the tag is pushed again. An unsigned tag must start none, and status must
+// give the reason.
 func onDemand(t *testing.T, c *stage.Cluster) {
 	c.In(t)
 	commit := c.Deploy(shop(3, answers, fmt.Sprintf(`jobs:
@@ -27,7 +28,7 @@ func onDemand(t *testing.T, c *stage.Cluster) {
 		t.Helper()
 		rig.Must[string](t)(c.Repo.Tag(t.Context(), tag, commit, rig.CommitOptions{Message: "Run it", Key: key}))
 		c.Check(c.Repo.Push(t.Context(), "refs/tags/"+tag))
-		c.Converge() // which has the repository asked
+		c.Converge() // triggers a fetch
 	}
 	ran := func(tag string, on ...stage.Member) {
 		t.Helper()
@@ -64,7 +65,7 @@ func onDemand(t *testing.T, c *stage.Cluster) {
 	t.Log("\n" + c.Any().Jaco("status", "jobs"))
 }
 
-// asked counts the runs that a tag had and that succeeded.
+// asked returns the number of successful runs that tag requested.
 func asked(status *cluster.Status, tag string) (n int) {
 	for _, j := range status.Jobs {
 		for _, r := range j.Runs {

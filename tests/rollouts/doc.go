@@ -1,4 +1,4 @@
-// Package rollouts tries what runs to its end, on real engines: jobs with a schedule and jobs
-// that others wait for; revisions that fail, under constant requests; and a job that commits
-// newer images.
+// Package rollouts tests jobs and failed rollouts on real engines. It covers scheduled and
+// on-demand jobs, migration gates, rollbacks under constant load, and a job that commits image
+// updates.
 package rollouts

@@ -17,15 +17,16 @@ import (
 
 const (
 	domain = "shop.example.com"
-	// perNode is how many clients ask each node from outside.
+	// perNode is the number of external clients that send requests to each node.
 	perNode = 2
-	// failTime is ample for three starts of a replica that each last as long as monitor.
+	// failTime is the timeout for a rollout to fail. It allows for three starts of a replica that
+	// each run for the whole monitor period.
 	failTime = 4 * time.Minute
 	monitor  = 30 * time.Second
 )
 
-// TestFailures pushes revisions that fail, each in its own way, to services that are asked for
-// all the time. What ran before runs on, and the next good revision is deployed.
+// TestFailures pushes revisions that fail in different ways, while clients send requests. The
+// previous revision must keep serving, and the next good revision must be deployed.
 func TestFailures(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}, Registry: true})
@@ -36,12 +37,12 @@ func TestFailures(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		web  stage.Peers
-		says string // by status; with two texts between a |, one of them
+		says string // text expected in status; | separates alternatives
 	}{
 		{"crashes at once", stage.Peers{Extra: "    entrypoint: [/peer, -wrong]\n"}, "exited with code 1"},
 		{"is never healthy", stage.Peers{Extra: "    environment: {START_UNHEALTHY: \"yes\"}\n"}, "is unhealthy"},
 		{"has an image that does not exist", stage.Peers{Image: c.Registry.Name("nobody/has:1")}, "nobody/has:1"},
-		// A healthcheck that meets the end is what fails.
+		// If a healthcheck coincides with the exit, the replica is reported as unhealthy instead.
 		{"ends within monitor", stage.Peers{Extra: "    environment: {END_AFTER: 18s}\n", Monitor: monitor}, "exited with code 1|is unhealthy"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -51,13 +52,14 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// failures is a deployment of which one service is to fail.
+// failures is a cluster with a deployment whose web service can be made to fail.
 type failures struct {
 	*stage.Cluster
 	round int
 }
 
-// revision is another one of all services.
+// revision returns the files of a new revision that changes api and web. The argument customizes
+// the web service.
 func (f *failures) revision(web stage.Peers) map[string]string {
 	f.round++
 	round := fmt.Sprintf("    labels: {round: \"%d\"}\n", f.round)
@@ -73,7 +75,8 @@ func (f *failures) revision(web stage.Peers) map[string]string {
 	}
 }
 
-// fails pushes a revision whose web fails, and then a good one.
+// fails pushes a revision whose web service fails, checks the rollback, and then deploys a good
+// revision.
 func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	t.Helper()
 	before := specs(f.Any().Status())
@@ -95,7 +98,7 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 		}
 		return whole, stage.Summary(status)
 	})
-	f.Quiet(settleTime) // it is not tried again
+	f.Quiet(settleTime) // the failed revision must not be retried
 	if got := specs(f.Any().Status()); got != before {
 		t.Errorf("what runs changed again, from\n%s\nto\n%s", before, got)
 	}
@@ -115,10 +118,10 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	f.Settle(settleTime)
 	asked, lost := inside.End()
 	t.Logf("%d requests by name, %d failed", asked, len(lost))
-	if web.Monitor > 0 { // whoever ends by itself takes along what reaches it at that moment
+	if web.Monitor > 0 { // a replica that exits on its own drops its in-flight requests
 		const starts = 3
 		cut := slices.DeleteFunc(slices.Clone(lost), func(l string) bool {
-			// The kernel resets a connection whose request was not read yet.
+			// The kernel resets the connection if the request had not been read yet.
 			return strings.HasSuffix(l, ": EOF") || strings.HasSuffix(l, "read: connection reset by peer")
 		})
 		if len(lost)-len(cut) <= starts {
@@ -135,7 +138,8 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 	}
 }
 
-// specs are those of the replicas that are to run, by slot.
+// specs returns the spec hash of each replica of shop that has not terminated, one per line with
+// its service and slot.
 func specs(status *cluster.Status) string {
 	var b strings.Builder
 	for _, s := range stage.Deployment(status, "shop").Services {

@@ -15,11 +15,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// jacoImage has the program as docs/images.md says.
+// jacoImage is an image that contains the jaco CLI, as described in docs/images.md.
 const jacoImage = "tools/jaco:1"
 
-// TestNewerImages has a job of the cluster find a newer image and commit it with a key of its
-// own, and the cluster run it.
+// TestNewerImages runs a job in the cluster that finds a newer image and commits the update with
+// its own signing key. The cluster must then deploy that image.
 func TestNewerImages(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Registry: true, Images: []rig.Image{{
@@ -67,7 +67,8 @@ secrets:
 	wantUpdate(t)
 	t.Log("\n" + c.Any().Jaco("status") + c.Any().Jaco("status", "jobs"))
 
-	// The scheduled jobs of forges, after a person went back and ended the cluster's own.
+	// Remove the cluster's update job, and test the documented CI jobs instead. Each starts from a
+	// commit that restores the old tag.
 	c.Check(c.Repo.Remove("deployments/images"))
 	for name, script := range forgeJobs(t) {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +81,7 @@ secrets:
 			cmd := c.Rig.LAN.NetNS.Command(t.Context(), "sh", "-e", "-c", script)
 			cmd.Dir = t.TempDir()
 			cmd.Env = []string{"PATH=" + os.Getenv(rig.BinEnv) + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "CI_PROJECT_URL=" + project, "GITHUB_SERVER_URL=" + strings.TrimSuffix(project, "/fleet"), "GITHUB_REPOSITORY=fleet"}
-			if name == "github" { // which gives secrets themselves, not files
+			if name == "github" { // GitHub passes secrets as values, not as files
 				cmd.Env = append(cmd.Env, "TOKEN="+string(c.Credential()), "BOT_KEY="+string(rig.Must[[]byte](t)(os.ReadFile(bot.Private))))
 			} else {
 				cmd.Env = append(cmd.Env, "BOT_TOKEN="+token, "BOT_KEY="+bot.Private)
@@ -93,7 +94,7 @@ secrets:
 	}
 }
 
-// forgeJobs are the scripts of the scheduled jobs in docs/images.md.
+// forgeJobs returns the scripts of the scheduled CI jobs in docs/images.md, by forge.
 func forgeJobs(t *testing.T) map[string]string {
 	t.Helper()
 	root := rig.Must[string](t)(rig.ModuleRoot())

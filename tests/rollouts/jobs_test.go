@@ -19,13 +19,13 @@ func TestMain(m *testing.M) { rig.Main(m, "rollouts") }
 const (
 	settleTime = 90 * time.Second
 	replicas   = 3
-	// leadersKilled is how often the leader is killed at the minute of a job.
+	// leadersKilled is the number of times that the leader is killed just as a job is due.
 	leadersKilled = 2
-	// The database answers at one port, and refuses at the other.
+	// The database listens on the port answers, and refuses connections to the port refuses.
 	answers, refuses = 8080, 8081
 )
 
-// TestJobs has one cluster for jobs of each kind.
+// TestJobs tests each kind of job on one shared cluster.
 func TestJobs(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}})
@@ -34,7 +34,8 @@ func TestJobs(t *testing.T) {
 	t.Run("each minute", func(t *testing.T) { eachMinute(t, c) })
 }
 
-// shop is web behind a migration that asks the database at a port, and what else there is.
+// shop returns a deployment in which web depends on a migration that probes db on port. more is
+// appended to the compose file.
 func shop(version, port int, more string) map[string]string {
 	migrate := fmt.Sprintf(`  migrate:
     image: %s
@@ -52,8 +53,8 @@ func shop(version, port int, more string) map[string]string {
 	) + more}
 }
 
-// migration updates three replicas behind a migration: where it fails nothing else changes, and
-// where it passes they are replaced.
+// migration updates three replicas that depend on a migration gate. They must stay unchanged if the
+// migration fails, and be replaced if it succeeds.
 func migration(t *testing.T, c *stage.Cluster) {
 	c.In(t)
 	c.Deploy(shop(1, answers, ""))
@@ -84,14 +85,15 @@ func migration(t *testing.T, c *stage.Cluster) {
 			t.Errorf("replica %s of web was not replaced behind a migration that passes", id)
 		}
 	}
-	// The run of the version before is forgotten once the new one has converged.
+	// The previous version's run is removed once the new revision has converged.
 	c.Eventually(settleTime, "one run of the migration", func(status *cluster.Status) (bool, string) {
 		jobs := status.Jobs
 		return len(jobs) == 1 && len(jobs[0].Runs) == 1 && jobs[0].Runs[0].Phase == cluster.Complete, fmt.Sprintf("%+v", jobs)
 	})
 }
 
-// eachMinute kills the leader when a job is due. Each of its runs happens once.
+// eachMinute kills the leader just as a scheduled job is due. Each run must still happen exactly
+// once.
 func eachMinute(t *testing.T, c *stage.Cluster) {
 	c.In(t)
 	c.Deploy(shop(3, answers, fmt.Sprintf(`jobs:
@@ -105,7 +107,7 @@ func eachMinute(t *testing.T, c *stage.Cluster) {
 	first := time.Now().Truncate(time.Minute).Add(time.Minute)
 	for range leadersKilled {
 		due := time.Now().Truncate(time.Minute).Add(time.Minute)
-		if time.Until(due) < 10*time.Second { // the cluster is to be whole before
+		if time.Until(due) < 10*time.Second { // leave the cluster time to recover first
 			due = due.Add(time.Minute)
 		}
 		leader := c.Leader()
@@ -131,7 +133,7 @@ func eachMinute(t *testing.T, c *stage.Cluster) {
 	t.Log("\n" + c.Any().Jaco("status", "jobs"))
 }
 
-// started counts the runs for a time whose container succeeded.
+// started returns the number of successful runs that were scheduled for due.
 func started(status *cluster.Status, due time.Time) (n int) {
 	for _, j := range status.Jobs {
 		for _, r := range j.Runs {
