@@ -96,7 +96,7 @@ func TestCompromisedVoter(t *testing.T) {
 		t.Log(report)
 	}
 
-	// A value that returns to the retired recipient is reported.
+	// Status must warn about a value that is encrypted to the retired recipient.
 	c.Deploy(map[string]string{"cluster.yaml": oldClusterFile + "nodes:\n  " + victim.Name() + ": {availability: removed}\n"})
 	c.Leader().Eventually(patience, "a warning about the registry password", func(s *cluster.Status) (bool, string) {
 		warnings := strings.Join(s.Cluster.Warnings, "\n")
@@ -118,8 +118,8 @@ func TestCompromisedVoter(t *testing.T) {
 	})
 }
 
-// removeAndRotate removes the victim and rotates both keys. It returns when every other node lists
-// the stale files.
+// removeAndRotate removes victim from the cluster, and rotates the CA and the cluster secret. It
+// returns once every other node lists the stale files.
 func removeAndRotate(t *testing.T, c *stage.Cluster, victim stage.Member, others []stage.Member) {
 	t.Helper()
 	operator := others[0]
@@ -163,8 +163,8 @@ func wantOldPinsValid(t *testing.T, c *stage.Cluster, readToken, oldCA string) {
 	}
 }
 
-// clusterFile returns a cluster.yaml with a registry password that is encrypted to the current
-// recipient when it is called.
+// clusterFile returns a cluster.yaml with a registry password that is encrypted to the cluster's
+// current recipient. Unless removed is empty, the file also removes that node.
 func clusterFile(t *testing.T, c *stage.Cluster, removed string) string {
 	t.Helper()
 	password := rig.Must[string](t)(stage.Encrypt(c.Any().Jaco("status", "recipient", "cluster"), []byte("password")))
@@ -175,7 +175,8 @@ func clusterFile(t *testing.T, c *stage.Cluster, removed string) string {
 	return file
 }
 
-// shopFile returns a service that answers with its secret, on every node that stays.
+// shopFile returns a compose file for a service that serves its secret over HTTP, with one replica
+// per surviving node.
 func shopFile(round string) string {
 	return stage.Compose(stage.Service{
 		Name: "web", Tag: "1", Replicas: survivors, Env: map[string]string{"MESSAGE_FILE": "/run/secrets/token", "ROUND": round},
@@ -195,7 +196,7 @@ func exportBundle(t *testing.T, m stage.Member) string {
 	return file
 }
 
-// wantSecret checks that the replicas of shop on the running nodes answer with a value.
+// wantSecret checks that the replicas of shop on the running nodes serve value.
 func wantSecret(t *testing.T, c *stage.Cluster, value string) {
 	t.Helper()
 	asked := 0

@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// alone is a trust.yaml of one person.
+// alone returns a trust.yaml in which name is the only signer.
 func alone(name string) string { return strings.ReplaceAll(stage.TrustFile, "alice", name) }
 
-// TestReanchor rewrites the history without root's word: no node follows until
-// the operator of that very node says so.
+// TestReanchor rewrites the history without a root signer's approval. Each node must refuse the new
+// history until an operator runs `jaco bootstrap reanchor` on that node.
 func TestReanchor(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
 	p := &play{Cluster: c, carol: c.NewKey("carol")}
@@ -44,8 +44,8 @@ func TestReanchor(t *testing.T) {
 		t.Errorf("for a rewritten history containers changed from %v to %v", before, after)
 	}
 
-	// The order begins where the repository is followed: the others have not seen
-	// the commit.
+	// Reanchoring must start on the leader, which polls the repository. The other nodes do not have
+	// the new commit yet.
 	leader := c.Leader()
 	said := p.follower().JacoFails(1, "bootstrap", "reanchor", "--commit", anchor)
 	if !strings.Contains(said, leader.Name()) {

@@ -20,8 +20,9 @@ rules:
   - {paths: ["cluster.yaml"], signers: [alice, bob]}
 `
 
-// TestDelegationAndReapproval runs the commands that status prints: for a guarded section of
-// cluster.yaml, and for what a removed signer had approved.
+// TestDelegationAndReapproval runs the approval commands that status prints in two cases: a section
+// of cluster.yaml needs a root signer's approval, and units were approved by a signer who has since
+// been removed.
 func TestDelegationAndReapproval(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
 	p := &play{Cluster: c, bob: c.NewKey("bob"), clones: map[string]*rig.Repo{"alice": c.Repo}}
@@ -65,7 +66,8 @@ func TestDelegationAndReapproval(t *testing.T) {
 	}
 }
 
-// printsCommand checks that each jaco command prints a git command for a tag with the prefix.
+// printsCommand checks that each jaco command prints a git command that pushes a tag with the given
+// prefix.
 func (p *play) printsCommand(prefix string, commands ...[]string) {
 	p.T.Helper()
 	for _, args := range commands {

@@ -15,10 +15,10 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "rotation") }
 
-// patience is ample for what takes a second on an idle machine.
+// patience is the timeout for steps that take about a second on an idle machine.
 const patience = 60 * time.Second
 
-// policy is a trust.yaml whose root is two people, both needed.
+// policy returns a trust.yaml with two root signers, who must both approve changes to it.
 func policy(version int, one, two string) string {
 	return fmt.Sprintf(`version: %[1]d
 root: {threshold: 2, signers: [%[2]s, %[3]s]}
@@ -36,20 +36,20 @@ func files(deployment, message string) map[string]string {
 	})}
 }
 
-// play is a cluster, and people with clones of their own.
+// play holds the cluster under test, and the signers' keys and clones.
 type play struct {
 	*stage.Cluster
 	bob, carol *rig.Key
 	clones     map[string]*rig.Repo
 }
 
-// TestRotation replaces alice, who made the cluster, by carol.
+// TestRotation replaces alice, the root signer who created the cluster, with carol.
 func TestRotation(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
 	p := &play{Cluster: c, bob: c.NewKey("bob"), carol: c.NewKey("carol")}
 	p.clones = map[string]*rig.Repo{"alice": c.Repo, "bob": c.Clone(p.bob), "carol": c.Clone(p.carol)}
 
-	// Bob becomes root too; by the new policy it takes both.
+	// Make bob a root signer too. The new policy requires both signatures.
 	p.Commit(map[string]string{"trust.yaml": policy(2, "alice", "bob"), "keys/bob.pub": p.bob.Public})
 	p.tell()
 	p.awaits(2, "bob")
@@ -61,8 +61,8 @@ func TestRotation(t *testing.T) {
 	down := p.follower()
 	before := p.containers(down.Name())
 
-	// While a node is down, carol comes and alice goes. It takes the root of
-	// before, alice and bob, and that of after, bob and carol.
+	// Replace alice with carol while a node is down. This needs the approval of both the old root
+	// signers (alice and bob) and the new ones (bob and carol).
 	c.Kill(down)
 	rotation := p.CommitAs(p.bob, map[string]string{
 		"trust.yaml": policy(3, "bob", "carol"), "keys/carol.pub": p.carol.Public,
@@ -75,25 +75,25 @@ func TestRotation(t *testing.T) {
 	p.accepted(rotation)
 	p.outdated(before)
 
-	// Alice is nobody now, for every node that runs.
+	// Every running node now refuses alice's commits.
 	bad := p.Commit(files("shop", "by alice"))
 	p.tell()
 	p.refused(bad, rotation)
 
-	// The node that was down comes to the same.
+	// The node that was down reaches the same state.
 	c.Start(down)
 	p.accepted(rotation)
 	p.outdated(before)
 	p.refused(bad, rotation)
 
-	// Her commit is dropped; what bob and carol sign goes on.
+	// Drop alice's commit. Commits by bob and carol are accepted.
 	c.Check(c.Repo.Reset(t.Context(), rotation))
 	p.CommitAs(p.carol, files("shop", "second"))
 	c.Check(c.Repo.ForcePush(t.Context()))
 	c.Deliver(c.Leader())
 	p.whole("shop")
 
-	// Who joins now knows of alice by the evidence alone.
+	// A node that joins now learns that alice was once a signer only from the evidence.
 	joined := c.AddMember()
 	last := p.CommitAs(p.bob, files("blog", "second"))
 	p.tell()
@@ -110,14 +110,14 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// tell pushes alice's clone and has the git host deliver.
+// tell pushes alice's clone and sends the webhook to the leader.
 func (p *play) tell() {
 	p.T.Helper()
 	p.Push()
 	p.Deliver(p.Leader())
 }
 
-// follower is a member that does not lead.
+// follower returns a running member other than the leader.
 func (p *play) follower() stage.Member {
 	p.T.Helper()
 	leader := p.Leader().Name()
@@ -125,7 +125,8 @@ func (p *play) follower() stage.Member {
 	return members[slices.IndexFunc(members, func(m stage.Member) bool { return m.Name() != leader })]
 }
 
-// awaits waits until every node says that the trust change waits, and for whom.
+// awaits waits until every node reports that the given trust policy version is pending, with
+// exactly the signers in eligible left to approve it.
 func (p *play) awaits(version int, eligible ...string) {
 	p.T.Helper()
 	p.Eventually(patience, fmt.Sprintf("the trust change to wait for %v", eligible), func(status *cluster.Status) (bool, string) {
@@ -138,7 +139,8 @@ func (p *play) awaits(version int, eligible ...string) {
 	})
 }
 
-// approve has somebody run exactly what status prints.
+// approve runs the git command that `jaco status sync` prints, unmodified, in the named signer's
+// clone.
 func (p *play) approve(name string) {
 	p.T.Helper()
 	out := p.Any().Jaco("status", "sync")
@@ -154,7 +156,7 @@ func (p *play) approve(name string) {
 	p.T.Fatal("status sync prints no command:\n" + out)
 }
 
-// accepted waits until every node that runs accepted the commit by itself.
+// accepted waits until every running node has verified and accepted commit.
 func (p *play) accepted(commit string) {
 	p.T.Helper()
 	p.Eventually(patience, "all to have accepted "+commit[:12], func(status *cluster.Status) (bool, string) {
@@ -163,8 +165,8 @@ func (p *play) accepted(commit string) {
 	})
 }
 
-// outdated waits until every node says that what alice approved would not be
-// approved again, and checks that what ran on the other nodes runs on.
+// outdated waits until every node reports that the deployments approved by alice no longer satisfy
+// the trust policy. It then checks that the containers in before still exist.
 func (p *play) outdated(before []string) {
 	p.T.Helper()
 	p.Eventually(patience, "what alice approved to be marked", func(status *cluster.Status) (bool, string) {
@@ -184,8 +186,8 @@ func (p *play) outdated(before []string) {
 	}
 }
 
-// refused waits until every node says that the commit was refused, and checks
-// that it stayed where it was.
+// refused waits until every node reports that the commit bad was refused for its unknown signer,
+// and is still at the commit accepted.
 func (p *play) refused(bad, accepted string) {
 	p.T.Helper()
 	p.Eventually(patience, bad[:12]+" to be refused", func(status *cluster.Status) (bool, string) {
@@ -205,7 +207,7 @@ func (p *play) whole(deployment string) {
 	})
 }
 
-// containers are those of all nodes but one, as their engines know them.
+// containers returns the sorted IDs of the containers on all nodes, except the node named by but.
 func (p *play) containers(but string) []string {
 	p.T.Helper()
 	var ids []string

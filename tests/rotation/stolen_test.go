@@ -22,7 +22,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// stolenKeys holds copies of node identities, as an intruder took them.
+// stolenKeys holds copies of node identities, to simulate an intruder who has stolen them.
 type stolenKeys []*identity.Identity
 
 func steal(t *testing.T, members ...stage.Member) stolenKeys {
