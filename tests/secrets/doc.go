@@ -1,4 +1,4 @@
-// Package secrets is the suite of what is encrypted in the fleet repository: it
-// reaches the containers that it is for and nobody else, and what it says stands
-// nowhere that JACO writes (guarantee G7).
+// Package secrets tests encrypted files in the fleet repository. A secret must reach only the
+// containers that it is meant for, and JACO must never write it to disk or to its output in
+// plaintext (guarantee G7).
 package secrets

@@ -17,14 +17,13 @@ import (
 	"github.com/jaco-sh/jaco/desired/sops"
 )
 
-// The planted secrets were encrypted by SOPS to a key of the tests, for which
-// the recipient of this run's cluster takes the place: `sops rotate --add-age`
-// changes as much of a file. testdata is made by
-// desired/sops/testdata/generate.sh.
+// identityFile is the age key to which SOPS encrypted the files in testdata. sealFor replaces it
+// with the test cluster's recipient, changing the same parts of a file as `sops rotate --add-age`.
+// desired/sops/testdata/generate.sh generates testdata.
 
 const identityFile = "../../desired/sops/testdata/identity.txt"
 
-// sealFor is a planted file, encrypted to a recipient alone.
+// sealFor returns the named file in testdata, re-encrypted so that only recipient can decrypt it.
 func sealFor(t *testing.T, recipient, name string) string {
 	t.Helper()
 	data := read(t, filepath.Join("testdata", name))
@@ -42,7 +41,7 @@ func sealFor(t *testing.T, recipient, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Both formats write a line end as \n.
+	// Both the JSON and the dotenv format escape a newline as \n.
 	escape := func(s string) string { return strings.ReplaceAll(s, "\n", `\n`) }
 	sealed := strings.ReplaceAll(data, wrapped.Recipient, recipient)
 	sealed = strings.ReplaceAll(sealed, escape(wrapped.Armored), escape(encrypt(t, recipient, dataKey)))
@@ -53,7 +52,7 @@ func sealFor(t *testing.T, recipient, name string) string {
 	return sealed
 }
 
-// encrypt makes an age file in armor.
+// encrypt encrypts plaintext to recipient and returns an ASCII-armored age file.
 func encrypt(t *testing.T, recipient string, plaintext []byte) string {
 	t.Helper()
 	r, err := age.ParseX25519Recipient(recipient)
@@ -81,18 +80,19 @@ func read(t *testing.T, path string) string {
 	return string(data)
 }
 
-// plain is what a planted file says: the whole of a token, the message of a db.
+// plain returns the secret in a plaintext file in testdata: the content of a token file, or the
+// value of MESSAGE in a db file.
 func plain(t *testing.T, name string) string {
 	t.Helper()
 	return strings.TrimPrefix(strings.TrimSuffix(read(t, filepath.Join("testdata", name)), "\n"), "MESSAGE=")
 }
 
-// forms are how a secret may stand in a file: as it is, in hexadecimal digits,
-// or in base64, at each of the three places within a group.
+// forms returns the encodings of secret to search for: raw, lower and upper case hex, and base64 at
+// each of the three possible alignments.
 func forms(secret string) [][]byte {
 	out := [][]byte{[]byte(secret), []byte(hex.EncodeToString([]byte(secret))), []byte(strings.ToUpper(hex.EncodeToString([]byte(secret))))}
 	for shift := range 3 {
-		// The first group holds what stands before, the last what comes after.
+		// Drop the first and last four characters, which depend on the surrounding bytes.
 		text := base64.RawStdEncoding.EncodeToString([]byte(strings.Repeat("x", shift) + secret))
 		out = append(out, []byte(text[4:len(text)-4]))
 	}

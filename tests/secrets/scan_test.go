@@ -18,9 +18,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// clearIn looks through all files below a directory and returns which of them
-// hold which secret, in any form. Files that go away meanwhile held nothing that
-// stays. seen counts the files that hold the text of control.
+// clearIn searches all files below root for the secrets, in every encoding from forms, and
+// describes each match in found. It ignores files that are deleted during the search. seen is the
+// number of files that contain control.
 func clearIn(t *testing.T, root string, secrets map[string]string, control string) (found []string, seen int) {
 	t.Helper()
 	wanted := map[string][][]byte{}
@@ -60,8 +60,8 @@ func clearIn(t *testing.T, root string, secrets map[string]string, control strin
 	return found, seen
 }
 
-// snapshot writes the snapshot that a node would take now of its state. jacod is
-// down meanwhile.
+// snapshot replays m's raft log and writes a snapshot of the resulting state to path. It stops
+// jacod while it reads the log.
 func snapshot(t *testing.T, m stage.Member, path string) {
 	t.Helper()
 	check := func(err error) {
@@ -83,7 +83,7 @@ func snapshot(t *testing.T, m stage.Member, path string) {
 		var entry raft.Log
 		check(log.GetLog(index, &entry))
 		if entry.Type == raft.LogCommand {
-			state.Apply(index, entry.Data) // which may be a refusal
+			state.Apply(index, entry.Data) // a rejected command is not an error here
 		}
 	}
 	check(log.Close())
@@ -96,7 +96,8 @@ func snapshot(t *testing.T, m stage.Member, path string) {
 	check(os.WriteFile(path, out.Bytes(), 0o600))
 }
 
-// nowhere looks for the secrets in all that JACO wrote and says.
+// nowhere checks that no secret appears in plaintext in jacod's data directory, snapshot, log or
+// command output. File secrets must not appear in the engine's data directory either.
 func nowhere(t *testing.T, c *stage.Cluster, files, variables map[string]string) {
 	t.Helper()
 	all := map[string]string{}
@@ -124,7 +125,8 @@ func nowhere(t *testing.T, c *stage.Cluster, files, variables map[string]string)
 		}{
 			{"what jacod wrote", m.DataDir, "deployments", all},
 			{"what jacod says", said, "shop", all},
-			// An engine keeps environment in clear, which is why it has to be allowed.
+			// The engine stores environment variables in plaintext, which is why they need the
+			// env-secrets privilege.
 			{"what the engine wrote", filepath.Join(m.Node.Dir, "data"), "sh.jaco.replica", files},
 		} {
 			found, seen := clearIn(t, place.root, place.secrets, place.control)
@@ -138,7 +140,7 @@ func nowhere(t *testing.T, c *stage.Cluster, files, variables map[string]string)
 	}
 }
 
-// TestTheSearchFinds plants secrets where they must not be.
+// TestTheSearchFinds checks that clearIn finds a secret in raw, hex and base64 form.
 func TestTheSearchFinds(t *testing.T) {
 	const secret = "planted file one 53b8e3bf"
 	dir := t.TempDir()

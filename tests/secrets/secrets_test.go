@@ -19,15 +19,15 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "secrets") }
 
-// nodes are one more than vote: what the last of them runs needs the key of a
-// voter.
+// nodes is one more than the number of voters, so that one node must get the deployment's key from
+// a voter.
 const nodes = 4
 
-// patience bounds what a busy machine takes for any single step.
+// patience is the timeout for a single step, with a margin for busy machines.
 const patience = 90 * time.Second
 
-// trust lets the deployment shop have secrets in its environment, and nobody
-// else.
+// trust is a trust policy that allows only the deployment shop to have secrets in environment
+// variables.
 const trust = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -38,7 +38,9 @@ allow:
   - {deployment: shop, privileges: [env-secrets]}
 `
 
-// shop says on each node what is in a file, and what is in its environment.
+// shop returns a compose file with two services that serve their secret over HTTP. The service file
+// runs on every node and reads it from a file. The service env reads it from an environment
+// variable.
 func shop() string {
 	return stage.Compose(
 		stage.Service{Name: "file", Tag: "1", Replicas: nodes, Env: map[string]string{"MESSAGE_FILE": "/etc/web/token"}, Extra: fileSecret},
@@ -48,7 +50,7 @@ func shop() string {
 
 const fileSecret = "    secrets: [{source: token, target: /etc/web/token, uid: \"1000\", mode: 0440}]\n"
 
-// shopFiles are the deployment's, with one of the two planted versions.
+// shopFiles returns the files of shop, with the secrets in testdata/version encrypted to recipient.
 func shopFiles(t *testing.T, recipient, version string) map[string]string {
 	t.Helper()
 	return map[string]string{
@@ -58,7 +60,7 @@ func shopFiles(t *testing.T, recipient, version string) map[string]string {
 	}
 }
 
-// TestSecrets goes through the life of a secret.
+// TestSecrets follows secrets through their lifecycle, from deployment to removal.
 func TestSecrets(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: nodes, Registry: true})
 	files := map[string]string{"the first token": plain(t, "one/token"), "the second token": plain(t, "two/token"), "the password": password}
@@ -109,7 +111,8 @@ func TestSecrets(t *testing.T) {
 	})
 }
 
-// recipientOf asks every node, before there is such a deployment.
+// recipientOf returns unit's age recipient, which is available before the unit is deployed. It
+// checks that all nodes agree, and that another unit has a different recipient.
 func recipientOf(t *testing.T, c *stage.Cluster, unit string) string {
 	t.Helper()
 	recipient := c.Any().Jaco("status", "recipient", unit)
@@ -124,8 +127,7 @@ func recipientOf(t *testing.T, c *stage.Cluster, unit string) string {
 	return recipient
 }
 
-// handedOver holds that a node which does not vote got the key of the shop from
-// one that does.
+// handedOver checks in the logs that a voter sent the key of shop to the worker.
 func handedOver(t *testing.T, c *stage.Cluster) {
 	t.Helper()
 	var said []string
@@ -141,7 +143,7 @@ func handedOver(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// containers are the ids of a deployment's, on all nodes, sorted.
+// containers returns the sorted IDs of a deployment's running containers on all nodes.
 func containers(c *stage.Cluster, deployment string) []string {
 	c.T.Helper()
 	var ids []string
@@ -154,7 +156,7 @@ func containers(c *stage.Cluster, deployment string) []string {
 	return ids
 }
 
-// says asks every container of the shop over HTTP.
+// says checks over HTTP that every container of shop serves the given version of its secret.
 func says(t *testing.T, c *stage.Cluster, version string) {
 	t.Helper()
 	want := map[string]string{"file": plain(t, version+"/token"), "env": plain(t, version+"/db")}
@@ -186,10 +188,10 @@ func get(t *testing.T, node *rig.Node, url string) string {
 	return string(rig.Must[[]byte](t)(io.ReadAll(response.Body)))
 }
 
-// secretsDirectory is where a node keeps decrypted files.
+// secretsDirectory returns the directory in which m stores decrypted files.
 func secretsDirectory(m stage.Member) string { return filepath.Join(filepath.Dir(m.Socket), "secrets") }
 
-// kept are all decrypted files.
+// kept returns the paths of the decrypted files on all nodes.
 func kept(t *testing.T, c *stage.Cluster) []string {
 	t.Helper()
 	var all []string
@@ -203,8 +205,8 @@ func kept(t *testing.T, c *stage.Cluster) []string {
 	return all
 }
 
-// inMemory holds that each node has the one file of its one replica, on a tmpfs,
-// with the owner and mode that the compose file says.
+// inMemory checks that there is one decrypted file per node. Each must be on a tmpfs, in a private
+// directory, and have the mode that the compose file sets.
 func inMemory(t *testing.T, c *stage.Cluster) {
 	t.Helper()
 	rig.Eventually(t, patience, "one file on each node", func(context.Context) (bool, string) {
@@ -225,8 +227,9 @@ func inMemory(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// copied has a deployment with the shop's file: it does not start, and what it
-// says to do helps.
+// copied pushes a second deployment with a secret that is encrypted for shop. The deployment must
+// not start, status must print the command that re-encrypts the file, and re-encrypting it must fix
+// the problem.
 func copied(t *testing.T, c *stage.Cluster, recipient string) {
 	blog := stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 1, Extra: fileSecret}) + "secrets:\n  token: {file: token.sops.txt}\n"
 	own := recipientOf(t, c, "blog")
@@ -253,8 +256,8 @@ func copied(t *testing.T, c *stage.Cluster, recipient string) {
 	c.Deploy(map[string]string{"deployments/blog/token.sops.txt": "", stage.Path("blog"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 1})})
 }
 
-// altered has a file whose values were changed without SOPS: the shop goes on
-// with what it had.
+// altered pushes a secret file that was modified without SOPS. Status must report the MAC mismatch,
+// and the containers of shop must keep running.
 func altered(t *testing.T, c *stage.Cluster) {
 	before := containers(c, "shop")
 	path := "deployments/shop/token.sops.txt"
@@ -287,7 +290,8 @@ func altered(t *testing.T, c *stage.Cluster) {
 
 const password = "planted password 8f1c6c8a2f3b4a7d"
 
-// registry pulls from one that asks for an account.
+// registry pulls an image from a registry that requires authentication, using an encrypted password
+// in cluster.yaml.
 func registry(t *testing.T, c *stage.Cluster) {
 	c.Check(c.Registry.Protect(t.Context(), "deploy", password))
 	private := "services:\n  web:\n    image: " + c.Digests["2"] + "\n    pull_policy: always\n"
