@@ -1,3 +1,3 @@
-// Package updates replaces, moves and repairs replicas under load: no request is lost,
-// and a node that hangs holds up nobody for long.
+// Package updates tests replacing, moving and repairing replicas under load. No request may fail,
+// and an unresponsive node may delay a rollout only briefly.
 package updates

@@ -14,12 +14,13 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage/reach"
 )
 
-// nine is the deployment of the drain: that many replicas of web, who asks them, and a
-// database.
+// nine is the name of the deployment in the drain test. It has nine web replicas, their clients,
+// and a database.
 const nine = "nine"
 
-// drain empties a node of nine replicas, reboots it and takes it back, while web is asked
-// for all the time. What has its data there stays, and runs again after the reboot.
+// drain drains a node that runs nine web replicas, reboots it and makes it active again, while
+// clients send requests to web. The database, whose volume is on that node, must stay there and run
+// again after the reboot.
 func drain(t *testing.T, f *trial) {
 	f.In(t)
 	f.t = t
@@ -34,7 +35,8 @@ func drain(t *testing.T, f *trial) {
 		)
 		return strings.Replace(text, "parallelism: 1", "parallelism: 3", 1) + "volumes: {data: {}}\n"
 	}
-	// availability says what the spare node is there for, and what the others are.
+	// availability returns a cluster.yaml that sets the availability of the spare node and of all
+	// other nodes.
 	availability := func(spared, others desired.NodeAvailability) string {
 		var b strings.Builder
 		b.WriteString("nodes:\n")
@@ -91,8 +93,8 @@ func drain(t *testing.T, f *trial) {
 	}
 }
 
-// drained waits until status and the audit log say of a node that it is drained, and that
-// the database stays.
+// drained waits until status and the audit log report m as drained, and status reports that the
+// database stays on it.
 func (f *trial) drained(m stage.Member) {
 	f.t.Helper()
 	f.Eventually(settleTime, m.Name()+" to be drained", func(status *cluster.Status) (bool, string) {

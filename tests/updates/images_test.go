@@ -10,8 +10,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// imageThatNobodyHas updates a service whose old replica has to stop first to an image that is
-// nowhere: it runs on, and the next commit replaces it.
+// imageThatNobodyHas updates a service to an image that does not exist. The service has a volume,
+// so its old replica must stop before a new one starts. The old replica must keep running until the
+// next commit replaces it.
 func imageThatNobodyHas(f *trial) {
 	deploy := func(image string) {
 		f.Commit(map[string]string{stage.Path("store"): stage.PeerCompose(stage.Peers{

@@ -22,19 +22,20 @@ import (
 
 const (
 	domain = "shop.example.com"
-	// What asks: so many clients by each protocol at every node, and so many websockets
-	// in all, of which there are few with -short.
+	// The load consists of perNode clients for each HTTP version and node, and a total of
+	// websockets WebSocket connections, or fewWebsockets with -short.
 	perNode       = 2
 	websockets    = 50
 	fewWebsockets = 12
-	// secretFile holds the certificate, beside the compose file.
+	// secretFile is the encrypted file, next to the compose file, that holds the certificate and
+	// its key.
 	secretFile = "tls.sops.json"
-	// requestTime is ample for a request on a busy machine.
+	// requestTime is the timeout for one request, with a margin for busy machines.
 	requestTime = 5 * time.Second
 )
 
-// routes updates a service under load from outside by http/1.1, h2 and websockets. No
-// request fails, and websockets are closed by their own replica's stop alone.
+// routes updates a service under external HTTP/1.1, HTTP/2 and WebSocket load. No request may fail,
+// and a WebSocket may close only when its own replica stops.
 func routes(t *testing.T, f *trial) {
 	f.In(t)
 	f.t, f.replicas, f.clients = t, 3, 0
@@ -85,14 +86,16 @@ func routes(t *testing.T, f *trial) {
 	f.whole(report, rounds, sockets)
 }
 
-// answering is how many replicas there were in so many rounds.
+// answering returns the total number of replicas that are created in a test with the given number
+// of updates.
 func (f *trial) answering(rounds int) int {
-	const scaledUp = 2 // replicas that come back at the end
+	const scaledUp = 2 // replicas added by the final scale-up
 	return f.replicas*(rounds+1) + scaledUp
 }
 
-// whole wants a load without a failure to have seen all that happened: every replica,
-// the stop of those that had websockets, and no connection that broke between requests.
+// whole checks that the load covered the whole test. Every replica must have served a request,
+// enough WebSockets must have been closed by stopping replicas, and no connection may have broken
+// between requests.
 func (f *trial) whole(report load.Report, rounds, websockets int) {
 	f.t.Helper()
 	if want := f.answering(rounds); len(report.Replicas) != want {
@@ -132,7 +135,7 @@ func (f *trial) served(roots *x509.CertPool) {
 	}
 }
 
-// identity is a certificate that signed itself, with its key, in PEM.
+// identity returns a self-signed certificate for name and its key, both in PEM.
 func identity(t *testing.T, name string) (certificate, key []byte) {
 	t.Helper()
 	private := rig.Must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))

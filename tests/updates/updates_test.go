@@ -23,25 +23,25 @@ func TestMain(m *testing.M) { rig.Main(m, "updates") }
 
 const (
 	settleTime = 60 * time.Second
-	// seldom is between two healthchecks that no step is about.
+	// seldom is the healthcheck interval in steps that do not test healthchecks.
 	seldom = 20 * time.Second
-	// fewUpdates is how many rolling updates there are in a row, and fewestUpdates how
-	// many with -short, unless updatesEnv says so.
+	// fewUpdates is the number of consecutive rolling updates, and fewestUpdates is that number
+	// with -short. The environment variable updatesEnv overrides both.
 	fewUpdates    = 10
 	fewestUpdates = 1
 	updatesEnv    = "JACO_UPDATES"
-	// promptTime is how long it may take from a push to the end of a replica that nobody
-	// uses. Clients of one that is in use may know its address for longer.
+	// promptTime is the limit for the time from a push to the removal of an unused replica. A
+	// replica in use can take longer, because its clients may have cached its address.
 	promptTime = 2500 * time.Millisecond
-	// patience is how long a node that hangs is waited for, and slack what the rest of a
-	// stop may take: clients forget the address, and the engine is busy.
+	// patience is how long a rollout waits for an unresponsive node. slack is the allowance for the
+	// rest of a stop: the expiry of cached addresses, and a busy engine.
 	patience = 5 * time.Second
 	slack    = 8 * time.Second
-	// unconfirmed is the type of the audit entry on a node that hangs.
+	// unconfirmed is the type of the audit event for a node that did not confirm a stop.
 	unconfirmed = "stop-unconfirmed"
 )
 
-// updates is how many there are in a row.
+// updates returns the number of consecutive rolling updates to run.
 func updates(t *testing.T) int {
 	t.Helper()
 	switch text := os.Getenv(updatesEnv); {
@@ -54,18 +54,17 @@ func updates(t *testing.T) int {
 	}
 }
 
-// trial is the cluster with what it was told last.
+// trial is the cluster under test, with the parameters of its current compose file.
 type trial struct {
 	*stage.Cluster
 	t *testing.T
-	// replicas are web's and clients those that ask; round is in web's environment:
-	// another one is an update.
+	// replicas and clients are the replica counts of the services web and client. round is set in
+	// web's environment, so changing it causes an update.
 	replicas, clients, round int
-	extra                    string // more of the compose file
+	extra                    string // appended to the compose file
 }
 
-// TestUpdates has one cluster for those who ask from inside and for those who ask from
-// outside.
+// TestUpdates tests updates under internal and external load, and a drain, on one shared cluster.
 func TestUpdates(t *testing.T) {
 	f := &trial{}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}})
@@ -74,8 +73,8 @@ func TestUpdates(t *testing.T) {
 	t.Run("drain", func(t *testing.T) { drain(t, f) })
 }
 
-// names updates, scales and repairs a service that is asked for by its name all the
-// while.
+// names updates, scales and repairs a service while other containers send requests to it by DNS
+// name.
 func names(t *testing.T, f *trial) {
 	f.In(t)
 	f.t, f.replicas, f.clients = t, 3, 3
@@ -101,9 +100,9 @@ func names(t *testing.T, f *trial) {
 	}
 }
 
-// compose is what is wanted.
+// compose returns the compose file for the current parameters.
 func (f *trial) compose() string {
-	// Requests that are in flight at the stop signal are cut.
+	// With GRACE set to 0, a replica drops its in-flight requests on the stop signal.
 	round := fmt.Sprintf("    environment: {ROUND: \"%d\", GRACE: 0s}\n", f.round)
 	return stage.PeerCompose(
 		stage.Peers{Name: "web", Replicas: f.replicas, Networks: []string{"front"}, Check: seldom, Extra: round},
@@ -111,15 +110,15 @@ func (f *trial) compose() string {
 	) + f.extra
 }
 
-// deploy brings the cluster to what is wanted, and returns when all is done.
+// deploy pushes the current compose file and waits until the cluster has settled.
 func (f *trial) deploy() {
 	f.t.Helper()
 	f.Deploy(map[string]string{stage.Path("shop"): f.compose()})
 	f.Settle(settleTime)
 }
 
-// under does something while web is asked for from every node, and wants no request to
-// fail.
+// under calls do while clients on every node send requests to web. It fails the test if any request
+// fails.
 func (f *trial) under(do func()) {
 	f.t.Helper()
 	all := reach.StartCrowd(f.t.Context(), "web", false, stage.PeersOf(f.Endpoints(), "shop", "client")...)
@@ -140,8 +139,8 @@ func rollingUpdates(f *trial) {
 	})
 }
 
-// takenBack pushes a revision that is never healthy: it is taken back, held and audited, and the
-// next one is deployed.
+// takenBack pushes a revision that never becomes healthy. The revision must be rolled back and
+// held, the rollback must be audited, and the next revision must be deployed.
 func takenBack(f *trial) {
 	f.under(func() {
 		f.round++
@@ -173,7 +172,7 @@ func scaled(f *trial) {
 	})
 }
 
-// changedByHand renames a container, which is drift: another one takes its place.
+// changedByHand renames a container. That counts as drift, so the container must be replaced.
 func changedByHand(f *trial) {
 	f.under(func() {
 		web := stage.PeersOf(f.Endpoints(), "shop", "web")[0]
@@ -183,7 +182,7 @@ func changedByHand(f *trial) {
 	})
 }
 
-// firstGone waits until the container of one of the endpoints is not there any more.
+// firstGone waits until the container of any of the endpoints has been removed.
 func (f *trial) firstGone(endpoints ...*stage.Endpoint) {
 	f.t.Helper()
 	rig.Eventually(f.t, settleTime, "the end of a replica", func(ctx context.Context) (bool, string) {
@@ -196,8 +195,8 @@ func (f *trial) firstGone(endpoints ...*stage.Endpoint) {
 	}, f.Cluster)
 }
 
-// hangs freezes the edge of a node, whose names and routes then follow nothing. A rollout
-// goes on without it once it was waited for, and waits for it no second time.
+// hangs freezes a node's edge, so that its DNS records and routes are no longer updated. A rollout
+// must wait for that node once, and then continue without waiting for it again.
 func hangs(f *trial) {
 	frozen := f.Follower()
 	f.Check(frozen.PauseEdge(f.t.Context()))
@@ -221,7 +220,7 @@ func hangs(f *trial) {
 	f.Settle(settleTime)
 }
 
-// unasked stops replicas that no client knows: nothing is waited for.
+// unasked removes a replica whose address no client has resolved. It must stop without delay.
 func unasked(f *trial) {
 	old := stage.PeersOf(f.Endpoints(), "shop", "client")
 	f.clients--
