@@ -20,15 +20,16 @@ const (
 	domain     = "shop.example.com"
 	routesFile = "deployments/shop/jaco.yaml"
 	routes     = "routes:\n  - {domain: " + domain + ", tls: off, service: web, port: 8080}\n"
-	// clients ask at the same time, each at that pace.
+	// clients is the number of concurrent clients, and clientPace is the interval between each
+	// client's requests.
 	clients    = 4
 	clientPace = 20 * time.Millisecond
-	// requestTime is ample for a request on a busy machine.
+	// requestTime is the timeout for one request, with a margin for busy machines.
 	requestTime = 20 * time.Second
 )
 
-// balancer has clients ask the nodes in turns, and none that has left. Each request has a
-// connection of its own, and is not repeated.
+// balancer simulates clients behind a load balancer. It sends requests round-robin to the nodes
+// that are in rotation. Each request uses a new connection and is not retried.
 type balancer struct {
 	lan     rig.NetNS
 	stop    context.CancelFunc
@@ -42,7 +43,7 @@ type balancer struct {
 	failures []string
 }
 
-// startBalancer begins to ask; end, or the end of the test, ends it.
+// startBalancer starts sending requests to members. It stops when end is called or the test ends.
 func startBalancer(t *testing.T, lan rig.NetNS, members []stage.Member) *balancer {
 	ctx, stop := context.WithCancel(t.Context())
 	b := &balancer{lan: lan, stop: stop, busy: map[*rig.Node]int{}}
@@ -71,7 +72,7 @@ func (b *balancer) end() {
 	b.running.Wait()
 }
 
-// lostNothing ends the clients, and wants each request of theirs to have been answered.
+// lostNothing stops the clients and checks that every request succeeded.
 func (b *balancer) lostNothing(t *testing.T) {
 	t.Helper()
 	b.end()
@@ -89,7 +90,7 @@ func (b *balancer) join(m stage.Member) {
 	}
 }
 
-// leave returns when nothing is in flight to the node.
+// leave takes m out of rotation and waits for its in-flight requests to finish.
 func (b *balancer) leave(t *testing.T, m stage.Member) {
 	t.Helper()
 	b.mu.Lock()

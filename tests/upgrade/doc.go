@@ -1,3 +1,4 @@
-// Package upgrade brings a cluster from one version of jacod to the next: by a commit, which it
-// takes back where that version does not start; and from the first release by hand, and back.
+// Package upgrade tests upgrades of jacod. It covers automatic upgrades by commit, which are rolled
+// back if the new version does not start, and manual upgrades from earlier releases, including
+// downgrades.
 package upgrade

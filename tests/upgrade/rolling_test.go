@@ -16,22 +16,23 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// rollingNodes have five voters.
+// rollingNodes is the size of the cluster in TestRolling. All five nodes are voters.
 const rollingNodes = 5
 
-// release is a version of both programs.
+// release holds a version and the paths of its jacod and jaco executables.
 type release struct{ version, jacod, jaco string }
 
-// rolling is a cluster whose operator installs releases node by node.
+// rolling is a cluster that is upgraded manually, one node at a time.
 type rolling struct {
 	*stage.Cluster
 	t        *testing.T
 	balancer *balancer
 }
 
-// TestRolling brings five nodes from the first release to the present one, under requests to a
-// route. Before the last node it goes all the way back, which is possible until then; and
-// afterwards to the version before, which reads the same data.
+// TestRolling upgrades five nodes from the first release to the current code while clients send
+// requests to a route. After four nodes it downgrades them again, which is possible until the last
+// node is upgraded. After the full upgrade, a downgrade to a version with the same data format must
+// work, and the first release must refuse to start.
 func TestRolling(t *testing.T) {
 	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.FirstRelease, t.TempDir()))
 	first := release{rig.FirstRelease, filepath.Join(bin, "jacod"), filepath.Join(bin, "jaco")}
@@ -66,7 +67,8 @@ func TestRolling(t *testing.T) {
 	}
 }
 
-// newRolling has the edges started by the test, as a service manager does.
+// newRolling creates a cluster that runs the given release. The test starts the edges itself, as a
+// service manager would.
 func newRolling(t *testing.T, of release, nodes int) *rolling {
 	t.Helper()
 	f := &rolling{t: t}
@@ -95,7 +97,7 @@ func newRolling(t *testing.T, of release, nodes int) *rolling {
 	return f
 }
 
-// link puts a release where a node's programs are.
+// link points node's jacod and jaco symlinks at the given release.
 func link(node *rig.Node, of release) error {
 	directory := filepath.Join(node.Dir, "program")
 	errs := os.MkdirAll(directory, 0o755)
@@ -106,7 +108,7 @@ func link(node *rig.Node, of release) error {
 	return errs
 }
 
-// restart does what a package does: the edge, then the daemon.
+// restart installs a release on m as a package would: it restarts the edge, and then jacod.
 func (f *rolling) restart(m stage.Member, of release) error {
 	f.t.Helper()
 	f.Check(link(m.Node, of))
@@ -116,8 +118,8 @@ func (f *rolling) restart(m stage.Member, of release) error {
 	return m.Start(f.t.Context())
 }
 
-// install brings one node after another to a release, and waits for what the operator looks at
-// before the next one. Meanwhile the balancer sends nobody there.
+// install moves members to the given release one at a time. It takes each node out of the balancer,
+// restarts it, and waits until status reports it as ready before it continues.
 func (f *rolling) install(of release, members ...stage.Member) {
 	f.t.Helper()
 	began := time.Now()
@@ -132,18 +134,19 @@ func (f *rolling) install(of release, members ...stage.Member) {
 	f.t.Logf("%d nodes run %s after %s", len(members), of.version, time.Since(began).Round(100*time.Millisecond))
 }
 
-// serves reports whether a node is Ready in a version, with its network.
+// serves reports whether the named node is ready, runs the given release, has a working firewall,
+// and reports no problem.
 func serves(status *cluster.Status, name string, of release) bool {
 	n := stage.Node(status, name)
 	return n != nil && n.State == cluster.NodeReady && n.Version == of.version && n.Firewall != nil && n.Firewall.Ready && n.Reason == ""
 }
 
-// refuses has a node started with a release that cannot read its data any more: it ends.
+// refuses starts m with a release that can no longer read its data, and checks that jacod exits.
 func (f *rolling) refuses(m stage.Member, of release) {
 	f.t.Helper()
 	f.balancer.leave(f.t, m)
 	if err := f.restart(m, of); err != nil {
-		f.t.Log(err) // it may have had no socket yet
+		f.t.Log(err) // jacod may exit before it creates its socket
 	}
 	rig.Eventually(f.t, settleTime, of.version+" to refuse the data", func(context.Context) (bool, string) { return !m.Running(), "it runs" }, m)
 }

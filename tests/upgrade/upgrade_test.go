@@ -30,11 +30,12 @@ func TestMain(m *testing.M) { rig.Main(m, "upgrade") }
 
 const (
 	settleTime = 60 * time.Second
-	// wholeLog is more lines than jacod writes here.
+	// wholeLog is a line count that exceeds the length of any jacod log in this suite.
 	wholeLog = 1_000_000
-	// upgradeTime is for three nodes, each of which is on trial for the better part of a minute.
+	// upgradeTime is the timeout for upgrading three nodes, each with a trial period of almost a
+	// minute.
 	upgradeTime = 8 * time.Minute
-	// broken answers what it is asked, and does not start.
+	// broken is a fake jacod that passes the version checks but fails to start.
 	broken = `#!/bin/sh
 case "$*" in
 version) echo jacod v1.2.0 ;;
@@ -44,8 +45,9 @@ esac
 `
 )
 
-// TestUpgrade has a service asked for all the time, from containers on every node, and from
-// outside by a route on every node.
+// TestUpgrade upgrades the cluster by commit, first to a working version and then to a broken one,
+// which must be rolled back. Meanwhile a service receives requests from containers on every node,
+// and from outside through every node's ingress.
 func TestUpgrade(t *testing.T) {
 	old := rig.Must[string](t)(rig.Bin("jacod-old"))
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}, Daemon: func(_ *rig.Node, config *rig.DaemonConfig) { config.Jacod = old }})
@@ -81,7 +83,7 @@ func TestUpgrade(t *testing.T) {
 
 	outside.lostNothing(t)
 	asked, failures := all.End()
-	// Where the kernel has no WireGuard, a node has no way to the others while its edge restarts.
+	// Without kernel WireGuard, a node cannot reach the other nodes while its edge restarts.
 	failures = slices.DeleteFunc(failures, func(text string) bool { return strings.HasSuffix(text, "no route to host") })
 	t.Logf("%d requests, %d failed", asked, len(failures))
 	if len(failures) > 0 || asked == 0 {
@@ -92,8 +94,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// restart does what a service manager does with a jacod that ended. A start that fails is the
-// next one's matter.
+// restart starts every jacod that has exited, as a service manager would. A failed start is only
+// logged, because the next call retries it.
 func restart(t *testing.T, c *stage.Cluster) {
 	for _, m := range c.Members() {
 		if !m.Running() {
@@ -104,8 +106,8 @@ func restart(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// upgraded reports whether all nodes are Ready with a version, and one of them alone gives that
-// reason; none has any where it is "".
+// upgraded reports whether all three nodes are ready on version and past their trial period. Unless
+// reason is empty, exactly one node must also report it.
 func upgraded(status *cluster.Status, version, reason string) bool {
 	told := 0
 	for i := range status.Nodes {
@@ -135,7 +137,7 @@ func clusterFile(base, version string, program []byte) string {
 		version, base, version, runtime.GOARCH, hex.EncodeToString(sum[:]))
 }
 
-// serve has files on a web server that every node reaches.
+// serve starts a web server in the LAN that serves files, and returns its URL.
 func serve(t *testing.T, c *stage.Cluster, files map[string][]byte) string {
 	t.Helper()
 	lan := &c.Rig.LAN.Space
@@ -146,7 +148,7 @@ func serve(t *testing.T, c *stage.Cluster, files map[string][]byte) string {
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = w.Write(data) // who goes away has no use for it
+		_, _ = w.Write(data) // fails only if the client has disconnected
 	})}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
