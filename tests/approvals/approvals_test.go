@@ -16,10 +16,10 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "approvals") }
 
-// deployTime is ample for a few replicas on a busy machine.
+// deployTime is the timeout for deploying a few replicas on a busy machine.
 const deployTime = 60 * time.Second
 
-// trustOfTwo asks for two people where production is changed.
+// trustOfTwo is a trust policy that requires two approvals for changes to production.
 const trustOfTwo = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -30,28 +30,29 @@ rules:
   - {paths: ["deployments/production/**"], approvals: 2}
 `
 
-// play is one cluster and two people with clones of their own.
+// play holds the cluster under test and bob's clone. The embedded Cluster has alice's clone.
 type play struct {
 	*stage.Cluster
 	bob *rig.Repo
 }
 
-// files are a deployment of one service with one replica, so that a rolling
-// update is one step, told apart by its message.
+// files returns a deployment whose versions differ by message. It has one service with one replica,
+// so a rolling update takes one step.
 func files(deployment, message string) map[string]string {
 	return map[string]string{stage.Path(deployment): stage.Compose(stage.Service{
 		Name: "web", Tag: "1", Replicas: 1, Env: map[string]string{"MESSAGE": message},
 	})}
 }
 
-// TestApprovals is one day of alice and bob.
+// TestApprovals checks that alice's changes to production wait for bob's approval, while her
+// changes to staging are deployed immediately.
 func TestApprovals(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
 	key := c.NewKey("bob")
 	p := &play{Cluster: c, bob: c.Clone(key)}
 	c.Commit(map[string]string{"trust.yaml": trustOfTwo, "keys/bob.pub": key.Public})
 
-	// The first version of both: production waits, staging does not.
+	// The first version of production waits for approval. The first version of staging does not.
 	first := c.Commit(files("production", "first"))
 	c.Commit(files("staging", "first"))
 	p.tell()
@@ -61,7 +62,7 @@ func TestApprovals(t *testing.T) {
 	p.runs("production")
 	c.Settle(deployTime)
 
-	// A change of production waits, and one of staging behind it goes through.
+	// A pending change to production does not block a later change to staging.
 	before := p.containers("production")
 	change := c.Commit(files("production", "second"))
 	p.tell()
@@ -78,7 +79,7 @@ func TestApprovals(t *testing.T) {
 	}
 	p.saidToPeople(change)
 
-	// Bob runs what status printed. Nothing else is pushed.
+	// Bob runs the command that status printed. No further push is needed.
 	took := p.approve()
 	p.runs("production")
 	t.Logf("production ran whole %s after the webhook", took.Round(10*time.Millisecond))
@@ -92,14 +93,14 @@ func TestApprovals(t *testing.T) {
 	p.forgetful()
 }
 
-// tell pushes and has the git host deliver to a node that need not lead.
+// tell pushes and delivers a webhook to a node that is not necessarily the leader.
 func (p *play) tell() {
 	p.T.Helper()
 	p.Push()
 	p.Deliver(p.Member(1))
 }
 
-// waits checks what every node says of the change of production.
+// waits waits until every node reports that the change to production needs bob's approval.
 func (p *play) waits(change string) {
 	p.T.Helper()
 	p.Eventually(deployTime, "production to wait for bob", func(status *cluster.Status) (bool, string) {
@@ -115,7 +116,8 @@ func (p *play) waits(change string) {
 	})
 }
 
-// saidToPeople checks the texts of the CLI.
+// saidToPeople checks that the CLI output describes the pending change and shows the approval
+// command.
 func (p *play) saidToPeople(change string) {
 	p.T.Helper()
 	for _, words := range [][]string{{"status", "sync"}, {"status", "production"}} {
@@ -131,7 +133,7 @@ func (p *play) saidToPeople(change string) {
 	}
 }
 
-// command is the line that a text of the CLI gives to be run.
+// command returns the first git command in the CLI output, or "" if there is none.
 func command(out string) string {
 	for line := range strings.Lines(out) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "git ") {
@@ -141,8 +143,8 @@ func command(out string) string {
 	return ""
 }
 
-// approve has bob run exactly what is printed, and returns how long it took from
-// the webhook until production ran its change on all nodes.
+// approve runs the printed approval command unchanged in bob's clone. It returns the time from the
+// webhook until all nodes report that production has converged.
 func (p *play) approve() time.Duration {
 	p.T.Helper()
 	line := command(p.Any().Jaco("status", "sync"))
@@ -180,7 +182,7 @@ func (p *play) containers(deployment string) []string {
 	return ids
 }
 
-// proof verifies the history offline, and against alice's clone.
+// proof exports an audit bundle and verifies it offline and against alice's clone.
 func (p *play) proof() {
 	p.T.Helper()
 	bundle := filepath.Join(p.Rig.Dir, "evidence")
@@ -198,8 +200,8 @@ func (p *play) proof() {
 	}
 }
 
-// forgetful deletes every approval from the repository: what they approved was
-// approved.
+// forgetful deletes all approval tags from the repository and checks that the approved revisions
+// keep running.
 func (p *play) forgetful() {
 	p.T.Helper()
 	before := p.containers("production")

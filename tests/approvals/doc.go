@@ -1,3 +1,3 @@
-// Package approvals is the suite of changes that wait for signatures: what
-// status says of them, the command that it prints, and that others go on.
+// Package approvals tests changes that wait for more approvals. It checks that status reports them,
+// that the printed approval command works, and that other deployments are not blocked.
 package approvals
