@@ -18,11 +18,12 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "attacks") }
 
-// sayTime is ample for three nodes to say what they think of a push.
+// sayTime is the timeout for all nodes to report the result of a push.
 const sayTime = 60 * time.Second
 
-// trustText has two roots, a deployment that takes two people, a forge, and a
-// revoked key of bob's. The fingerprint is of that.
+// trustText is a trust policy with two root signers, a forge, a deployment that needs two
+// approvals, and a revoked key of bob's. The format arguments are the policy version and the
+// fingerprint of the revoked key.
 const trustText = `version: %d
 root: {threshold: 2, signers: [alice, bob]}
 signers:
@@ -36,23 +37,23 @@ revoked:
   - {key: "%s", since: 2026-01-01T00:00:00Z, compromised: true, reason: "laptop lost"}
 `
 
-// play is one cluster, its people, and the attackers' keys.
+// play holds the cluster under test and the keys that the attacks use.
 type play struct {
 	*stage.Cluster
 	alice2, bob, lost, hub *rig.Key
-	good                   string // what the branch holds between two attacks
-	tags                   int    // approve tags made so far
+	good                   string // the branch head between attacks
+	tags                   int    // number of approval tags created so far
 }
 
-// attack is one case: what is pushed, which commit is named, and for what.
+// attack is a malicious push and the way in which the cluster must report it.
 type attack struct {
 	name string
-	// prepare brings about what the attack needs, properly; nil: nothing.
+	// prepare sets up the attack with legitimate commits. It may be nil.
 	prepare func(*play)
-	// push returns the commit that status must name.
+	// push pushes the attack and returns the commit that status must report.
 	push func(*play) string
-	// reason is that of the refusal; "" where shop waits for approval, and
-	// ReasonTrustPending where the sync waits for root.
+	// reason is the expected refusal reason. Two values mean a pending change instead: "" if shop
+	// waits for approval, and ReasonTrustPending if the sync waits for the root signers.
 	reason signing.Reason
 }
 
@@ -102,7 +103,7 @@ func TestAttacks(t *testing.T) {
 			p.wantSame(before)
 		})
 	}
-	// The cluster still takes what is good.
+	// The cluster still accepts a valid commit.
 	last := p.Commit(files("blog", "the end"))
 	p.Push()
 	p.Deliver(p.Member(1))
@@ -112,7 +113,7 @@ func TestAttacks(t *testing.T) {
 	}
 }
 
-// files are a deployment of one service that is told apart by its message.
+// files returns a deployment with one service. Its versions differ by message.
 func files(deployment, message string) map[string]string {
 	return map[string]string{stage.Path(deployment): stage.Compose(stage.Service{
 		Name: "web", Tag: "1", Replicas: 1, Env: map[string]string{"MESSAGE": message},
@@ -121,7 +122,7 @@ func files(deployment, message string) map[string]string {
 
 func (p *play) trust(version int) string { return fmt.Sprintf(trustText, version, p.lost.Fingerprint) }
 
-// begin brings in the policy, approved by both, and two deployments.
+// begin pushes the trust policy, approved by alice and bob, and the deployments shop and blog.
 func (p *play) begin() {
 	p.T.Helper()
 	p.Commit(map[string]string{
@@ -147,7 +148,7 @@ func (p *play) head() string {
 
 func (p *play) approve(key *rig.Key, unit string) { p.T.Helper(); p.approveAt(key, unit, "HEAD") }
 
-// approveAt makes and pushes an approve tag.
+// approveAt creates an approval tag for unit at rev and pushes it.
 func (p *play) approveAt(key *rig.Key, unit, rev string) {
 	p.T.Helper()
 	p.tags++
@@ -156,7 +157,7 @@ func (p *play) approveAt(key *rig.Key, unit, rev string) {
 	p.Check(p.Repo.Push(p.T.Context(), "refs/tags/"+name))
 }
 
-// runs waits until a deployment runs a revision; "" stands for any.
+// runs waits until a deployment has converged at revision, or at any revision if revision is "".
 func (p *play) runs(name, revision string) {
 	p.T.Helper()
 	p.Eventually(sayTime, name+" to run", func(status *cluster.Status) (bool, string) {
@@ -165,7 +166,7 @@ func (p *play) runs(name, revision string) {
 	})
 }
 
-// started are all containers of the cluster, and when each was started.
+// started returns the start time of every container in the cluster.
 func (p *play) started() map[string]string {
 	p.T.Helper()
 	all := p.Started("shop")
@@ -183,7 +184,8 @@ func (p *play) wantSame(before map[string]string) {
 	}
 }
 
-// named waits until every node names the bad commit.
+// named waits until every node reports the bad commit as refused or pending, as described at
+// attack.reason.
 func (p *play) named(bad string, reason signing.Reason) {
 	p.T.Helper()
 	p.Eventually(sayTime, "the attack to be named", func(status *cluster.Status) (bool, string) {
@@ -209,8 +211,9 @@ func (p *play) named(bad string, reason signing.Reason) {
 	})
 }
 
-// mend puts the branch back: to the good commit where the attack was refused,
-// and else by a new commit with the old content, which needs nobody.
+// mend restores the branch after an attack. If the cluster refused the attack, mend resets the
+// branch to the last good commit. Otherwise it commits the old content again, which needs no
+// further approval.
 func (p *play) mend() {
 	p.T.Helper()
 	ctx := p.T.Context()
@@ -250,7 +253,7 @@ func rollback(p *play) string {
 	return p.head()
 }
 
-// replaced has bob approve one version of shop and then another.
+// replaced deploys two successive versions of shop, both approved by bob.
 func replaced(p *play) {
 	for _, message := range []string{"with a hole", "mended"} {
 		commit := p.Commit(files("shop", message))
@@ -263,7 +266,7 @@ func replaced(p *play) {
 	p.good = p.head()
 }
 
-// replay brings back the version that bob approved once: his tag is still there.
+// replay commits the older version of shop again. Bob's approval tag for that version still exists.
 func replay(p *play) string {
 	bad := p.Commit(files("shop", "with a hole"))
 	p.Push()
@@ -317,8 +320,8 @@ func evilMerge(p *play) string {
 	return bad
 }
 
-// armor has the bytes of a signed commit with a line more behind the signature:
-// another id, made without a key.
+// armor pushes a copy of a signed commit with an extra line after the signature. This gives the
+// commit a new ID without using a key.
 func armor(p *play) string {
 	p.Commit(files("blog", "evil"))
 	path := filepath.Join(p.Rig.Dir, "commit")

@@ -1,4 +1,4 @@
-// Package attacks pushes the worst of the attack corpus to a real cluster of
-// three nodes, one after the other: nothing of them may run on any engine, and
-// status names each. The whole corpus is in signing/testdata/attacks.
+// Package attacks pushes the most severe cases of the attack corpus to a real cluster, one at a
+// time. No attack may change a container, and status must report each of them. The full corpus is
+// in signing/testdata/attacks.
 package attacks
