@@ -22,7 +22,8 @@ func TestMain(m *testing.M) { rig.Main(m, "backups") }
 
 const settleTime = 3 * time.Minute
 
-// compose has a database whose dumps go to the S3 server, and files that go to a folder.
+// compose returns a compose file with a database that is dumped to the S3 server, and a file volume
+// that is backed up to a directory. The arguments are extra lines for the two volumes.
 func compose(data, files string) string {
 	return fmt.Sprintf(`services:
   db:
@@ -53,7 +54,8 @@ volumes:
 `, data, files)
 }
 
-// TestBackups loses the node with the data for good, and brings the data up on another one.
+// TestBackups permanently loses the database's node and restores the data on another node. It then
+// checks that a corrupted backup is detected.
 func TestBackups(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
@@ -91,7 +93,8 @@ type backups struct {
 	client *client
 }
 
-// eventually waits for a state of the backups of one volume, or of all.
+// eventually waits until holds is true for the backup status of volume, or of all volumes if volume
+// is "". It returns the status of all volumes.
 func (b *backups) eventually(t *testing.T, volume, desc string, holds func(*cluster.BackupStatus) bool) (all []cluster.BackupStatus) {
 	t.Helper()
 	b.EventuallyAny(settleTime, desc, func(status *cluster.Status) (bool, string) {
@@ -107,8 +110,8 @@ func (b *backups) eventually(t *testing.T, volume, desc string, holds func(*clus
 	return all
 }
 
-// proved waits until every volume has a backup that was begun from now on and restored to prove
-// it, and returns them.
+// proved waits until every volume has a verified backup that started after the call, and returns
+// the backup status of all volumes.
 func (b *backups) proved(t *testing.T) []cluster.BackupStatus {
 	t.Helper()
 	now := time.Now()
@@ -117,7 +120,8 @@ func (b *backups) proved(t *testing.T) []cluster.BackupStatus {
 	})
 }
 
-// oneEachRun wants no two backups of a volume from one minute: what is read before a pause is none.
+// oneEachRun checks that no volume has two backups from the same minute. The pass that reads a
+// volume before its containers are paused must not be kept as a backup.
 func oneEachRun(t *testing.T, all []cluster.BackupStatus) {
 	t.Helper()
 	for _, s := range all {
@@ -129,7 +133,7 @@ func oneEachRun(t *testing.T, all []cluster.BackupStatus) {
 	}
 }
 
-// path is where the files of the service web are, on its node.
+// path returns the host path of the volume that the web service mounts.
 func (b *backups) path(t *testing.T) string {
 	t.Helper()
 	for _, placed := range b.Containers() {
@@ -150,7 +154,8 @@ func (b *backups) put(t *testing.T, text string) {
 	b.Check(os.WriteFile(filepath.Join(b.path(t), "a/b/c"), []byte(text), 0o640))
 }
 
-// losesNode takes the power of the node that has the database, for good.
+// losesNode permanently powers off the database's node and restores the latest backup. All rows
+// that were written before that backup must be present.
 func (b *backups) losesNode(t *testing.T, before []cluster.BackupStatus) {
 	t.Helper()
 	dead := ""
@@ -189,7 +194,7 @@ func (b *backups) losesNode(t *testing.T, before []cluster.BackupStatus) {
 // dataPack matches the path of a pack of file contents, relative to its target.
 var dataPack = regexp.MustCompile(`^/deployments/[^/]+/[^/]+/p`)
 
-// damage changes some bytes of all data that a repository holds.
+// damage flips bits in every data pack below the repository directory.
 func damage(t *testing.T, repository string) {
 	t.Helper()
 	changed := 0
@@ -204,7 +209,7 @@ func damage(t *testing.T, repository string) {
 		if err != nil || len(data) == 0 {
 			return err
 		}
-		for i := 0; i < len(data); i += 50 { // some of a small pack is there to hide its size
+		for i := 0; i < len(data); i += 50 { // part of a small pack is padding, so one flipped bit is not enough
 			data[i] ^= 1
 		}
 		changed++

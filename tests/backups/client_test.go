@@ -14,14 +14,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// row is one that the database acknowledged.
+// row is a row that the database acknowledged.
 type row struct {
 	n  int64
 	at time.Time
 }
 
-// client writes numbered rows to the database of a deployment, wherever it runs, and remembers
-// which were acknowledged and when.
+// client writes numbered rows to the db service on whichever node runs it. It records which rows
+// were acknowledged, and when.
 type client struct {
 	nodes []*rig.Node
 
@@ -32,7 +32,7 @@ type client struct {
 
 const writePause = 20 * time.Millisecond
 
-// startClient writes until the test ends.
+// startClient starts a client that writes until the test ends.
 func startClient(t *testing.T, nodes []*rig.Node) *client {
 	c := &client{nodes: nodes}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -68,7 +68,7 @@ func (c *client) write(ctx context.Context, n *int64) error {
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	for ctx.Err() == nil {
-		*n++ // one of which nothing was heard is not tried again: it may be there
+		*n++ // never retry a number: an unacknowledged row may have been committed
 		if err := c.insert(ctx, conn, *n); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (c *client) insert(ctx context.Context, conn *pgx.Conn, n int64) error {
 	return nil
 }
 
-// connect finds the running database.
+// connect connects to the running database.
 func (c *client) connect(ctx context.Context) (*pgx.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -126,7 +126,8 @@ func (c *client) connect(ctx context.Context) (*pgx.Conn, error) {
 	return nil, tried
 }
 
-// missing counts the rows that the database lacks of those that were acknowledged before a time.
+// missing checks the rows that were acknowledged before the given time. It returns how many of them
+// are not in the database, and how many it checked.
 func (c *client) missing(ctx context.Context, before time.Time) (missing, of int, err error) {
 	conn, err := c.connect(ctx)
 	if err != nil {

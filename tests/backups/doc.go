@@ -1,3 +1,3 @@
-// Package backups is the suite of data that is lost: databases under constant writes are backed
-// up, their nodes go for good, and a signed commit brings the data up elsewhere.
+// Package backups tests backup, restore and failover. Databases are backed up under constant
+// writes, their nodes are lost, and their data is restored on other nodes.
 package backups

@@ -30,8 +30,8 @@ volumes:
     x-jaco-failover: {max_age: 10m}
 `
 
-// TestFailover cuts the node of a database off. Its own jacod stops the database before the newest
-// backup comes up on another node, and what it has is kept.
+// TestFailover isolates a database's node from the network. That node must stop the database before
+// another node restores the latest backup, and its copy of the volume must be kept.
 func TestFailover(t *testing.T) {
 	stage.Full(t)
 	t.Parallel()
@@ -90,7 +90,7 @@ func TestFailover(t *testing.T) {
 	t.Log("\n" + said + "\n" + c.Any().Jaco("status", "volumes") + "\n" + c.Any().Jaco("audit", "--type", "failed-over"))
 }
 
-// databases lists the nodes on which one runs.
+// databases returns the nodes that run a database container.
 func databases(t *testing.T, c *stage.Cluster) (at []string) {
 	t.Helper()
 	for _, one := range c.Containers() {

@@ -18,7 +18,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// pausedDatabase is a PostgreSQL whose files are backed up every minute. lines are added to its volume.
+// pausedDatabase returns a compose file for a PostgreSQL database that is paused for a file backup
+// every minute. The lines are appended to the volume's definition.
 func pausedDatabase(lines ...string) string {
 	return `services:
   db:
@@ -32,7 +33,7 @@ volumes:
     ` + strings.Join(lines, "\n    ") + "\n"
 }
 
-// story is a cluster with one database, to which a client writes all the time.
+// story is a cluster with one database and a client that writes to it continuously.
 type story struct {
 	*stage.Cluster
 	t      *testing.T
@@ -57,7 +58,7 @@ func (s *story) awaitWrite() {
 	rig.Eventually(s.t, settleTime, "the database to accept a row", func(context.Context) (bool, string) { return s.client.writes(now) }, s.Cluster)
 }
 
-// awaitBackup waits for a verified backup that starts from now on.
+// awaitBackup waits for a verified backup that started after the call.
 func (s *story) awaitBackup() (backup cluster.BackupStatus) {
 	s.t.Helper()
 	now := time.Now()

@@ -11,8 +11,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestBackupAndRestore is the suite's short form. It backs a volume up by tag, so that it waits for no
-// schedule, and restores the backup by a commit. The volume from before the restore must be kept.
+// TestBackupAndRestore is the test that runs with -short. It requests a backup with a tag, which
+// avoids waiting for a schedule, and restores the backup with a commit. The volume from before the
+// restore must be kept.
 func TestBackupAndRestore(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1})
 	b := &backups{Cluster: c}

@@ -96,7 +96,8 @@ func TestVerification(t *testing.T) {
 		"cluster.yaml":     fmt.Sprintf("backup:\n  targets:\n    nas: {path: %s}\n", filepath.Join(t.TempDir(), "nas")),
 		stage.Path("shop"): fmt.Sprintf(verifyCompose, ""),
 	})
-	// query uses TCP, so it reaches only the real server. It returns the ID of the container.
+	// query waits until sql returns want in a db container other than notIn, and returns that
+	// container's ID. It connects over TCP, so it never reaches the temporary server.
 	query := func(notIn, sql, want string) (id string) {
 		t.Helper()
 		c.EventuallyAny(settleTime, sql, func(*cluster.Status) (bool, string) {

@@ -24,7 +24,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// pinned is a service on one node, whose volume has the given options.
+// pinned returns a compose file with a service that is constrained to node. Its volume has the
+// given options.
 func pinned(node, options string) string {
 	return fmt.Sprintf(`services:
   web:
@@ -50,7 +51,7 @@ func dataFile(t *testing.T, c *stage.Cluster, deployment string) string {
 	return ""
 }
 
-// peersOf returns connections to the other nodes that use a node's own certificate.
+// peersOf returns RPC clients for the other nodes that authenticate with m's certificate.
 func peersOf(t *testing.T, m stage.Member) *rpc.Peers {
 	t.Helper()
 	id := rig.Must[*identity.Identity](t)(datadir.Identity(m.DataDir, time.Now).Load())
@@ -64,7 +65,7 @@ func peersOf(t *testing.T, m stage.Member) *rpc.Peers {
 	return peers
 }
 
-// everyMinuteTo returns the field of a volume that is backed up to a target every minute.
+// everyMinuteTo returns the volume option for a backup to target every minute.
 func everyMinuteTo(target string) string {
 	return `x-jaco-backup: {to: ` + target + `, schedule: "* * * * *"}`
 }
