@@ -13,8 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestFullDisk fills the file system of the data directory: what runs goes on,
-// the node says what is wrong, and the push is deployed once there is room.
+// TestFullDisk fills the file system of the data directory. Containers must keep running, the node
+// must report the problem, and the push must be deployed once space is freed.
 func TestFullDisk(t *testing.T) {
 	s := stage.New(t, stage.Config{Transport: stage.HTTP, DataSize: 48 << 20})
 	web := func(tag string, more string) map[string]string {
@@ -35,7 +35,8 @@ func TestFullDisk(t *testing.T) {
 		said := status.Sync.Reason + status.Nodes[0].Reason
 		return strings.Contains(said, "no space left on device: free space on the file system of "+filepath.Dir(s.Daemon.DataDir)), stage.Summary(status) + "\nnode: " + status.Nodes[0].Reason
 	})
-	// The log's file may have room left where the mirror's has none.
+	// The raft log's file may still have free space when the git mirror cannot grow, so the node
+	// may still be ready.
 	if status := s.Status(); status.Nodes[0].Reason != "" {
 		if code, body := ready(t, s); code != http.StatusServiceUnavailable || !strings.Contains(body, "no space left on device") {
 			t.Errorf("/readyz answers %d %s", code, body)
@@ -83,7 +84,7 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// noise is text that does not compress well and is the same each time.
+// noise returns deterministic text that compresses poorly.
 func noise(size int) string {
 	var b strings.Builder
 	state := uint64(1)

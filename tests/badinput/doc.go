@@ -1,6 +1,5 @@
-// Package badinput is the suite of everything that goes wrong around a node:
-// a missing engine, a full disk, an unreadable key, a port in use, a
-// repository that is empty, huge or gone, a container that cannot run, a file
-// that was written to hurt. Each is tried on the real thing; each answer must
-// tell a person what is wrong, where, and what to do; and nothing is lost.
+// Package badinput tests how a real node handles a broken environment and bad input. The cases
+// include a missing engine, a full disk, an unreadable key, a port in use, an empty, huge or
+// missing repository, a container that cannot run, and malicious compose files. Each error message
+// must state what is wrong, where, and how to fix it, and no state may be lost.
 package badinput

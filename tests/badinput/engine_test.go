@@ -14,9 +14,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestEngineMissing starts a node whose engine is not there: it takes part in
-// the cluster, says why it runs nothing, and runs everything once the engine
-// appears.
+// TestEngineMissing starts a node without an engine. The node must take part in the cluster, report
+// why it runs no containers, and start them once the engine is available.
 func TestEngineMissing(t *testing.T) {
 	var socket string
 	s := stage.New(t, stage.Config{Engine: func(n *rig.Node) string {
@@ -61,7 +60,7 @@ func TestEngineMissing(t *testing.T) {
 	readable(t, s.Jaco("status", "events"), "answers again")
 }
 
-// ready asks /readyz.
+// ready returns the status code and body of /readyz.
 func ready(t *testing.T, s *stage.Stage) (int, string) {
 	t.Helper()
 	return get(t, s, "/readyz")

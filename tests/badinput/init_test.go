@@ -13,14 +13,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// hosts are the git servers of one test, each with the same repositories:
-// fleet.git is good, empty.git has no commit, plain.git no trust.yaml.
+// hosts holds an HTTP and an SSH git server that serve the same repositories. fleet.git is valid,
+// empty.git has no commits, plain.git has no trust.yaml, and badtrust.git has an invalid
+// trust.yaml.
 type hosts struct {
 	root string
 	git  *rig.Git
 	http *rig.GitHTTP
 	ssh  *rig.GitSSH
-	tip  string // of fleet.git
+	tip  string // head commit of fleet.git
 }
 
 func newHosts(t *testing.T, n *node) *hosts {
@@ -40,7 +41,7 @@ func newHosts(t *testing.T, n *node) *hosts {
 	return h
 }
 
-// make makes a repository with one commit, which it returns.
+// make creates a repository with one commit and returns the commit's hash.
 func (h *hosts) make(t *testing.T, name string, files map[string]string) string {
 	t.Helper()
 	bare := filepath.Join(h.root, name)
@@ -51,8 +52,8 @@ func (h *hosts) make(t *testing.T, name string, files map[string]string) string 
 	return commit
 }
 
-// TestInit tries init with everything that an operator gets wrong. No attempt
-// may leave anything behind, and the right one then works.
+// TestInit runs bootstrap init with common operator mistakes. A failed attempt must leave no files
+// behind, and a correct attempt must succeed afterwards.
 func TestInit(t *testing.T) {
 	n := newNode(t)
 	h := newHosts(t, n)
@@ -158,7 +159,7 @@ func (n *node) initFails(t *testing.T, code int, args ...string) string {
 	if rig.ExitCode(err) != code {
 		t.Fatalf("init ended with %d, want %d: %v\n%s", rig.ExitCode(err), code, err, out)
 	}
-	// The command line that the rig adds is not part of the answer.
+	// Remove the command line, which the rig prepends to the error.
 	_, answer, _ := strings.Cut(err.Error(), "exit status")
 	return answer
 }

@@ -18,10 +18,10 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "badinput") }
 
-// refuseTimeout is how long a jacod that must not start may take to say so.
+// refuseTimeout is the time that jacod has to report that it cannot start.
 const refuseTimeout = 20 * time.Second
 
-// node is a host without an engine and the jacod of it.
+// node is a host that runs jacod without an engine.
 type node struct {
 	*rig.Node
 	daemon *rig.Daemon
@@ -40,12 +40,13 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-// settings are those beside the rig's; there is no engine.
+// settings returns overrides for the rig's jacod.yaml. They point to an engine socket that does not
+// exist.
 func (n *node) settings() map[string]any {
 	return map[string]any{"engine": "unix://" + filepath.Join(n.Dir, "no-engine.sock")}
 }
 
-// config writes a jacod.yaml of its own, with changes to the daemon's.
+// config writes a copy of the daemon's jacod.yaml with the given changes, and returns its path.
 func (n *node) config(t *testing.T, changes map[string]any) string {
 	t.Helper()
 	settings := map[string]any{}
@@ -59,8 +60,7 @@ func (n *node) config(t *testing.T, changes map[string]any) string {
 	return path
 }
 
-// refuses runs a jacod that must end by itself with status 1 and a message that
-// holds all the parts.
+// refuses runs jacod and checks that it exits with status 1 and a message that contains all parts.
 func (n *node) refuses(t *testing.T, config string, parts ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), refuseTimeout)
@@ -75,8 +75,8 @@ func (n *node) refuses(t *testing.T, config string, parts ...string) {
 	readable(t, err.Error(), parts...)
 }
 
-// readable checks a message for its parts, and for what no message shows to a
-// person.
+// readable checks that text contains all parts, and no internal details such as stack traces or raw
+// RPC errors.
 func readable(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
@@ -91,11 +91,11 @@ func readable(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// standing is what must be the same after trouble as before it.
+// standing is the node state that must survive a failure.
 type standing struct {
 	Cluster, Anchor, Accepted string
 	Claim                     uint64
-	Entries                   int // at least
+	Entries                   int // number of audit records; may grow but not shrink
 }
 
 func (n *node) standing(t *testing.T) standing {
@@ -106,7 +106,8 @@ func (n *node) standing(t *testing.T) standing {
 		if err := n.daemon.Status(ctx, &status); err != nil {
 			return false, err.Error()
 		}
-		// A node that just came up leads before it has read its log.
+		// A node that has just started becomes leader before it has applied its log, so also wait
+		// for the cluster ID.
 		return status.Cluster.Leader != "" && status.Cluster.ID != "", fmt.Sprintf("%+v", status.Cluster)
 	}, n.daemon)
 	var records []cluster.AuditRecord
@@ -121,7 +122,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// logged is a condition on the end of a log.
+// logged returns a condition that is true when the last 200 log lines contain all parts.
 func logged(s interface{ Tail(int) string }, parts ...string) func(context.Context) (bool, string) {
 	return func(context.Context) (bool, string) {
 		text := s.Tail(200)

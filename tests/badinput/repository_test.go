@@ -18,14 +18,14 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// The huge commit is above what a fetch may bring, 256 MiB.
+// The files of the huge commit add up to more than the fetch limit of 256 MiB.
 const (
 	hugeFiles    = 17
 	hugeFileSize = 16 << 20
 )
 
-// TestRepository has the repository vanish, come back, lose its branch and
-// grow without bound while containers run.
+// TestRepository deletes and empties the repository, renames its branch, and adds an oversized
+// commit. Containers must keep running, and the sync must resume after each repair.
 func TestRepository(t *testing.T) {
 	s := stage.New(t, stage.Config{Transport: stage.HTTP})
 	round := 0
@@ -101,11 +101,11 @@ func TestRepository(t *testing.T) {
 	}
 }
 
-// makeHuge adds a commit with more bytes than anybody should fetch, past
-// git's HTTP server, which would take its time.
+// makeHuge adds a commit that exceeds the fetch limit. It writes directly to the bare repository,
+// because a push over HTTP would be slow.
 func makeHuge(t *testing.T, s *stage.Stage, bare string) {
 	t.Helper()
-	// A server that looks for deltas in noise would take its time as well.
+	// Disable delta compression for these files, which is also slow on random data.
 	bareGit(t, s, bare, "config", "core.bigFileThreshold", "1m")
 	cmd := exec.CommandContext(t.Context(), "git", "-c", "core.compression=0", "--git-dir", bare, "fast-import", "--quiet")
 	cmd.Env = s.Git.Env()
@@ -134,8 +134,7 @@ func bareGit(t *testing.T, s *stage.Stage, bare string, args ...string) {
 	rig.Must[string](t)(s.Repo.Git(t.Context(), append([]string{"--git-dir", bare}, args...)...))
 }
 
-// waitSync waits until status has that state of the repository, with a reason
-// that holds all the parts.
+// waitSync waits until the sync has the given state and a reason that contains all parts.
 func waitSync(s *stage.Stage, state cluster.SyncState, parts ...string) {
 	s.T.Helper()
 	s.Eventually(30*time.Second, "sync "+string(state), func(status *cluster.Status) (bool, string) {

@@ -15,8 +15,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestRefusesToStart starts jacod where it cannot work: it must end at once,
-// and say which setting is wrong.
+// TestRefusesToStart starts jacod with unusable settings. It must exit promptly and name the wrong
+// setting.
 func TestRefusesToStart(t *testing.T) {
 	n := newNode(t)
 	file := filepath.Join(n.Dir, "a-file")
@@ -62,8 +62,9 @@ func secretFile(t *testing.T, content string) string {
 	return path
 }
 
-// TestDamagedNode damages the data of a member part by part. It must refuse to
-// start with advice, never begin anew, and be as it was once the part is back.
+// TestDamagedNode damages a node's data directory one file at a time. jacod must refuse to start,
+// with advice, instead of reinitializing itself. Once the files are restored, the node must have
+// its previous state.
 func TestDamagedNode(t *testing.T) {
 	n := newNode(t)
 	check(t, n.daemon.Start(t.Context()))
@@ -128,7 +129,7 @@ func TestDamagedNode(t *testing.T) {
 		_, err := n.daemon.Run(t.Context(), "status")
 		readable(t, err.Error(), "tries again by itself", ":7000", "listen")
 	})
-	// Now that the port is free, it goes on.
+	// The port is free again, so the node finishes starting.
 	if after := n.standing(t); after.Entries < before.Entries {
 		t.Errorf("audit holds %d entries, before the damage %d", after.Entries, before.Entries)
 	} else if after.Entries = before.Entries; after != before {
@@ -140,7 +141,7 @@ func TestDamagedNode(t *testing.T) {
 			"data directory "+n.daemon.DataDir, "in use by another jacod")
 		n.refuses(t, n.config(t, map[string]any{"data_dir": t.TempDir(), "http_listen": "127.0.0.1:7081"}),
 			"socket", n.daemon.Socket, "another jacod")
-		n.standing(t) // the first one still answers
+		n.standing(t) // the first jacod still responds
 	})
 	t.Run("init twice", func(t *testing.T) {
 		_, err := n.daemon.Run(t.Context(), "bootstrap", "init", "--signer", "alice="+keyFile(t, alice.Public))
@@ -158,8 +159,8 @@ func keyFile(t *testing.T, public string) string {
 	return path
 }
 
-// keep remembers a file or directory's content and mode for the function that
-// it returns.
+// keep saves the mode of a file or directory, and the content of a file. It returns a function that
+// restores them.
 func keep(t *testing.T, path string) (mend func()) {
 	t.Helper()
 	info := rig.Must[os.FileInfo](t)(os.Lstat(path))
@@ -195,8 +196,8 @@ func remove(t *testing.T, path string) {
 func truncate(t *testing.T, path string) {
 	t.Helper()
 	info := rig.Must[os.FileInfo](t)(os.Stat(path))
-	// A byte more than half: bbolt doubles its file when half of it is just full,
-	// so that the second half may hold nothing yet.
+	// Cut off one byte more than half. bbolt doubles its file when it is full, so the second half
+	// may still be unused.
 	check(t, os.Truncate(path, info.Size()/2-1))
 }
 

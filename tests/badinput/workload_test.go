@@ -13,12 +13,12 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// hogImage takes memory without bound.
+// hogImage is an image that allocates memory without bound.
 const hogImage = "jaco-stage/hog:1"
 
-// TestWorkloads deploys what cannot run, beside what does. Every case must end
-// in a reason that a person can act on, leave the old version and every other
-// deployment alone, and be over with the next good commit.
+// TestWorkloads deploys workloads that cannot run next to a healthy deployment. Each case must
+// report an actionable reason, leave the old version and other deployments running, and be fixed by
+// the next good commit.
 func TestWorkloads(t *testing.T) {
 	s := stage.New(t, stage.Config{})
 	hog := filepath.Join(t.TempDir(), "hog")
@@ -29,12 +29,12 @@ func TestWorkloads(t *testing.T) {
 
 	for _, test := range []struct {
 		name string
-		// good runs first; "" where the deployment begins with the bad one.
+		// good is deployed before bad. It is "" if no good version is deployed first.
 		good, bad string
-		// endless: the node tries again for ever, so that --wait only times out.
+		// endless is true if the node retries forever, so that --wait times out.
 		endless bool
-		want    []string // of the reason
-		lines   []string // of what the node has of the replica's output
+		want    []string // substrings of the reasons in status
+		lines   []string // substrings of the replica's logs
 	}{
 		{"image that does not exist", web(stage.Service{}),
 			strings.NewReplacer(stage.Image+":1", "registry.invalid/none:1", "pull_policy: never", "pull_policy: missing").Replace(web(stage.Service{})),
@@ -115,8 +115,8 @@ func TestWorkloads(t *testing.T) {
 	readable(t, s.Jaco("audit", "verify", "--anchor", s.Anchor), "verified")
 }
 
-// hostile pushes files that were written to hurt, in one commit with a good
-// change: each is named with file and line, and the good one is deployed.
+// hostile pushes malicious compose files in the same commit as a valid deployment. Status must
+// report the location of the error in each file, and the valid deployment must run.
 func hostile(t *testing.T, s *stage.Stage) {
 	t.Helper()
 	bomb := "x-a: &a [x, x, x, x, x, x, x, x, x, x]\n"
@@ -177,8 +177,8 @@ func hostile(t *testing.T, s *stage.Stage) {
 	s.Converge()
 }
 
-// web is a compose file of one service with one replica; what is left out is
-// filled in.
+// web returns a compose file for service, named "web" and with one replica. The tag defaults to
+// "1".
 func web(service stage.Service) string {
 	service.Name, service.Replicas = "web", 1
 	if service.Tag == "" {
@@ -187,7 +187,7 @@ func web(service stage.Service) string {
 	return stage.Compose(service)
 }
 
-// reasons are all that status says of a deployment.
+// reasons returns the reasons of a deployment, its services and its replicas, one per line.
 func reasons(status *cluster.Status, name string) string {
 	d := stage.Deployment(status, name)
 	if d == nil {
@@ -222,8 +222,7 @@ func servingOf(t *testing.T, status *cluster.Status, name string) []string {
 	return ids
 }
 
-// containersOf lists the ids of a deployment's containers in every state,
-// runningOf of those that run.
+// containersOf returns the sorted IDs of a deployment's containers in any state.
 func containersOf(s *stage.Stage, deployment string) []string {
 	s.T.Helper()
 	return idsOf(s, deployment, func(string) bool { return true })
@@ -246,7 +245,7 @@ func idsOf(s *stage.Stage, deployment string, want func(state string) bool) []st
 	return ids
 }
 
-// contains says whether all of some are in all.
+// contains reports whether every element of some is in all.
 func contains(all, some []string) bool {
 	return !slices.ContainsFunc(some, func(s string) bool { return !slices.Contains(all, s) })
 }

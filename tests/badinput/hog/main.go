@@ -1,4 +1,4 @@
-// Command hog takes memory until the kernel ends it.
+// Command hog allocates memory until the kernel kills it.
 package main
 
 import "fmt"
@@ -9,7 +9,7 @@ func main() {
 	for {
 		block := make([]byte, 1<<20)
 		for i := range block {
-			block[i] = byte(len(held)) // untouched memory is not held
+			block[i] = byte(len(held)) // the kernel allocates a page only when it is written
 		}
 		held = append(held, block)
 	}
