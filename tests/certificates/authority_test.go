@@ -19,7 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig/pebble"
 )
 
-// The ports of the authorities in the LAN; each has the one after it too.
+// Ports on the LAN host. Each CA also uses the next higher port.
 const (
 	dnsPort     = 8053
 	caPort      = 14000
@@ -29,18 +29,18 @@ const (
 	httpsPort   = 443
 )
 
-// world is what the cluster does not own: authorities, DNS and the balancer.
+// world holds the services outside the cluster: the CAs, a DNS server and a load balancer.
 type world struct {
 	t                  *testing.T
 	lan                *rig.LAN
 	dns                *pebble.DNS
 	ca, staging, short *pebble.CA
-	roots              *x509.CertPool // of what the first and the last issue
+	roots              *x509.CertPool // the CA roots that test clients trust
 	balancer           *balancer
 }
 
-// newWorld starts everything in the LAN. What the authorities' own certificates are
-// checked against is written to a file.
+// newWorld starts the DNS server and the CAs on the LAN. It writes the roots for the CAs' own HTTPS
+// endpoints to the file trusted.
 func newWorld(t *testing.T, lan *rig.LAN, trusted string) *world {
 	t.Helper()
 	ctx := t.Context()
@@ -74,19 +74,20 @@ func newWorld(t *testing.T, lan *rig.LAN, trusted string) *world {
 	return w
 }
 
-// point has a name lead to the balancer, or astray.
+// point makes name resolve to the load balancer if right is true, and to an unused address
+// otherwise.
 func (w *world) point(name string, right bool) {
 	w.t.Helper()
 	to := w.lan.Address
 	if !right {
-		to = netip.MustParseAddr("10.190.0.200") // nobody's
+		to = netip.MustParseAddr("10.190.0.200") // unused
 	}
 	if err := w.dns.Point(w.t.Context(), name, to); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// orders is what an authority was asked for, and issued.
+// orders counts the orders that a CA received and the certificates that it issued.
 type orders struct{ asked, issued int }
 
 func (w *world) orders(ca *pebble.CA) orders {
@@ -94,7 +95,8 @@ func (w *world) orders(ca *pebble.CA) orders {
 	return orders{rig.Must[int](w.t)(ca.Orders()), rig.Must[int](w.t)(ca.Issued())}
 }
 
-// serial is what a node serves for a name; "" when it is nothing that clients trust.
+// serial returns the serial number of the certificate that node serves for name. It returns "" if
+// the connection fails or the certificate is not trusted.
 func (w *world) serial(ctx context.Context, node *rig.Node, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -110,18 +112,18 @@ func (w *world) serial(ctx context.Context, node *rig.Node, name string) string 
 	return client.ConnectionState().PeerCertificates[0].SerialNumber.Text(16)
 }
 
-// balancer hands the connections that come to the LAN's own address to the nodes in
-// turn.
+// balancer is a TCP load balancer that distributes connections to the LAN address round-robin over
+// the nodes.
 type balancer struct {
 	lan   *rig.LAN
 	nodes func() []*rig.Node
 	next  atomic.Uint64
-	// open is held while connections must wait.
+	// Locking open blocks new connections until it is unlocked.
 	open sync.RWMutex
-	came atomic.Int64 // connections
+	came atomic.Int64 // number of accepted connections
 }
 
-// balance begins with the two ports until the test ends.
+// balance starts the load balancer on the HTTP and HTTPS ports. It runs until the test ends.
 func (w *world) balance(nodes func() []*rig.Node) {
 	w.t.Helper()
 	w.balancer = &balancer{lan: w.lan, nodes: nodes}
@@ -150,18 +152,18 @@ func (b *balancer) serve(ctx context.Context, from net.Conn, port int) {
 	defer func() { _ = from.Close() }()
 	b.came.Add(1)
 	b.open.RLock()
-	b.open.RUnlock() //nolint:staticcheck // it waits
+	b.open.RUnlock() //nolint:staticcheck // the empty critical section waits until open is unlocked
 	nodes := b.nodes()
 	first := b.next.Add(1)
 	for i := range nodes {
 		node := nodes[(first+uint64(i))%uint64(len(nodes))]
 		to, err := b.lan.NetNS.DialContext(ctx, "tcp", net.JoinHostPort(node.Address.String(), strconv.Itoa(port)))
 		if err != nil {
-			continue // the next one
+			continue // try the next node
 		}
 		defer func() { _ = to.Close() }()
 		defer context.AfterFunc(ctx, func() { _, _ = from.Close(), to.Close() })()
-		go func() { // ends with the connections
+		go func() { // exits when the connections close
 			_, _ = io.Copy(to, from)
 			if half, ok := to.(interface{ CloseWrite() error }); ok {
 				_ = half.CloseWrite()
@@ -172,5 +174,5 @@ func (b *balancer) serve(ctx context.Context, from net.Conn, port int) {
 	}
 }
 
-// trustedFile is where the daemons find whom they trust, as in a machine's own roots.
+// trustedFile returns a path for the daemons' ingress.acme_roots setting.
 func trustedFile(t *testing.T) string { return filepath.Join(t.TempDir(), "roots.pem") }

@@ -19,16 +19,16 @@ func TestMain(m *testing.M) { rig.Main(m, "certificates") }
 
 const (
 	settleTime = 60 * time.Second
-	// issueTime is how long a certificate may take, a node that dies with the order
-	// in its hands included.
+	// issueTime is the timeout for issuing a certificate. It allows for the ordering node dying
+	// during the order.
 	issueTime = 90 * time.Second
-	// longLife is that of the certificates that no test sees renewed.
+	// longLife is the lifetime of certificates that are not renewed during the test.
 	longLife = 90 * 24 * time.Hour
-	// shortLife is that of the certificates of which renewals are counted.
+	// shortLife is the lifetime of the certificates in the renewal test.
 	shortLife = 75 * time.Second
 )
 
-// trial is the cluster with what is around it.
+// trial holds the cluster under test and the services around it.
 type trial struct {
 	*stage.Cluster
 	*world
@@ -36,7 +36,7 @@ type trial struct {
 	domains []string
 }
 
-// TestCertificates goes from one step to the next with one cluster.
+// TestCertificates runs its steps in order on one cluster, and stops at the first failure.
 func TestCertificates(t *testing.T) {
 	trusted := trustedFile(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Daemon: func(_ *rig.Node, config *rig.DaemonConfig) {
@@ -70,7 +70,7 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// route deploys one more domain, and says where certificates come from.
+// route adds a route for domain and sets the ACME directory that issues certificates.
 func (f *trial) route(domain, directory string) {
 	f.t.Helper()
 	f.domains = append(f.domains, domain)
@@ -85,7 +85,8 @@ func (f *trial) route(domain, directory string) {
 	})
 }
 
-// same waits until the nodes serve one certificate for a domain.
+// same waits until all given nodes serve the same certificate for domain, and returns its serial
+// number.
 func (f *trial) same(domain string, nodes ...stage.Member) (serial string) {
 	f.t.Helper()
 	rig.Eventually(f.t, issueTime, "one certificate of "+domain, func(ctx context.Context) (bool, string) {
@@ -99,7 +100,7 @@ func (f *trial) same(domain string, nodes ...stage.Member) (serial string) {
 	return serial
 }
 
-// explain is what status says of a certificate.
+// explain returns the certificate status of domain, for failure messages.
 func (f *trial) explain(domain string) string {
 	status, err := f.Any().TryStatus(f.t.Context())
 	if err != nil {
@@ -117,8 +118,7 @@ func certificateOf(status *cluster.Status, domain string) cluster.CertificateSta
 	return cluster.CertificateStatus{}
 }
 
-// want checks that an authority was asked for so many orders more than before, and
-// issued so many.
+// want checks that a CA's counters grew by exactly more between before and after.
 func (f *trial) want(what string, before, after orders, more orders) {
 	f.t.Helper()
 	if got := (orders{after.asked - before.asked, after.issued - before.issued}); got != more {
@@ -126,7 +126,8 @@ func (f *trial) want(what string, before, after orders, more orders) {
 	}
 }
 
-// shared: three nodes, one order, and challenges that any of them answers.
+// shared checks that three nodes share one certificate from one order, and that a node can answer a
+// challenge for another node.
 func shared(f *trial) {
 	const domain = "shop.example.com"
 	f.point(domain, true)
@@ -148,7 +149,8 @@ func shared(f *trial) {
 	}
 }
 
-// answeredForAnother looks for a challenge that a node answered for another.
+// answeredForAnother reports whether any node logged that it answered a challenge for another
+// node's order.
 func (f *trial) answeredForAnother() bool {
 	for _, m := range f.Members() {
 		data, err := os.ReadFile(m.Proc().Log)
@@ -162,8 +164,9 @@ func (f *trial) answeredForAnother() bool {
 	return false
 }
 
-// astray: the authority finds nobody where the name leads to. That costs orders of
-// the staging directory alone, and status says why.
+// astray routes a domain that resolves to an unused address. Only the staging CA may receive the
+// failing orders, and status must report the failure. The certificate must be issued once DNS is
+// fixed.
 func astray(f *trial) {
 	const domain = "lost.example.com"
 	before, staged := f.orders(f.ca), f.orders(f.staging)
@@ -187,7 +190,8 @@ func astray(f *trial) {
 	})
 }
 
-// while does something to the node that orders, while the authority looks for the answer.
+// while routes domain and calls do with the ordering node while the CA's validation request is
+// blocked in the load balancer.
 func (f *trial) while(domain string, do func(stage.Member)) {
 	f.t.Helper()
 	f.point(domain, true)
@@ -201,7 +205,8 @@ func (f *trial) while(domain string, do func(stage.Member)) {
 	do(f.Named(f.orderedBy(domain)))
 }
 
-// interrupted: the edge that orders is killed, and its successor goes on.
+// interrupted kills the edge during its order. The certificate must still be issued, with one
+// production order.
 func interrupted(f *trial) {
 	const domain = "interrupted.example.com"
 	before := f.orders(f.ca)
@@ -210,7 +215,7 @@ func interrupted(f *trial) {
 	f.want("the authority", before, f.orders(f.ca), orders{1, 1})
 }
 
-// orphaned: who orders loses its power. Another node takes over.
+// orphaned powers off the ordering node. Another node must take over the order.
 func orphaned(f *trial) {
 	const domain = "orphan.example.com"
 	before := f.orders(f.ca)
@@ -231,7 +236,8 @@ func orphaned(f *trial) {
 	f.want("the authority, with the dead one back", before, f.orders(f.ca), orders{1, 1})
 }
 
-// orderedBy is the node that has written what answers the challenge for a domain.
+// orderedBy returns the node that stored the challenge response for domain, according to the audit
+// log.
 func (f *trial) orderedBy(domain string) string {
 	f.t.Helper()
 	var entries []struct{ Node, Message string }
@@ -245,7 +251,7 @@ func (f *trial) orderedBy(domain string) string {
 	return ""
 }
 
-// serials are what every node serves for every domain so far.
+// serials returns the serial number that all nodes serve for each domain routed so far.
 func (f *trial) serials() map[string]string {
 	f.t.Helper()
 	out := map[string]string{}
@@ -255,7 +261,7 @@ func (f *trial) serials() map[string]string {
 	return out
 }
 
-// kept checks that all is served as before and nothing was ordered for it.
+// kept checks that the nodes serve the same certificates as before and placed no new orders.
 func (f *trial) kept(serials map[string]string, before, staged orders) {
 	f.t.Helper()
 	for domain, serial := range f.serials() {
@@ -267,7 +273,8 @@ func (f *trial) kept(serials map[string]string, before, staged orders) {
 	f.want("the staging directory", staged, f.orders(f.staging), orders{})
 }
 
-// restarted: jacod and edge of all nodes at once.
+// restarted kills jacod and the edge on all nodes. After the restart the nodes must serve the same
+// certificates.
 func restarted(f *trial) {
 	serials, before, staged := f.serials(), f.orders(f.ca), f.orders(f.staging)
 	for _, m := range f.Members() {
@@ -281,11 +288,12 @@ func restarted(f *trial) {
 	f.kept(serials, before, staged)
 }
 
-// wiped: a node joins anew with nothing, and has all certificates.
+// wiped erases a node's data and joins the node again. It must get all certificates without new
+// orders.
 func wiped(f *trial) {
 	serials, before, staged := f.serials(), f.orders(f.ca), f.orders(f.staging)
 	leader := f.Leader().Name()
-	m := f.Member(1) // the first node's data holds the repository, too
+	m := f.Member(1) // not the first node, whose data directory also holds the repository
 	if m.Name() == leader {
 		m = f.Member(2)
 	}
@@ -301,8 +309,9 @@ func wiped(f *trial) {
 	f.kept(serials, before, staged)
 }
 
-// renewed: another authority, whose certificates live for a minute or so. Each is
-// replaced by one order, and the names that have one already are left alone.
+// renewed switches to the CA that issues short-lived certificates and waits for two renewals. Each
+// renewal must take one order, and domains that already have a certificate must not be ordered
+// again.
 func renewed(f *trial) {
 	const domain = "short.example.com"
 	before := f.orders(f.ca)
@@ -313,7 +322,7 @@ func renewed(f *trial) {
 		seen[f.same(domain, f.Members()...)] = true
 		return len(seen) >= 3, fmt.Sprint(seen)
 	})
-	if got := f.orders(f.short); got.asked != got.issued || got.issued > len(seen)+1 { // the next one may have been issued by now
+	if got := f.orders(f.short); got.asked != got.issued || got.issued > len(seen)+1 { // the next certificate may already be issued
 		f.t.Errorf("%d orders and %d certificates for %d that were served", got.asked, got.issued, len(seen))
 	}
 	f.want("the authority before", before, f.orders(f.ca), orders{})

@@ -1,4 +1,4 @@
-// Package certificates is the suite of the ingress's certificates: three ingress
-// nodes behind a balancer that knows nothing of names, and pebble as the authority,
-// as strict as it can be. Orders are counted where they arrive.
+// Package certificates tests how the ingress obtains ACME certificates. Three ingress nodes run
+// behind a TCP load balancer, and the CA is Pebble with its strictest settings. Orders are counted
+// at the CA.
 package certificates
