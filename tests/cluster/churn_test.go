@@ -21,31 +21,30 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// changes is how many joins and removals there are in all, and leastMembers how few
-// are left.
+// changes is the total number of joins and removals. leastMembers is the minimum cluster size.
 const (
 	changes      = 30
 	leastMembers = 2
 )
 
-// machine is a node of the rig that comes in and goes out under changing names.
+// machine is a rig node that repeatedly joins and leaves the cluster, sometimes under a new name.
 type machine struct {
 	stage.Member
 	name   string
 	member bool
 }
 
-// roster is who is in and who is out.
+// roster tracks which machines are members of the cluster.
 type roster struct {
 	*stage.Cluster
 	machines []*machine
 	random   *rand.Rand
 	commits  int
-	messages [len(shopServices)]string // what runs, by service
+	messages [len(shopServices)]string // the current MESSAGE of each service
 }
 
-// churn lets nodes join and removes them in random order, each with a deploy
-// that the next does not wait for, and compares what all nodes hold at the end.
+// churn joins and removes nodes in random order. Every step also pushes a service change, without
+// waiting for its rollout. At the end all nodes must have the same state.
 func churn(t *testing.T, c *stage.Cluster) {
 	stage.Full(t)
 	seed := uint64(time.Now().UnixNano())
@@ -72,7 +71,7 @@ func churn(t *testing.T, c *stage.Cluster) {
 	equalStates(t, c)
 }
 
-// split lists who is a member and who is not.
+// split returns the machines that are members and the machines that are not.
 func (r *roster) split() (in, out []*machine) {
 	for _, m := range r.machines {
 		if m.member {
@@ -84,8 +83,8 @@ func (r *roster) split() (in, out []*machine) {
 	return in, out
 }
 
-// deploy pushes a change of one service with a cluster.yaml, and tells a member of
-// it.
+// deploy pushes a change to one service together with clusterFile, and delivers a webhook to tell.
+// It returns the commit.
 func (r *roster) deploy(clusterFile string, tell *machine) string {
 	r.T.Helper()
 	r.commits++
@@ -98,7 +97,7 @@ func (r *roster) deploy(clusterFile string, tell *machine) string {
 	return commit
 }
 
-// until waits for a condition on the status of the members.
+// until waits until cond is true for the status of every member.
 func (r *roster) until(desc string, cond func(*cluster.Status) bool) {
 	r.T.Helper()
 	in, _ := r.split()
@@ -128,7 +127,7 @@ func (r *roster) remove(change int, gone *machine) {
 	r.Check(gone.Start(r.T.Context()))
 }
 
-// rename gives a node that belongs to no cluster another name.
+// rename changes the node name in the configuration of a machine that is not a member.
 func (r *roster) rename(m *machine, name string) {
 	r.T.Helper()
 	data := string(rig.Must[[]byte](r.T)(os.ReadFile(m.ConfigFile)))
@@ -156,9 +155,8 @@ func (r *roster) join(change int, m *machine) {
 	})
 }
 
-// equalStates stops all nodes once nothing happens any more, and makes of what
-// each has on its disk the state that it would start with: at the same index all
-// must be the same bytes.
+// equalStates waits until the cluster is idle, stops all nodes, and rebuilds each node's state from
+// its disk. The states must be byte for byte equal at the same log index.
 func equalStates(t *testing.T, c *stage.Cluster) {
 	t.Helper()
 	index := c.Quiet(30 * time.Second)
@@ -178,8 +176,8 @@ func equalStates(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// stateOnDisk makes the state at an index of a stopped node's snapshot and log,
-// and returns the hash and the size of its bytes.
+// stateOnDisk rebuilds the state at index from a stopped node's snapshot and log. It returns the
+// hash and size of the serialized state.
 func stateOnDisk(dir string, index uint64) (sum [sha256.Size]byte, size int, err error) {
 	log, err := raftboltdb.New(raftboltdb.Options{
 		Path: filepath.Join(dir, "raft.db"), BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second},
@@ -242,7 +240,7 @@ func loadNewest(dir string, state *cluster.State) (uint64, error) {
 	return meta.Index, errors.Join(state.Load(source), source.Close())
 }
 
-// counter counts what passes.
+// counter counts the bytes that are written through it.
 type counter struct {
 	io.Writer
 	n int

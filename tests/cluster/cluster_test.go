@@ -15,16 +15,16 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "cluster") }
 
-// deployTime is ample for nine replicas on a busy machine.
+// deployTime is the timeout for deploying nine replicas on a busy machine.
 const deployTime = 90 * time.Second
 
-// shopServices are those of the deployment, with three replicas each.
+// shopServices are the services of the shop deployment. Each has three replicas.
 var shopServices = [...]string{"api", "web", "worker"}
 
-// shop is the deployment with one message for all its services.
+// shop returns the shop deployment with the same message for all services.
 func shop(message string) map[string]string { return shopOf([...]string{message, message, message}) }
 
-// shopOf is the deployment with a message for each service.
+// shopOf returns the shop deployment with a separate message for each service.
 func shopOf(messages [len(shopServices)]string) map[string]string {
 	var services []stage.Service
 	for i, name := range shopServices {
@@ -33,9 +33,8 @@ func shopOf(messages [len(shopServices)]string) map[string]string {
 	return map[string]string{stage.Path("shop"): stage.Compose(services...)}
 }
 
-// TestByWebhook is the life of a cluster whose repository is served by https
-// and whose git host tells it of pushes: it grows from 3 to 7 nodes, refuses who
-// must not come in, and loses a node.
+// TestByWebhook tests a cluster whose git host serves the repository over HTTP and sends webhooks.
+// The cluster grows from 3 to 7 nodes, refuses invalid join tokens, and removes a node.
 func TestByWebhook(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP})
 	for _, step := range []struct {
@@ -55,7 +54,7 @@ func TestByWebhook(t *testing.T) {
 			c.In(t)
 			step.run(t, c)
 		}) {
-			t.FailNow() // each step goes on from where the one before ended
+			t.FailNow() // each step depends on the previous step
 		}
 	}
 }
@@ -70,8 +69,8 @@ func deployed(t *testing.T, c *stage.Cluster) {
 	warned(t, c.Leader().Status(), "")
 }
 
-// acceptedByAll asks every node for what it accepted itself, and each for what
-// it knows of the others.
+// acceptedByAll waits until every running node has accepted commit and reports that all other nodes
+// have accepted it too.
 func acceptedByAll(t *testing.T, c *stage.Cluster, commit string) {
 	t.Helper()
 	for _, m := range c.Running() {
@@ -85,7 +84,8 @@ func acceptedByAll(t *testing.T, c *stage.Cluster, commit string) {
 	}
 }
 
-// warned checks that some warning holds the text, or that there is none.
+// warned checks that a cluster warning contains text. If text is "", it checks that there are no
+// warnings.
 func warned(t *testing.T, status *cluster.Status, text string) {
 	t.Helper()
 	all := strings.Join(status.Cluster.Warnings, "\n")
@@ -103,7 +103,8 @@ func followerDelivery(t *testing.T, c *stage.Cluster) {
 		commit := c.Commit(shop("told to " + m.Name()))
 		c.Push()
 		c.Deliver(m)
-		// Without the delivery the poll would find it half a minute later.
+		// Without the webhook, the next poll would take up to 30 seconds, which exceeds this
+		// timeout.
 		c.Eventually(15*time.Second, "the commit of the delivery to be accepted", func(status *cluster.Status) (bool, string) {
 			return status.Sync.Accepted == commit, stage.Summary(status)
 		})
@@ -124,7 +125,7 @@ func logsAnywhere(t *testing.T, c *stage.Cluster) {
 	}
 }
 
-// fromAfar reads from a machine that is no node.
+// fromAfar uses a read token to read status and logs from a machine outside the cluster.
 func fromAfar(t *testing.T, c *stage.Cluster) {
 	jaco := rig.Must[string](t)(rig.Bin("jaco"))
 	file := filepath.Join(c.Rig.LAN.Dir, "reader.token")
@@ -162,7 +163,8 @@ func seven(t *testing.T, c *stage.Cluster) {
 	c.Settle(deployTime)
 }
 
-// votes wants so many voters of so many nodes that are ready.
+// votes returns a condition that is true when the cluster has the given numbers of voters and
+// nodes, and all nodes are ready.
 func votes(voters, nodes int) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		roles := 0
@@ -175,7 +177,7 @@ func votes(voters, nodes int) func(*cluster.Status) (bool, string) {
 	}
 }
 
-// removed takes the leader itself out, which is the harder case.
+// removed removes the leader, which is harder than removing a follower, and then joins it again.
 func removed(t *testing.T, c *stage.Cluster) {
 	gone := c.Leader()
 	var rest []stage.Member
@@ -190,7 +192,7 @@ func removed(t *testing.T, c *stage.Cluster) {
 	c.Push()
 	c.Deliver(rest[0])
 	c.Eventually(time.Minute, gone.Name()+" to be out of the table", func(status *cluster.Status) (bool, string) {
-		ok, state := votes((len(rest)-1)/2*2+1, len(rest))(status) // an odd number
+		ok, state := votes((len(rest)-1)/2*2+1, len(rest))(status) // the number of voters is odd
 		return ok && stage.Node(status, gone.Name()) == nil, state
 	}, rest...)
 	c.Eventually(deployTime, "its replicas to run elsewhere", func(status *cluster.Status) (bool, string) {
@@ -208,8 +210,8 @@ func removed(t *testing.T, c *stage.Cluster) {
 	c.Settle(deployTime)
 }
 
-// lockedOut restarts the removed node, which must neither get in again nor
-// follow, and must say why.
+// lockedOut restarts the removed node. It must not rejoin the cluster or accept new commits, and it
+// must report that it was removed.
 func lockedOut(t *testing.T, c *stage.Cluster, gone, other stage.Member) {
 	t.Helper()
 	c.Check(gone.Restart(t.Context()))

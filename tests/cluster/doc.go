@@ -1,4 +1,3 @@
-// Package cluster is the suite of clusters of several nodes: forming, growing
-// and shrinking one, tokens that are refused, and what every node knows by
-// itself.
+// Package cluster tests clusters of several nodes: creating, growing and shrinking a cluster,
+// refusing invalid tokens, and reading status and logs from any node.
 package cluster

@@ -13,9 +13,9 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestPastLogs: any node gives the logs of replicas that were replaced and of a deployment that
-// is gone. One who follows them is told of a node that is lost, and misses and sees twice nothing
-// when it comes back.
+// TestPastLogs checks that any node returns the logs of replaced replicas and of a removed
+// deployment. A client that follows the logs must be warned when a node is lost, and must neither
+// miss nor repeat lines when the node returns.
 func TestPastLogs(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{})
 	web := func(message string) map[string]string {
@@ -56,7 +56,7 @@ func TestPastLogs(t *testing.T) {
 		out, err := reader.Run(t.Context(), "status", "logs", "shop")
 		return err == nil && strings.Count(out, "listens on") == 9, out
 	}, reader)
-	<-time.After(3 * time.Second) // a line may be on its way to the follower, whose output comes when he ends
+	<-time.After(3 * time.Second) // let the last lines arrive; the output is available only after the command exits
 	cancel()
 	got := <-followed
 	wantRuns(t, "the follower", got.out, 3)
@@ -73,7 +73,7 @@ func TestPastLogs(t *testing.T) {
 	}, reader)
 }
 
-// wantRuns wants the beginning of so many containers of each slot.
+// wantRuns checks that out contains the startup line of exactly runs containers for each slot.
 func wantRuns(t *testing.T, who, out string, runs int) {
 	t.Helper()
 	for slot := 1; slot <= 3; slot++ {

@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// TestByPoll forms a cluster node by node over a repository that is polled by
-// ssh: two nodes work and warn, the third ends the warning.
+// TestByPoll grows a cluster that polls its repository over SSH. Two nodes work but warn that there
+// is only one voter. A third node clears the warning.
 func TestByPoll(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2, Transport: stage.SSH})
@@ -57,8 +57,8 @@ func TestByPoll(t *testing.T) {
 	})
 }
 
-// moves has a running cluster follow the same history at another server, by a token, and
-// then by a new token, as the old one ended.
+// moves points a running cluster at another git server that has the same history and requires a
+// token. It then expires the token and replaces it.
 func moves(t *testing.T, c *stage.Cluster) {
 	root := filepath.Join(t.TempDir(), "elsewhere")
 	fleet, other := filepath.Join(root, "fleet.git"), filepath.Join(root, "other.git")

@@ -11,8 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// refusedTokens tries all that must not let a node in, each with its reason, and
-// that a refusal leaves nothing that keeps the node from joining in the end.
+// refusedTokens tries to join with each kind of invalid token and checks the error. A refused
+// attempt must not prevent the node from joining later.
 func refusedTokens(t *testing.T, c *stage.Cluster) {
 	leader := c.Leader()
 	first, second := c.AddDaemon(), c.AddDaemon()
@@ -33,7 +33,8 @@ func refusedTokens(t *testing.T, c *stage.Cluster) {
 	})
 	refused(first, leader, expired, "expired at", "`jaco bootstrap token`")
 
-	// Another cluster on one of the machines: its tokens are good there alone.
+	// Create a second cluster on one of the machines. Tokens are valid only in the cluster that
+	// issued them.
 	foreign := stage.Member{T: t, Daemon: second.Daemon}
 	c.InitAlone(foreign)
 	refused(first, leader, foreign.Token(), "token")
@@ -55,7 +56,7 @@ func refusedTokens(t *testing.T, c *stage.Cluster) {
 	refused(first, leader, token.Text(), "token "+token.ID+" is unknown to this cluster")
 	refused(first, leader, leader.Token("--read"), "this is a read token")
 
-	// After all of this the token that was altered is as good as before, once.
+	// The original of the altered token is still valid, for one use.
 	first.Jaco(stage.JoinArgs(leader.Server(), text)...)
 	refused(second, leader, text, "was used by node "+first.Name())
 	refused(first, leader, leader.Token(), "already")
