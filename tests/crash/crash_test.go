@@ -15,24 +15,23 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "crash") }
 
-// The number of kills. Each comes at a random moment of a deploy.
+// The number of rounds in each test. Every round interrupts a deploy at a random time.
 const (
 	daemonKills    = 50
 	engineRestarts = 50
-	// deployTime is about how long a deploy of the suite takes: the moments are
-	// drawn from it.
+	// deployTime is the approximate duration of a deploy, and the upper bound of the random delay.
 	deployTime = 1500 * time.Millisecond
 )
 
 const (
-	// replicas of each of the two deployments: one changes in every round, the
-	// other never does.
+	// replicas is the replica count of both deployments. "busy" changes in every round, and "calm"
+	// never changes.
 	replicas = 2
-	// checkEvery is the time between two healthchecks. Each costs the engine a process,
-	// and more of them slow down a deploy, which does not wait for them: the agent makes
-	// the first check itself.
+	// checkEvery is the healthcheck interval. Each check starts a process in the engine, so a
+	// shorter interval would slow deploys down. Deploys do not wait for this interval, because the
+	// agent runs the first check itself.
 	checkEvery = 5 * time.Second
-	// monitor is how long a new replica must stay well before the next one is replaced.
+	// monitor is how long a new replica must stay healthy before the next replica is replaced.
 	monitor = 300 * time.Millisecond
 )
 
@@ -46,7 +45,7 @@ func TestDaemonKilled(t *testing.T) {
 		push(s, round)
 		pause(t, time.Duration(random.Int64N(int64(deployTime))))
 		s.Check(s.Daemon.Kill(t.Context()))
-		if random.IntN(4) == 0 { // again while it comes up
+		if random.IntN(4) == 0 { // sometimes kill it again during startup
 			s.Check(s.Daemon.Start(t.Context()))
 			pause(t, time.Duration(random.Int64N(int64(300*time.Millisecond))))
 			s.Check(s.Daemon.Kill(t.Context()))
@@ -87,7 +86,8 @@ func newStage(t *testing.T) *stage.Stage {
 	return s
 }
 
-// push changes one deployment's environment, so that all its replicas roll.
+// push changes the image tag and environment of the busy deployment, which replaces all its
+// replicas.
 func push(s *stage.Stage, round int) {
 	s.T.Helper()
 	s.Commit(map[string]string{stage.Path("busy"): stage.Compose(stage.Service{
@@ -97,7 +97,7 @@ func push(s *stage.Stage, round int) {
 	s.Push()
 }
 
-// pause waits: for a random moment, when what happens meanwhile is the point.
+// pause sleeps for d. The tests use it to let a deploy reach a random point.
 func pause(t *testing.T, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
@@ -109,8 +109,7 @@ func pause(t *testing.T, d time.Duration) {
 	}
 }
 
-// calmContainers maps the container ids of the deployment that never changes
-// to when they were started.
+// calmContainers returns the start time of each container of the calm deployment, by container ID.
 func calmContainers(s *stage.Stage) map[string]string {
 	s.T.Helper()
 	started := map[string]string{}
@@ -126,8 +125,8 @@ func calmContainers(s *stage.Stage) map[string]string {
 	return started
 }
 
-// check waits until the pushed revision runs, and looks for what is doubled,
-// lost or restarted.
+// check waits until the pushed revision is healthy. It then checks that no container is duplicated
+// or missing, and that the calm deployment was not restarted.
 func check(t *testing.T, s *stage.Stage, round int, calm map[string]string) {
 	t.Helper()
 	head := rig.Must[string](t)(s.Repo.Git(t.Context(), "rev-parse", "HEAD"))
@@ -164,8 +163,8 @@ func check(t *testing.T, s *stage.Stage, round int, calm map[string]string) {
 	}
 }
 
-// checkHistory proves that no state was lost: every round's commit was
-// claimed, and the whole log verifies from the anchor.
+// checkHistory checks that no state was lost: the audit log must verify from the anchor and contain
+// every round's commit.
 func checkHistory(t *testing.T, s *stage.Stage, rounds int) {
 	t.Helper()
 	out := s.Jaco("audit", "verify", "--anchor", s.Anchor)

@@ -1,4 +1,4 @@
-// Package crash is the suite of guarantee G5 on one node: jacod and the engine
-// die at any moment of a deploy, and nothing is doubled, lost or restarted
-// that need not be.
+// Package crash tests guarantee G5 (see docs/architecture.md) on one node. It kills jacod and the
+// engine at random times during deploys, and checks that no container is duplicated, lost or
+// needlessly restarted.
 package crash
