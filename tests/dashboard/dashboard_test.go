@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// deployTime is ample for a revision on a busy machine, showTime for a page.
+	// deployTime is the timeout for a deploy on a busy machine, and showTime is the timeout for a
+	// page update.
 	deployTime = 3 * time.Minute
 	showTime   = 30 * time.Second
 
 	local  = "http://127.0.0.1:7080"
 	domain = "status.example.com"
-	// markup would take the title of a page over, were it more than text.
+	// markup is an XSS payload. It changes the page title if it is not escaped.
 	markup = `<img src=x onerror="document.title='taken'"><script>document.title='taken'</script>`
-	// secret is the value of a variable, which no page may show.
+	// secret is the value of an environment variable. No page may show it.
 	secret = "hunter2-is-no-password"
 )
 
@@ -49,7 +50,7 @@ const routes = `routes:
   - {domain: shop.example.com, service: web, port: 8080, tls: internal}
 `
 
-// suite is one cluster and a browser on its first node.
+// suite holds the cluster under test and a browser that runs on its first node.
 type suite struct {
 	*stage.Cluster
 	page *browser.Browser
@@ -59,7 +60,7 @@ type suite struct {
 func shop(tag string, replicas int) string {
 	return stage.Compose(stage.Service{
 		Name: "web", Tag: tag, Replicas: replicas, Check: time.Second,
-		// The service writes its version to its log.
+		// The service logs its version, which puts the markup on the log page.
 		Env: map[string]string{"PASSWORD": secret, "VERSION": markup},
 	})
 }
@@ -72,7 +73,7 @@ const store = `services:
 volumes: {data: {}}
 `
 
-// TestDashboard goes through one cluster's life.
+// TestDashboard runs all dashboard subtests in order on one cluster.
 func TestDashboard(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 2})
 	s := &suite{Cluster: c, bob: c.NewKey("bob")}
@@ -98,7 +99,7 @@ func (s *suite) commit(message string, files map[string]string) string {
 	return rig.Must[string](s.T)(s.Repo.CommitFiles(s.T.Context(), files, rig.CommitOptions{Message: message, Key: s.Alice}))
 }
 
-// shows waits until an element has a text, and says how long that took.
+// shows waits until the element at selector contains want. It logs waits of more than a second.
 func (s *suite) shows(t *testing.T, selector, want string) {
 	t.Helper()
 	begin := time.Now()
@@ -111,7 +112,7 @@ func (s *suite) shows(t *testing.T, selector, want string) {
 	}
 }
 
-// changes leaves the first page open while things happen.
+// changes checks that the open start page shows cluster changes without a reload.
 func (s *suite) changes(t *testing.T) {
 	ctx := t.Context()
 	must(t, s.page.See(ctx, "light", 1280))
@@ -143,7 +144,7 @@ func (s *suite) changes(t *testing.T) {
 	}
 }
 
-// views goes through all pages by clicks, and takes pictures.
+// views navigates to every page by clicking links, and takes screenshots.
 func (s *suite) views(t *testing.T) {
 	for _, view := range []struct{ name, from, click, shows, want string }{
 		{"fleet", "/", "", "h1", "Fleet"},
@@ -172,7 +173,7 @@ func (s *suite) views(t *testing.T) {
 	}
 }
 
-// harmless checks that what people wrote has stayed text.
+// harmless checks that the page escapes user-supplied markup and does not contain the secret.
 func (s *suite) harmless(t *testing.T, page *browser.Browser) {
 	t.Helper()
 	var found struct {
@@ -189,7 +190,7 @@ func (s *suite) harmless(t *testing.T, page *browser.Browser) {
 	}
 }
 
-// pictures leaves one of the page in each scheme, and on a phone.
+// pictures saves screenshots of the page in light mode, in dark mode and at phone width.
 func pictures(t *testing.T, page *browser.Browser, name string) {
 	t.Helper()
 	directory := filepath.Join(rig.Must[string](t)(rig.ModuleRoot()), "tmp", "dashboard")
@@ -205,7 +206,7 @@ func pictures(t *testing.T, page *browser.Browser, name string) {
 	t.Logf("pictures: %s", filepath.Join(directory, name+"-*.png"))
 }
 
-// keyboard reaches a deployment and finds something in the audit log without a mouse.
+// keyboard opens a deployment and filters the audit log using only the keyboard.
 func (s *suite) keyboard(t *testing.T) {
 	ctx := t.Context()
 	must(t, s.page.See(ctx, "light", 1280))
@@ -229,7 +230,8 @@ func (s *suite) keyboard(t *testing.T) {
 	}
 }
 
-// tabTo presses Tab until the focus is at a link, or at a field of that name.
+// tabTo presses Tab until the focus is on the link with href want or the field named want. Every
+// element on the way must show a focus outline.
 func (s *suite) tabTo(t *testing.T, want string) {
 	t.Helper()
 	for range 100 {
@@ -250,7 +252,8 @@ func (s *suite) tabTo(t *testing.T, want string) {
 	t.Fatalf("Tab does not lead to %s", want)
 }
 
-// nothingChanges sends every method to every page.
+// nothingChanges checks that the dashboard is read-only: the pages must reject POST, PUT, PATCH,
+// DELETE and OPTIONS.
 func (s *suite) nothingChanges(t *testing.T) {
 	client := s.Member(0).Node.NetNS.HTTPClient()
 	before := rig.Must[[]byte](t)(json.Marshal(s.Member(0).Status().Deployments))
@@ -277,7 +280,8 @@ func ask(t *testing.T, client *http.Client, method, url string) (int, string) {
 	return response.StatusCode, string(rig.Must[[]byte](t)(io.ReadAll(response.Body)))
 }
 
-// outside comes by the route of cluster.yaml, from a machine that is no node.
+// outside opens the dashboard from a machine outside the cluster, through the route in
+// cluster.yaml, and tests the login.
 func (s *suite) outside(t *testing.T) {
 	ctx := t.Context()
 	root := ""

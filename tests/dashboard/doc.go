@@ -1,4 +1,4 @@
-// Package dashboard is the suite of the pages that show everything: a person's browser looks at
-// them while a real cluster changes, by clicks and by keyboard, on the node and by the route from
-// outside. Pictures of each page are left in tmp/dashboard.
+// Package dashboard tests the dashboard in a browser while a real cluster changes. It uses both
+// mouse and keyboard, and connects both locally and through the ingress. Screenshots of each page
+// are saved in tmp/dashboard.
 package dashboard

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// job is a deployment whose only job waits for somebody to ask for it.
+// job is a deployment with one manually triggered job.
 const job = `jobs:
   tidy:
     image: ` + stage.Image + `:1
@@ -19,8 +19,8 @@ const job = `jobs:
     triggers: {manual: true}
 `
 
-// follows leaves each view open while something that it shows changes, and sees it there without
-// a reload.
+// follows opens each page, changes something that the page shows, and checks that the change
+// appears without a reload.
 func (s *suite) follows(t *testing.T) {
 	ctx := t.Context()
 	bank := rig.Must[string](t)(s.Repo.Git(ctx, "log", "-1", "--format=%H", "--", stage.Path("bank")))
@@ -39,8 +39,8 @@ func (s *suite) follows(t *testing.T) {
 	for _, view := range []struct {
 		path   string
 		change func()
-		known  func(*cluster.Status) bool // by the status
-		want   string                     // on the page
+		known  func(*cluster.Status) bool // reports whether status shows the change
+		want   string                     // text that must appear on the page
 	}{
 		{"/deployments/shop", push(stage.Path("shop"), shop("3", 1)), func(status *cluster.Status) bool {
 			d := stage.Deployment(status, "shop")
