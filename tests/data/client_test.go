@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	// writePause is between two rows, so that five clients leave the machine to
-	// the cluster.
+	// writePause is the delay between rows. It keeps the five clients from starving the cluster of
+	// CPU.
 	writePause = 20 * time.Millisecond
-	// answerTime bounds one question to a server, whose node may have lost power.
+	// answerTime is the timeout for one request to a server, whose node may have lost power.
 	answerTime = 5 * time.Second
 )
 
-// client is an application of one slot of a database: it writes numbered rows, one
-// after another, keeps its connection for as long as it holds, and remembers what
-// the server acknowledged.
+// client simulates an application that uses one slot of a database. It writes numbered rows in
+// sequence, keeps its connection until it breaks, and records which rows the server acknowledged.
 type client struct {
 	nodes []*rig.Node
 	slot  int
 
 	mu         sync.Mutex // guards the fields below
 	deployment string
-	identity   string // of the data set; "" until the first answer
+	identity   string // the data set's ID; "" until the first connection
 	next       int64
 	acked      map[int64]bool
 	last       time.Time     // when the last row was acknowledged
-	pause      time.Duration // the longest time between two of them
-	trouble    string        // why none is now
-	strange    string        // a data set that is not the client's own, and where
-	// disconnect ends the connection in use, whose rows are no promise any more.
+	pause      time.Duration // the longest gap between acknowledged rows
+	trouble    string        // why writes currently fail
+	strange    string        // describes a server that had the wrong data set
+	// disconnect closes the current connection. Rows that are still in flight are not recorded as
+	// acknowledged.
 	disconnect context.CancelFunc
 }
 
@@ -52,7 +52,7 @@ func (c *client) String() string {
 	return fmt.Sprintf("%s/%d", c.deployment, c.slot)
 }
 
-// run writes until the context ends.
+// run writes rows until ctx is canceled.
 func (c *client) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.write(ctx)
@@ -95,7 +95,7 @@ func (c *client) writeRow(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	c.mu.Lock()
-	c.next++ // a row of which nothing was heard is not tried again: it may be there
+	c.next++ // never retry a number: an unacknowledged row may have been committed
 	n := c.next
 	c.mu.Unlock()
 	if _, err := conn.Exec(ctx, "INSERT INTO rows VALUES ($1)", n); err != nil {
@@ -103,7 +103,7 @@ func (c *client) writeRow(ctx context.Context, conn *pgx.Conn) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ctx.Err() == nil { // or it was of the data set before
+	if ctx.Err() == nil { // after forget, the row belongs to the previous data set
 		if !c.last.IsZero() {
 			c.pause = max(c.pause, time.Since(c.last))
 		}
@@ -112,8 +112,8 @@ func (c *client) writeRow(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// connect finds the server of the slot, wherever it runs, and refuses one that has
-// another data set than the client's own.
+// connect connects to the slot's server on whichever node runs it. It rejects a server that has a
+// different data set.
 func (c *client) connect(ctx context.Context) (*pgx.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -147,28 +147,28 @@ func (c *client) meet(ctx context.Context, s server) (*pgx.Conn, error) {
 	return nil, errors.Join(errors.New(c.strange), conn.Close(ctx))
 }
 
-// follow has the client look for its data below another deployment.
+// follow points the client at another deployment.
 func (c *client) follow(deployment string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.deployment = deployment
 }
 
-// where is the deployment that has the client's data now.
+// where returns the deployment that the client currently connects to.
 func (c *client) where() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.deployment
 }
 
-// dataSet is the identity of the client's data.
+// dataSet returns the ID of the client's data set.
 func (c *client) dataSet() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.identity
 }
 
-// forget has the client begin anew, with whatever data set answers next.
+// forget resets the client, so that it accepts the next data set that it connects to.
 func (c *client) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,14 +176,15 @@ func (c *client) forget() {
 	c.disconnect()
 }
 
-// written is whether a row was acknowledged after that time, or why not.
+// written reports whether a row was acknowledged after since. It also describes the client's state,
+// for failure messages.
 func (c *client) written(since time.Time) (ok bool, state string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.last.After(since), fmt.Sprintf("%s/%d: last row acknowledged at %s; %s", c.deployment, c.slot, c.last.Format(time.TimeOnly), cmp.Or(c.trouble, "writing"))
 }
 
-// longestPause is the longest time without an acknowledged row since it was asked last.
+// longestPause returns the longest gap between acknowledged rows since the previous call.
 func (c *client) longestPause() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -192,7 +193,7 @@ func (c *client) longestPause() time.Duration {
 	return pause
 }
 
-// stranger is what answered instead of the client's own data set, "" for nothing.
+// stranger describes the last server that had the wrong data set, or returns "" if there was none.
 func (c *client) stranger() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,7 +202,7 @@ func (c *client) stranger() string {
 
 var errRowsLost = errors.New("acknowledged rows are lost")
 
-// verify reads all rows and says which acknowledged ones are missing.
+// verify reads all rows and returns errRowsLost if an acknowledged row is missing.
 func (c *client) verify(ctx context.Context) error {
 	c.mu.Lock()
 	acked := make([]int64, 0, len(c.acked))
@@ -238,7 +239,7 @@ func (c *client) verify(ctx context.Context) error {
 	return nil
 }
 
-// states is what clients say for a failure.
+// states describes the state of each client, for failure messages.
 func states(clients []*client) string {
 	var all []string
 	for _, c := range clients {

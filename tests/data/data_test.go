@@ -18,20 +18,20 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "data") }
 
-// plainEngine is the number of the node whose engine ends its containers when it
-// is restarted, as engines do that nobody configured.
+// plainEngine is the number of the node whose engine runs without live-restore, which is Docker's
+// default. Restarting that engine stops its containers.
 const plainEngine = 3
 
-// situation is something that happens to databases. It begins with all of them
-// running, and ends so, with all data.
+// situation is one scenario of TestDatabases. All databases run with all their data both before and
+// after it.
 type situation struct {
 	name string
 	run  func(*testing.T, *fleet)
-	long bool // -short leaves it out
+	long bool // skipped with -short
 }
 
-// TestDatabases runs one cluster and one set of clients through all situations,
-// those that are hardest on the cluster last.
+// TestDatabases runs all situations on one cluster with one set of clients. The most disruptive
+// situations come last.
 func TestDatabases(t *testing.T) {
 	f := newFleet(t, standard())
 	for _, s := range []situation{
@@ -98,7 +98,7 @@ func TestDatabases(t *testing.T) {
 	}
 }
 
-// newFleet has databases running and their clients writing.
+// newFleet creates a cluster, deploys the databases and waits until their clients write.
 func newFleet(t *testing.T, databases map[string]database) *fleet {
 	c := stage.NewCluster(t, stage.ClusterConfig{
 		Transport: stage.HTTP, Daemon: startByLink(t),
@@ -124,8 +124,9 @@ func newFleet(t *testing.T, databases map[string]database) *fleet {
 	return f
 }
 
-// recover has what was harmed begin anew after a situation that failed, with all
-// nodes but one that was removed, so that the next situation tells of its own.
+// recover resets the fleet after a failed situation, so that the next situation reports only its
+// own failures. It powers on all nodes that are still members, redeploys the standard databases,
+// and resets the affected clients.
 func (f *fleet) recover() {
 	f.T.Helper()
 	for _, m := range f.Members() {
@@ -152,7 +153,7 @@ func (f *fleet) recover() {
 	}, nil)
 }
 
-// servers are those of all databases, one for each client.
+// servers returns the servers of all databases. It fails the test unless there is one per client.
 func (f *fleet) servers() []server {
 	f.T.Helper()
 	var all []server
@@ -165,8 +166,8 @@ func (f *fleet) servers() []server {
 	return all
 }
 
-// each does something to all servers at once, and waits until others run in their place: for
-// a moment after its end, a server's last answer still comes.
+// each calls do on all servers concurrently and waits until all of them have been replaced. The
+// wait is needed because a reply can still arrive shortly after its server has died.
 func (f *fleet) each(do func(context.Context, server) error) {
 	f.T.Helper()
 	servers := f.servers()
@@ -195,7 +196,7 @@ func (f *fleet) each(do func(context.Context, server) error) {
 	}, f)
 }
 
-// home is where the one server of a deployment runs.
+// home returns the only server of a deployment.
 func (f *fleet) home(deployment string) server {
 	f.T.Helper()
 	servers := rig.Must[[]server](f.T)(serversOf(f.T.Context(), f.Rig.Nodes, deployment, 0))
@@ -205,8 +206,8 @@ func (f *fleet) home(deployment string) server {
 	return servers[0]
 }
 
-// secondWriter starts a database by hand beside the one of the shop, on its volume:
-// what finds that out must not sleep.
+// secondWriter manually starts a second database on the shop's volume. This proves that the suite's
+// detection of concurrent writers works.
 func secondWriter(t *testing.T, f *fleet) {
 	engine := f.home("shop").node.Engine
 	var made struct{ ID string }
@@ -240,7 +241,8 @@ func enginesRestart(t *testing.T, f *fleet) {
 	f.settle()
 }
 
-// backupJob adds a second service for the volume, which must come to the data.
+// backupJob adds a second service that mounts the volume. It must be placed on the node that has
+// the data.
 func backupJob(t *testing.T, f *fleet) {
 	f.change("Back up", func(d *database) { d.backup = true }, "shop")
 	f.settle()
@@ -269,8 +271,9 @@ func removeAndRevert(t *testing.T, f *fleet) {
 	f.settle()
 }
 
-// contradiction wants the database where its data is not. The data stays, and
-// status says so; without the constraint all is as before.
+// contradiction constrains the database to a node that does not have its data. The data must stay
+// where it is, and status must report the conflict. Removing the constraint must restore the
+// previous state.
 func contradiction(t *testing.T, f *fleet) {
 	home := f.home("shop").node
 	other := f.Rig.Nodes[0]
@@ -301,7 +304,7 @@ func twoReplicas(t *testing.T, f *fleet) {
 	}
 }
 
-// renameFolder has the deployment go by another name, and take its data along.
+// renameFolder renames a deployment and keeps its data with x-jaco-from.
 func renameFolder(_ *testing.T, f *fleet) {
 	d := f.databases["shop"]
 	d.from = "shop/data"

@@ -1,5 +1,5 @@
-// Package data is the suite for guarantee G9: a real PostgreSQL, and clients that
-// write rows all the time, while everything is done to it that happens to
-// databases. No acknowledged row may be lost, no two servers may write to one
-// volume, and an empty database must never stand in for one that is elsewhere.
+// Package data tests guarantee G9 (see docs/architecture.md). Clients write continuously to real
+// PostgreSQL servers during updates, crashes, node losses and moves. No acknowledged row may be
+// lost, no two servers may write to one volume, and an empty database must never replace one whose
+// data is on another node.
 package data

@@ -19,25 +19,25 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// backupService is the one service that is no database.
+// backupService is the name of the only service that is not a database.
 const backupService = "backup"
 
-// database is a deployment of one PostgreSQL, as somebody wrote it down.
+// database describes a deployment with one PostgreSQL service.
 type database struct {
-	service  string // "db"
+	service  string // service name, usually "db"
 	image    string // plainImage or volumeImage
-	volume   string // a name; a path for one without a name; "" for none in the file
+	volume   string // a volume name, a path for an anonymous volume, or "" to declare none
 	from     string // x-jaco-from of the named volume
-	to       string // x-jaco-node of it
+	to       string // x-jaco-node of the named volume
 	replicas int
-	node     string // where a constraint wants it
-	backup   bool   // a job beside it reads the volume
+	node     string // node name for a placement constraint
+	backup   bool   // add a second service that reads the volume
 	tag      string
 	env      string
 }
 
-// compose renders the file of a deployment. The engine's checks are rare: what counts here is
-// asked by the clients.
+// compose returns the deployment's compose file. The healthcheck interval is long, because the
+// tests rely on the clients to detect failures.
 func (d database) compose(deployment string) string {
 	var b strings.Builder
 	mount := ""
@@ -77,8 +77,8 @@ func (d database) compose(deployment string) string {
 	return b.String()
 }
 
-// standard are the databases that every situation begins with: one for each way
-// in which people keep their data, and one with two replicas.
+// standard returns the databases that every situation starts with. They cover a named volume, a
+// volume declared by the image, an anonymous volume, and a service with two replicas.
 func standard() map[string]database {
 	return map[string]database{
 		"shop": {service: "db", image: plainImage, volume: "data", replicas: 1},
@@ -88,17 +88,16 @@ func standard() map[string]database {
 	}
 }
 
-// fleet is the repository of databases, the cluster that runs them, and their
-// clients.
+// fleet holds the database definitions, the cluster that runs them, and their clients.
 type fleet struct {
 	*stage.Cluster
-	databases map[string]database // as pushed last
+	databases map[string]database // as last pushed
 	clients   []*client
-	told      map[string]bool // second writers that a failure told of already
+	told      map[string]bool // second writers that an earlier failure already reported
 }
 
-// push commits the databases as they are now, with more files, and tells the
-// cluster. It does not wait.
+// push commits the current databases and the given files, pushes, and delivers a webhook. It does
+// not wait for the deploy.
 func (f *fleet) push(message string, files map[string]string) {
 	f.T.Helper()
 	all := maps.Clone(files)
@@ -119,8 +118,7 @@ func (f *fleet) deliver() {
 	f.Deliver(f.Leader())
 }
 
-// change pushes the databases after each of those named was changed; without a
-// name, all.
+// change applies how to the named databases, or to all if names is empty, and pushes the result.
 func (f *fleet) change(message string, how func(*database), names ...string) {
 	f.T.Helper()
 	if names == nil {
@@ -134,12 +132,12 @@ func (f *fleet) change(message string, how func(*database), names ...string) {
 	f.push(message, nil)
 }
 
-// settleTime is ample for all databases to be replaced on a busy machine.
+// settleTime is the timeout for replacing all databases on a busy machine.
 const settleTime = 2 * time.Minute
 
-// settle waits until the head runs and every client of the deployments, or every
-// one at all, writes again; then all rows have to be there. For a client that was
-// harmed it does not wait: that does not mend itself.
+// settle waits until the head commit runs and the clients of the given deployments (default: all)
+// write again. It then checks that no row was lost. It fails without waiting for a client that has
+// seen harm, because such a client never recovers.
 func (f *fleet) settle(deployments ...string) {
 	f.T.Helper()
 	f.await(func(c *client) bool { return f.harm(c) != "" }, deployments)
@@ -149,8 +147,9 @@ func (f *fleet) settle(deployments ...string) {
 	}
 }
 
-// verify wants all rows of a client to be there. Its server may still be on its way: one
-// that was killed can have acknowledged a row after that.
+// verify checks that all acknowledged rows of a client exist. It retries while the server is
+// unavailable: a killed server may acknowledge one last row, so a recent write does not prove that
+// its replacement is up.
 func (f *fleet) verify(c *client) {
 	f.T.Helper()
 	rig.Eventually(f.T, settleTime, "the rows of "+c.where()+" to be read", func(ctx context.Context) (bool, string) {
@@ -162,8 +161,8 @@ func (f *fleet) verify(c *client) {
 	}, f)
 }
 
-// await waits until the head runs and the clients write, those left out that are
-// given up.
+// await waits until the head commit runs and the clients write. It skips clients for which givenUp
+// returns true.
 func (f *fleet) await(givenUp func(*client) bool, deployments []string) {
 	f.T.Helper()
 	since, head := time.Now(), f.Head()
@@ -187,7 +186,7 @@ func (f *fleet) await(givenUp func(*client) bool, deployments []string) {
 	}, f)
 }
 
-// of are the clients of the deployments, or all.
+// of returns the clients of the given deployments, or all clients if deployments is nil.
 func (f *fleet) of(deployments []string) []*client {
 	if deployments == nil {
 		return f.clients
@@ -201,7 +200,8 @@ func (f *fleet) of(deployments []string) []*client {
 	return clients
 }
 
-// unharmed fails the test when something happened that never may.
+// unharmed fails the test if harm reports a violation for any client of the given deployments
+// (default: all).
 func (f *fleet) unharmed(deployments ...string) {
 	f.T.Helper()
 	var all []string
@@ -215,7 +215,8 @@ func (f *fleet) unharmed(deployments ...string) {
 	}
 }
 
-// harm says what happened to a client that never may, "" when nothing did.
+// harm describes a violation of data safety that affected c: a wrong data set or a second writer.
+// It returns "" if there was none.
 func (f *fleet) harm(c *client) string {
 	if strange := c.stranger(); strange != "" {
 		return "an empty database in the place of one with data: " + strange
@@ -228,20 +229,20 @@ func (f *fleet) harm(c *client) string {
 	return ""
 }
 
-// volumeDirs are where a node's engine keeps the volumes' data.
+// volumeDirs returns the data directories of all volumes on a node.
 func volumeDirs(node *rig.Node) []string {
-	dirs, _ := filepath.Glob(filepath.Join(node.Dir, "data/volumes/*/_data")) // the pattern is good
+	dirs, _ := filepath.Glob(filepath.Join(node.Dir, "data/volumes/*/_data")) // the pattern is valid
 	return dirs
 }
 
-// secondWriters reads what the databases wrote on their volumes about others.
+// secondWriters returns the lock conflicts that the databases recorded on their volumes.
 func (f *fleet) secondWriters() []string {
 	var all []string
 	for _, node := range f.Rig.Nodes {
 		for _, dir := range volumeDirs(node) {
 			data, err := os.ReadFile(filepath.Join(dir, "writers.log"))
 			if err != nil {
-				continue // nobody had to write one
+				continue // no conflict on this volume
 			}
 			for line := range strings.Lines(string(data)) {
 				all = append(all, fmt.Sprintf("%s %s: %s", node.Name, filepath.Base(filepath.Dir(dir)), strings.TrimSpace(line)))
@@ -251,14 +252,14 @@ func (f *fleet) secondWriters() []string {
 	return all
 }
 
-// tellWriters has what was written about second writers until now be told.
+// tellWriters marks all second writers recorded so far as reported, so that harm ignores them.
 func (f *fleet) tellWriters() {
 	for _, line := range f.secondWriters() {
 		f.told[line] = true
 	}
 }
 
-// Tail implements rig.Tailer: what a person needs to understand a failure.
+// Tail implements rig.Tailer. It returns the state of the clients, the volumes and the cluster.
 func (f *fleet) Tail(lines int) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(f.T.Context()), answerTime)
 	defer cancel()
@@ -279,7 +280,7 @@ func (f *fleet) Tail(lines int) string {
 			continue
 		}
 		for _, v := range list.Volumes {
-			labels, _ := json.Marshal(v.Labels) // a map of strings
+			labels, _ := json.Marshal(v.Labels) // cannot fail for a map of strings
 			identity, _ := os.ReadFile(filepath.Join(node.Dir, "data/volumes", v.Name, "_data/identity"))
 			fmt.Fprintf(&b, "volume on %s: %.40s holds %q %s\n", node.Name, v.Name, identity, labels)
 		}
@@ -287,7 +288,7 @@ func (f *fleet) Tail(lines int) string {
 	return b.String() + f.Snapshot(lines)
 }
 
-// said is everything that a status tells of a deployment in words.
+// said returns the cluster warnings and all reasons of a deployment, one per line.
 func said(status *cluster.Status, deployment string) string {
 	all := slices.Clone(status.Cluster.Warnings)
 	if d := stage.Deployment(status, deployment); d != nil {
@@ -302,7 +303,7 @@ func said(status *cluster.Status, deployment string) string {
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), "\n")
 }
 
-// says waits until a status tells of a deployment with all these words.
+// says waits until the warnings and reasons for a deployment contain all words.
 func (f *fleet) says(deployment string, words ...string) {
 	f.T.Helper()
 	rig.Eventually(f.T, time.Minute, fmt.Sprintf("the status of %s to say %q", deployment, words), func(ctx context.Context) (bool, string) {

@@ -9,13 +9,13 @@ import (
 
 // Images, each with the tags "1" and "2".
 const (
-	// plainImage declares no volume: the compose file does.
+	// plainImage declares no volume, so the compose file must declare one.
 	plainImage = "jaco-data/postgres"
-	// volumeImage declares its own, as the public image does.
+	// volumeImage declares a volume, like the official image.
 	volumeImage = "jaco-data/postgres-volume"
 )
 
-// buildImages makes the images on the first engine and copies them to the others.
+// buildImages builds the images on the first engine and copies them to the other engines.
 func buildImages(c *stage.Cluster) {
 	ctx := c.T.Context()
 	first := c.Rig.Node().Engine
@@ -23,7 +23,7 @@ func buildImages(c *stage.Cluster) {
 	rig.Must[string](c.T)(first.Build(ctx, image))
 	refs := []string{plainImage + ":1", plainImage + ":2", volumeImage + ":1", volumeImage + ":2"}
 	version := map[string]any{"Env": []string{"VERSION=2"}}
-	// A client that stays connected must not hold up the stop.
+	// With SIGINT, PostgreSQL shuts down without waiting for clients to disconnect.
 	c.Check(first.Derive(ctx, image.Ref, refs[0], map[string]any{"StopSignal": "SIGINT"}))
 	c.Check(first.Derive(ctx, refs[0], refs[1], version))
 	c.Check(first.Derive(ctx, refs[0], refs[2], map[string]any{"Volumes": map[string]any{"/data": struct{}{}}}))

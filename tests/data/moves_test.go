@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// ballast is what lies in the shop's volume beside its database, and littleBallast with
+	// ballast is the size of the filler data in the shop's volume. littleBallast is used with
 	// -short.
 	ballast       = 1 << 30
 	littleBallast = 128 << 20
 	ballastParts  = 8
-	// standstill is how much longer a client may be without an answer when its data moves than when
-	// the container is replaced where it is: that one takes depends on the machine.
+	// standstill is how much longer a client may wait during a move than during an in-place
+	// replacement of the container. The limit is relative because the replacement time depends on
+	// the machine.
 	standstill = 10 * time.Second
 )
 
-// TestMoves sends the data of a database from node to node, and back to where an old copy of it
-// still is, while a client writes all the time.
+// TestMoves moves a database's volume between nodes while a client writes continuously. This
+// includes moves to nodes that still have an old copy.
 func TestMoves(t *testing.T) {
 	f := newFleet(t, map[string]database{"shop": standard()["shop"]})
 	client := f.clients[0]
@@ -88,7 +89,7 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// fill writes what no file system can leave out.
+// fill writes size random bytes to path. Random data cannot be compressed or stored sparsely.
 func fill(path string, size int64) error {
 	file, err := os.Create(path)
 	if err != nil {

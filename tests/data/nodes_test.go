@@ -18,17 +18,17 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// shopVolume is the engine's name of the shop's data.
+// shopVolume is the Docker name of the shop's volume.
 const shopVolume = "jaco_shop_data"
 
-// memberOn is the member of a node.
+// memberOn returns the cluster member that runs on node.
 func (f *fleet) memberOn(node *rig.Node) stage.Member {
 	f.T.Helper()
 	return f.Named(node.Name)
 }
 
-// down waits until a node is seen as down: what depends on that has been decided
-// then.
+// down waits until the cluster reports node as down. By then the cluster has made the decisions
+// that depend on the node's state.
 func (f *fleet) down(node *rig.Node) {
 	f.T.Helper()
 	f.Eventually(time.Minute, node.Name+" to be down", func(status *cluster.Status) (bool, string) {
@@ -37,8 +37,8 @@ func (f *fleet) down(node *rig.Node) {
 	})
 }
 
-// powerFailure takes the node of the shop away for a while. Its databases wait for
-// it, whatever kind of volume they have.
+// powerFailure temporarily powers off the shop's node. The databases on that node must wait for it
+// to return, regardless of their kind of volume.
 func powerFailure(t *testing.T, f *fleet) {
 	home := f.home("shop").node
 	f.Check(home.PowerOff(t.Context()))
@@ -50,11 +50,11 @@ func powerFailure(t *testing.T, f *fleet) {
 	f.settle()
 }
 
-// giveUp finds the trailer that status asks for.
+// giveUp matches the Give-Up trailer that status suggests.
 var giveUp = regexp.MustCompile(`Give-Up: [\w.-]+/[\w.-]+`)
 
-// nodeRemoved takes the node of the shop away for good. The shop waits all the same,
-// until a signer of root gives its data up.
+// nodeRemoved powers off the shop's node and removes it from the cluster. The shop must keep
+// waiting until a root signer gives up its data.
 func nodeRemoved(t *testing.T, f *fleet) {
 	home := f.home("shop").node
 	f.Check(home.PowerOff(t.Context()))
@@ -85,8 +85,8 @@ func nodeRemoved(t *testing.T, f *fleet) {
 	f.unharmed()
 }
 
-// nodeReturns joins the removed node anew, with an empty data directory. What was
-// not given up there is found.
+// nodeReturns joins the removed node again with an empty data directory. The cluster must find the
+// volumes on it that were not given up.
 func nodeReturns(t *testing.T, f *fleet) {
 	for _, m := range f.Members() {
 		if !m.Node.Off() {
@@ -104,7 +104,8 @@ func nodeReturns(t *testing.T, f *fleet) {
 	f.settle()
 }
 
-// nodeWiped loses what jacod knows on the node of the shop, whose containers run on.
+// nodeWiped erases jacod's state on the shop's node while its containers keep running, and joins
+// the node again.
 func nodeWiped(t *testing.T, f *fleet) {
 	home := f.home("shop").node
 	m := f.memberOn(home)
@@ -119,8 +120,8 @@ func nodeWiped(t *testing.T, f *fleet) {
 	}
 }
 
-// formedAnew makes another cluster on the hosts of the old one, from the same files.
-// What the old one left running keeps its data until somebody removes it.
+// formedAnew creates a new cluster on the same hosts with the same deployments. The old cluster's
+// containers keep their volumes until the test removes those containers.
 func formedAnew(t *testing.T, f *fleet) {
 	old := f.Any().Status().Cluster.ID
 	homes := map[string]string{}
@@ -141,7 +142,7 @@ func formedAnew(t *testing.T, f *fleet) {
 	f.push("Deploy again", nil)
 	for name := range f.databases {
 		f.answer(name, homes[name])
-		f.says(name, "cluster") // whose containers or networks are in the way
+		f.says(name, "cluster") // status names the old cluster, whose containers or networks conflict
 	}
 	f.unharmed()
 	for _, node := range f.Rig.Nodes {
@@ -150,8 +151,8 @@ func formedAnew(t *testing.T, f *fleet) {
 	f.settle()
 }
 
-// answer says which data of a deployment are meant, where a node has some that were left
-// for others and the new cluster asks.
+// answer resolves the case where the new cluster finds a deployment's data on more than one node.
+// If status suggests giving up a copy on a node other than home, answer pushes that trailer.
 func (f *fleet) answer(deployment, home string) {
 	f.T.Helper()
 	var trailers []string
@@ -172,8 +173,8 @@ func (f *fleet) answer(deployment, home string) {
 	}
 }
 
-// removeCluster removes what a cluster left on an engine, its data excepted, as an
-// operator does by hand.
+// removeCluster removes a cluster's containers and networks from an engine, as an operator would.
+// It keeps the volumes.
 func removeCluster(ctx context.Context, engine *rig.Docker, id string) error {
 	label := "sh.jaco.cluster=" + id
 	containers, err := engine.Containers(ctx, label)
@@ -184,12 +185,12 @@ func removeCluster(ctx context.Context, engine *rig.Docker, id string) error {
 	return errors.Join(err, engine.Do(ctx, http.MethodPost, "/networks/prune?"+filter.Encode(), nil, nil))
 }
 
-// watchTime is how long nothing may happen to a database beside a program that
-// cannot read the state: a leader is elected meanwhile, and plans.
+// watchTime is how long the databases must stay untouched under a jacod that cannot read the state.
+// It is long enough for a leader to be elected and to run the scheduler.
 const watchTime = 30 * time.Second
 
-// downgraded has an earlier release of jacod meet the data directories of this one,
-// and this one what the earlier left. It may refuse to start.
+// downgraded runs an earlier release of jacod on this version's data directories, and then switches
+// back. The earlier release may refuse to start, but no database may be stopped.
 func downgraded(t *testing.T, f *fleet) {
 	f.settle()
 	before := f.started()
@@ -207,8 +208,8 @@ func downgraded(t *testing.T, f *fleet) {
 	}
 }
 
-// started lists the containers of all databases with the times of their starts: the
-// same text means that nothing was stopped.
+// started lists all database containers with their start times. Two equal results mean that no
+// container was restarted in between.
 func (f *fleet) started() string {
 	f.T.Helper()
 	all := map[string]string{}

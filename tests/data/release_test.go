@@ -9,7 +9,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// released is jacod of the first release, by a name of its own.
+// released builds jacod of the first release and returns its path. The binary is renamed so that
+// replaceProgram can distinguish it from the current jacod.
 func released(t *testing.T) string {
 	t.Helper()
 	bin := rig.Must[string](t)(rig.BuildRelease(t.Context(), rig.FirstRelease, t.TempDir()))
@@ -20,10 +21,10 @@ func released(t *testing.T) string {
 	return program
 }
 
-// programLink is the path that a node starts jacod by.
+// programLink returns the path of the symlink through which a node starts jacod.
 func programLink(node *rig.Node) string { return filepath.Join(node.Dir, "program", "jacod") }
 
-// linkProgram has a node start jacod by its link from now on.
+// linkProgram atomically points the node's jacod symlink at program.
 func linkProgram(node *rig.Node, program string) error {
 	link := programLink(node)
 	if err := os.MkdirAll(filepath.Dir(link), 0o755); err != nil {
@@ -35,8 +36,8 @@ func linkProgram(node *rig.Node, program string) error {
 	return os.Rename(link+".new", link)
 }
 
-// replaceProgram does what an operator does who installs another release: all nodes
-// are restarted with it. One that refuses to start stays down.
+// replaceProgram restarts all nodes with another jacod binary, as an operator would when installing
+// another release. A node that refuses to start stays down.
 func (f *fleet) replaceProgram(program string) {
 	f.T.Helper()
 	f.StopAll()
@@ -54,7 +55,7 @@ func (f *fleet) replaceProgram(program string) {
 		}
 	}
 	for _, m := range f.Members() {
-		// One that has ended since has no program any more.
+		// Readlink fails if the process has already exited.
 		runs, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", m.Proc().PID))
 		if err == nil && filepath.Base(runs) != filepath.Base(program) {
 			f.T.Fatal(fmt.Sprintf("%s runs %s, want %s", m.Name(), runs, program))
@@ -62,7 +63,8 @@ func (f *fleet) replaceProgram(program string) {
 	}
 }
 
-// startByLink is ClusterConfig.Daemon for replaceProgram.
+// startByLink returns a ClusterConfig.Daemon function that starts jacod through a symlink, as
+// replaceProgram requires.
 func startByLink(t *testing.T) func(*rig.Node, *rig.DaemonConfig) {
 	t.Helper()
 	program := rig.Must[string](t)(rig.Bin("jacod"))

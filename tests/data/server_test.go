@@ -12,20 +12,20 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// server is a running container with a database.
+// server is a running database container.
 type server struct {
 	node    *rig.Node
-	id      string // the container's
-	pid     int    // of its main process
+	id      string // container ID
+	pid     int    // PID of the container's main process
 	address string
 	name    string // deployment/service/slot
 }
 
 func (s server) String() string { return fmt.Sprintf("%s on %s", s.name, s.node.Name) }
 
-// serversOf asks the engines for the servers of a deployment's slot, two while one
-// follows another. What an engine that is down would say is missing beside the
-// error. Slot 0 is every slot.
+// serversOf returns the running servers of a deployment's slot, or of all slots if slot is 0. A
+// slot can have two servers during a replacement. If an engine is down, serversOf returns the
+// servers on the other engines along with an error.
 func serversOf(ctx context.Context, nodes []*rig.Node, deployment string, slot int) ([]server, error) {
 	labels := []string{"sh.jaco.deployment=" + deployment}
 	if slot > 0 {
@@ -59,8 +59,7 @@ func serversOf(ctx context.Context, nodes []*rig.Node, deployment string, slot i
 	return servers, errs
 }
 
-// dial connects to the server at its address, from its own node, and asks which
-// data set it has.
+// dial connects to the server from its own node and returns the ID of its data set.
 func (s server) dial(ctx context.Context) (conn *pgx.Conn, identity string, err error) {
 	config, err := pgx.ParseConfig("host=127.0.0.1 user=postgres database=postgres sslmode=disable")
 	if err != nil {

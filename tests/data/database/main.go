@@ -1,17 +1,18 @@
-// Command database is the entrypoint of the suite's PostgreSQL image. It does
-// what the one of a public image does: an empty volume gets a new data set, and
-// then it makes way for the server, which is process 1.
+// Command database is the entrypoint of the suite's PostgreSQL image. Like the entrypoint of the
+// official image, it initializes a data set on an empty volume and then execs the server as PID 1.
 //
-// As there, a new data set begins with the statements in /docker-entrypoint-initdb.d, of
-// which each has a line.
+// Initialization runs the SQL files in /docker-entrypoint-initdb.d, which must have one statement
+// per line.
 //
-// It also watches for what must never be: two that write to one volume. The lock
-// it takes is held by every process of the server until the last one has ended.
-// Each data set has an identity, so that an empty one is never taken for another.
+// The command also detects two servers writing to one volume. It takes a file lock that all server
+// processes inherit and hold until the last of them exits. Each data set has a random ID, so that a
+// new, empty data set is never mistaken for an existing one.
 //
-//	database         runs the server
-//	database backup  stands for a job that reads the volume beside the server
-//	database look    says which data set is on the volume
+// Usage:
+//
+//	database         run the server
+//	database backup  simulate a job that reads the volume while the server runs
+//	database look    print the ID of the data set on the volume
 package main
 
 import (
@@ -29,21 +30,21 @@ import (
 	"time"
 )
 
-// The image's layout, and who runs the server.
+// Paths in the image, and the UID that runs the server.
 const (
 	volume   = "/data"
 	cluster  = volume + "/pgdata"
-	identity = volume + "/identity" // for who cannot ask the server
+	identity = volume + "/identity" // the data set's ID, readable without the server
 	owner    = 999
 )
 
-// schema is what a new data set holds: who it is, and room for rows.
+// schema creates the tables of a new data set: one for its ID and one for the clients' rows.
 const schema = `CREATE TABLE identity (id text NOT NULL);
 INSERT INTO identity VALUES ('%s');
 CREATE TABLE rows (n bigint PRIMARY KEY);
 `
 
-// settings keep the server small; what makes a commit durable stays on.
+// settings limit the server's resource use, but keep commits durable.
 const settings = `listen_addresses = '*'
 unix_socket_directories = ''
 shared_buffers = 16MB
@@ -88,11 +89,11 @@ func serve() error {
 	return fmt.Errorf("start the server: %w", syscall.Exec(server, []string{"postgres", "-D", cluster}, os.Environ()))
 }
 
-// lock takes the volume for this process and, as the file stays open, for all
-// that it becomes. Whoever finds it taken says so on the volume, where it is not
-// forgotten with the container.
+// lock takes an exclusive lock on the volume, which is held across exec. If the volume is already
+// locked, lock records the conflict in writers.log on the volume, where the record outlives the
+// container.
 func lock() error {
-	// Not os.OpenFile, which closes the file for the program that follows.
+	// os.OpenFile would set O_CLOEXEC, which releases the lock on exec.
 	fd, err := syscall.Open(volume+"/lock", syscall.O_RDWR|syscall.O_CREAT, 0o600)
 	if err != nil {
 		return fmt.Errorf("open the lock: %w", err)
@@ -112,7 +113,8 @@ func lock() error {
 	return errors.Join(errors.New(said), err)
 }
 
-// create makes a new data set, in one step for who looks at the volume.
+// create initializes a new data set. It uses a temporary directory and a rename, so the data set
+// appears atomically.
 func create() error {
 	id := rand.Text()
 	fmt.Println("database: the volume is empty, making data set", id)
@@ -165,7 +167,7 @@ func appendTo(path, text string) error {
 	return nil
 }
 
-// program finds one of the server's, whatever its version.
+// program returns the path of a PostgreSQL binary of any installed version.
 func program(name string) (string, error) {
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
 	if err != nil || len(found) == 0 {
@@ -187,7 +189,7 @@ func execute(input, name string, args ...string) error {
 	return nil
 }
 
-// backup reads the volume now and then.
+// backup reads the volume every 10 seconds until it is stopped.
 func backup() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
