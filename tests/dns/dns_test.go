@@ -23,24 +23,24 @@ func TestMain(m *testing.M) { rig.Main(m, "dns") }
 
 const (
 	settleTime = 60 * time.Second
-	// answerTime is how long what has settled may take to be answered everywhere.
+	// answerTime is the timeout for DNS on every node to reflect a settled change.
 	answerTime = 5 * time.Second
-	// checkEvery is the time between two healthchecks.
+	// checkEvery is the healthcheck interval.
 	checkEvery = time.Second
-	// libcImage has the machine's own C library beside the peer.
+	// libcImage is the peer image plus the host's getent and C library.
 	libcImage = "jaco-stage/libc:1"
-	// timeToLive is that of every answer, in seconds.
+	// timeToLive is the expected TTL of answers for services, in seconds.
 	timeToLive = 2
 )
 
-// trial is the cluster and the world outside.
+// trial holds the cluster under test and the upstream resolver.
 type trial struct {
 	*stage.Cluster
 	t        *testing.T
 	upstream *upstream
 }
 
-// TestNames asks for names in every way.
+// TestNames runs all DNS subtests on one cluster.
 func TestNames(t *testing.T) {
 	f := &trial{t: t}
 	f.Cluster = stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t), newLibcImage(t)}})
@@ -67,7 +67,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// trust lets every deployment join the cluster's network.
+// trust is a policy that lets every deployment join the cluster network "proxy".
 const trust = `version: 2
 root: {threshold: 1, signers: [alice]}
 signers:
@@ -78,7 +78,8 @@ allow:
   - {deployment: "*", privileges: ["network:proxy"]}
 `
 
-// shared has two deployments on a network that neither of them declares.
+// shared checks that a service resolves another deployment's service over a network declared in
+// cluster.yaml.
 func shared(f *trial) {
 	join := func(service string, replicas int) string {
 		return strings.Replace(stage.PeerCompose(stage.Peers{Name: service, Replicas: replicas, Networks: []string{"proxy"}}), "proxy: {}", "proxy: {external: true}", 1)
@@ -110,8 +111,8 @@ func newLibcImage(t *testing.T) rig.Image {
 	return image
 }
 
-// files are two deployments. Those who ask are on one network with those who
-// are asked for, and have a resolver of their own for the rest.
+// files returns two deployments. The services client and libc share a network with web, and use
+// upstream for external names.
 func files(upstream netip.Addr) map[string]string {
 	resolver := fmt.Sprintf("    dns: [%s]\n", upstream)
 	return map[string]string{
@@ -126,7 +127,7 @@ func files(upstream netip.Addr) map[string]string {
 	}
 }
 
-// clients are one container on each node, by node.
+// clients returns the client container on each node, by node name.
 func (f *trial) clients() map[string]*stage.Endpoint {
 	f.t.Helper()
 	clients := map[string]*stage.Endpoint{}
@@ -153,7 +154,7 @@ func address(e *stage.Endpoint) netip.Addr {
 	return netip.Addr{}
 }
 
-// addresses are those of a service's endpoints, sorted.
+// addresses returns the sorted addresses of a shop service's endpoints.
 func (f *trial) addresses(service string) []netip.Addr {
 	var all []netip.Addr
 	for _, e := range stage.PeersOf(f.Endpoints(), "shop", service) {
@@ -163,7 +164,7 @@ func (f *trial) addresses(service string) []netip.Addr {
 	return all
 }
 
-// answers asks each node's own server for every kind of name.
+// answers queries each node's DNS server for every kind of name.
 func answers(f *trial) {
 	web := f.addresses("web")
 	slot := map[int]netip.Addr{}
@@ -184,7 +185,8 @@ func answers(f *trial) {
 			{"web", dns.TypeAAAA, dns.RcodeSuccess, nil},
 			{"empty", dns.TypeA, dns.RcodeSuccess, nil},
 			{"empty.shop", dns.TypeAAAA, dns.RcodeSuccess, nil},
-			// The upstream knows nothing of these, and they are not ours to tell.
+			// The client is not on these services' networks, or the name does not exist. The
+			// upstream resolver returns NXDOMAIN for all of them.
 			{"hidden", dns.TypeA, dns.RcodeNameError, nil},
 			{"hidden.shop", dns.TypeA, dns.RcodeNameError, nil},
 			{"away.other", dns.TypeA, dns.RcodeNameError, nil},
@@ -204,7 +206,8 @@ func answers(f *trial) {
 	}
 }
 
-// order wants the endpoint of the asking node first, and a short life.
+// order checks that the endpoint on the client's own node comes first in the answer, and has the
+// expected TTL.
 func (f *trial) order(client *stage.Endpoint) {
 	f.t.Helper()
 	var local netip.Addr
@@ -223,8 +226,8 @@ func (f *trial) order(client *stage.Endpoint) {
 	}
 }
 
-// resolvers asks as programs do: dig by the gateway and by the engine's resolver,
-// the C library, Go.
+// resolvers resolves a service with dig, Go's resolver and the C library. dig queries both the
+// gateway and Docker's embedded resolver.
 func resolvers(f *trial) {
 	ctx := f.t.Context()
 	web := f.addresses("web")
@@ -258,7 +261,8 @@ func resolvers(f *trial) {
 		out, err := libc.Node.Engine.Exec(ctx, libc.ID, "/usr/bin/getent", "ahostsv4", name)
 		same("the C library for "+name, out, err)
 	}
-	// A name without an address is none for a program, and no error of the server.
+	// A service without replicas must appear to a program as "not found", rather than as a server
+	// failure.
 	if out, err := libc.Node.Engine.Exec(ctx, libc.ID, "/usr/bin/getent", "ahostsv4", "empty"); rig.ExitCode(err) != 2 || out != "" {
 		f.t.Errorf("the C library for a service without replicas: %v\n%s", err, out)
 	}

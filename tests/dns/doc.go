@@ -1,3 +1,2 @@
-// Package dns is the suite of the names: what containers find when they ask as
-// their programs do, by dig, by the C library and by Go's own resolver.
+// Package dns tests name resolution from containers, using dig, the C library and Go's resolver.
 package dns

@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage/reach"
 )
 
-// askEvery is how often each node is asked for a replica that is not healthy.
+// askEvery is the interval at which each node is polled for an unhealthy replica's address.
 const askEvery = 2 * time.Millisecond
 
-// unhealthy holds how long nodes answer with a replica that is not healthy against the
-// limits.
+// unhealthy measures how long each node keeps returning the address of an unhealthy replica, and
+// checks that time against the limits.
 func unhealthy(f *trial) {
 	clients := f.clients()
 	f.HoldsHealth(f.t, "shop", "web", func(sick *stage.Endpoint) map[string]stage.LastUse {
@@ -28,8 +28,8 @@ func unhealthy(f *trial) {
 	}, func(sick *stage.Endpoint) { f.back(clients, sick) })
 }
 
-// lastAnswer asks until an address is not answered any more, and returns when it
-// was last.
+// lastAnswer resolves "web" until the answer no longer contains the address of. It returns the time
+// of the last answer that contained it.
 func lastAnswer(ctx context.Context, client *stage.Endpoint, of netip.Addr) (time.Time, error) {
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
@@ -54,8 +54,8 @@ func lastAnswer(ctx context.Context, client *stage.Endpoint, of netip.Addr) (tim
 	}
 }
 
-// back makes a replica well again, or has the scheduler replace it, and waits
-// until every node answers with three.
+// back restores an unhealthy replica, unless the scheduler has replaced it, and waits until every
+// node returns the addresses of all replicas.
 func (f *trial) back(clients map[string]*stage.Endpoint, sick *stage.Endpoint) {
 	f.t.Helper()
 	f.Recover(sick)

@@ -17,8 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage/reach"
 )
 
-// upstream is a resolver in the LAN: it knows names below example., all with one
-// address, and large.example. with more text than a datagram takes.
+// upstream is a resolver on the LAN. It resolves every name below "example." to outsideAddress. Its
+// TXT answer for "large.example." is too large for a UDP response.
 type upstream struct {
 	t       *testing.T
 	lan     *rig.LAN
@@ -27,10 +27,10 @@ type upstream struct {
 	asked   atomic.Int64
 }
 
-// outsideAddress is of a range for documentation (RFC 5737).
+// outsideAddress is in a range that is reserved for documentation (RFC 5737).
 const outsideAddress = "192.0.2.53"
 
-// largeText is so many strings of 200 bytes.
+// largeText is the number of 200-byte TXT records of "large.example.".
 const largeText = 20
 
 func startUpstream(t *testing.T, lan *rig.LAN) *upstream {
@@ -59,7 +59,7 @@ func (u *upstream) start() {
 	for _, s := range u.servers {
 		ready := make(chan struct{})
 		s.NotifyStartedFunc = func() { close(ready) }
-		go func() { _ = s.ActivateAndServe() }() // ended by stop
+		go func() { _ = s.ActivateAndServe() }() // returns when stop is called
 		<-ready
 	}
 }
@@ -98,15 +98,15 @@ func (u *upstream) ServeDNS(w dns.ResponseWriter, question *dns.Msg) {
 		}
 		answer.Truncate(size)
 	}
-	_ = w.WriteMsg(answer) // who asked asks again
+	_ = w.WriteMsg(answer) // the client retries
 }
 
-// atOnce is how long an answer may take that says that there is none.
+// atOnce is the time limit for a SERVFAIL response while the upstream resolver is down.
 const atOnce = time.Second
 
-// outside asks for names that are not the mesh's: they are forwarded, large ones
-// come whole by TCP, and a resolver that is gone is told of at once and asked
-// again when it is back.
+// outside checks that names outside the mesh are forwarded, and that large answers arrive complete
+// over TCP. Queries must fail promptly while the upstream resolver is down, and succeed again when
+// it returns.
 func outside(f *trial) {
 	ctx := f.t.Context()
 	for node, client := range f.clients() {
