@@ -10,15 +10,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// change is something that somebody does to the table by hand. What exactly is
-// found out on the node: the suite knows no rule of the table.
+// change is a manual modification of JACO's nftables table. Changes are derived from the live
+// table, so the suite does not depend on specific rules.
 type change struct {
 	name string
-	// script is for nft -f.
+	// script returns the input for nft -f.
 	script func(*testing.T, *rig.Node) (string, error)
-	// told are words that the audit entry must have.
+	// told lists words that the audit record must contain.
 	told []string
-	// everything says that other tables go too.
+	// everything is true if the change also deletes other tables.
 	everything bool
 }
 
@@ -47,13 +47,13 @@ func fixed(script string) func(*testing.T, *rig.Node) (string, error) {
 	return func(*testing.T, *rig.Node) (string, error) { return script, nil }
 }
 
-// on has a change look at the table first.
+// on returns a script function that is computed from the table's current contents.
 func on(make func(contents) (string, error)) func(*testing.T, *rig.Node) (string, error) {
 	return func(t *testing.T, node *rig.Node) (string, error) { return make(read(t, node)) }
 }
 
-// changes are all that a table like the node's offers. The one that takes
-// everything comes last.
+// changes returns the changes to try on the node's table. The change that flushes the whole ruleset
+// comes last.
 func changes(t *testing.T, node *rig.Node) []change {
 	t.Helper()
 	all := []change{
@@ -126,16 +126,16 @@ func (c contents) set(name string) set {
 	return c.sets[slices.IndexFunc(c.sets, func(s set) bool { return s.name == name })]
 }
 
-// address finds addresses in an element; elements of the suite are of a range
-// for documentation (RFC 5737), which no mesh uses.
+// address matches an IPv4 address, prefix or range in a set element.
 var address = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(/\d+|-\d+\.\d+\.\d+\.\d+)?`)
 
-// foreignElement is an element like another one, with an address that is nobody's.
+// foreignElement returns a new set element of the same type as like. Its address is in a range that
+// is reserved for documentation (RFC 5737), which no mesh uses.
 func foreignElement(like string) string {
 	if at := address.FindStringIndex(like); at != nil {
 		return like[:at[0]] + "192.0.2.77" + like[at[1]:]
 	}
-	return `"jb0"` // names of interfaces
+	return `"jb0"` // the set holds interface names
 }
 
 // nft runs a script on a node.
@@ -148,7 +148,7 @@ func nft(t *testing.T, node *rig.Node, script string) {
 	}
 }
 
-// list prints a table, "" when it is not there.
+// list returns nft's listing of a table, or "" if the table does not exist.
 func list(t *testing.T, node *rig.Node, family, name string, flags ...string) string {
 	t.Helper()
 	out, err := node.Run(t.Context(), "nft", append(flags, "list", "table", family, name)...)
@@ -161,12 +161,11 @@ func list(t *testing.T, node *rig.Node, family, name string, flags ...string) st
 	return out
 }
 
-// counters are what rules and elements have seen.
+// counters matches the packet and byte counters of rules and elements.
 var counters = regexp.MustCompile(`counter packets \d+ bytes \d+`)
 
-// table is the listing in a form that compares: without what counters counted,
-// and with the elements of sets in order, for nft lists those of a set of ranges
-// in the order in which they were added.
+// table returns a normalized listing of JACO's table for comparison. It removes counter values and
+// sorts set elements, because nft lists the elements of an interval set in insertion order.
 func table(t *testing.T, node *rig.Node) string {
 	t.Helper()
 	text := counters.ReplaceAllString(list(t, node, "inet", "jaco", "-s"), "counter")
@@ -189,8 +188,7 @@ var (
 	ruleLine  = regexp.MustCompile(`^\t\t(.*) # handle (\d+)$`)
 )
 
-// read takes the listing apart: chains with the handles of their rules, and by
-// nft's JSON the elements of sets.
+// read parses the listing of JACO's table into chains, with their rule handles, and sets.
 func read(t *testing.T, node *rig.Node) contents {
 	t.Helper()
 	var c contents
@@ -226,7 +224,7 @@ func read(t *testing.T, node *rig.Node) contents {
 	return c
 }
 
-// elements are a set's, as nft takes them.
+// elements returns the elements of a set or map in nft syntax.
 func elements(t *testing.T, node *rig.Node, name string) []string {
 	t.Helper()
 	out, err := node.Run(t.Context(), "nft", "list", "set", "inet", "jaco", name)

@@ -1,4 +1,3 @@
-// Package drift is the suite of the firewall's repair: whatever somebody changes
-// in the table by hand is set right within two seconds, and the audit log tells
-// what it was.
+// Package drift tests firewall repair. Any manual change to JACO's nftables table must be reverted
+// within two seconds and described in the audit log.
 package drift

@@ -22,18 +22,17 @@ func TestMain(m *testing.M) { rig.Main(m, "drift") }
 
 const (
 	settleTime = 60 * time.Second
-	// repairTime is how long a change by hand may stay.
+	// repairTime is the time limit for reverting a manual change.
 	repairTime = 2 * time.Second
-	// auditTime is how long the entry may take: it goes through the log.
+	// auditTime is the timeout for the audit record, which has to go through the raft log.
 	auditTime = 10 * time.Second
-	// wanted is how many changes there have to be.
+	// wanted is the minimum number of changes that the test must try.
 	wanted = 30
-	// repaired is the type of the entry.
+	// repaired is the type of the audit record.
 	repaired = "firewall-repaired"
 )
 
-// TestDrift changes the table in every way that its chains and sets offer, one
-// at a time, on the nodes in turn.
+// TestDrift applies each change to the table, one at a time, rotating through the nodes.
 func TestDrift(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{stage.NewPeerImage(t)}})
 	c.Deploy(map[string]string{stage.Path("shop"): stage.PeerCompose(
@@ -58,7 +57,7 @@ func TestDrift(t *testing.T) {
 	if done < wanted {
 		t.Errorf("only %d changes were tried, want %d: the table has fewer chains or sets than thought", done, wanted)
 	}
-	for _, node := range c.Rig.Nodes { // the last change took the engine's own rules too
+	for _, node := range c.Rig.Nodes { // the last change also flushed Docker's rules
 		c.Check(node.Engine.Restart(t.Context()))
 	}
 	c.Settle(settleTime)
@@ -71,7 +70,7 @@ func TestDrift(t *testing.T) {
 	}, c)
 }
 
-// repairs makes one change and wants the table as it was, in time, and told of.
+// repairs applies one change and checks that it is reverted in time and recorded in the audit log.
 func repairs(t *testing.T, c *stage.Cluster, m stage.Member, change change) {
 	want := table(t, m.Node)
 	before := lastRepair(t, m)
@@ -88,7 +87,7 @@ func repairs(t *testing.T, c *stage.Cluster, m stage.Member, change change) {
 		took = time.Since(start)
 		diff := cmp.Diff(want, now)
 		changed = changed || diff != ""
-		// A change that was repaired before the first look is known by its entry.
+		// If the repair happened before the first poll, only the audit record shows it.
 		return diff == "" && (changed || lastRepair(t, m) > before), diff
 	}, m.Daemon)
 	if took > repairTime {
@@ -116,14 +115,14 @@ func repairs(t *testing.T, c *stage.Cluster, m stage.Member, change change) {
 	}
 }
 
-// entry is what the suite reads of an audit record.
+// entry holds the fields of an audit record that the suite uses.
 type entry struct {
 	Number  uint64
 	Type    string
 	Message string
 }
 
-// repairsOf are the entries of one node.
+// repairsOf returns the firewall repair records of one node.
 func repairsOf(t *testing.T, m stage.Member) []entry {
 	t.Helper()
 	out := m.Jaco("audit", "--type", repaired, "-o", "json")
@@ -144,7 +143,7 @@ func repairsOf(t *testing.T, m stage.Member) []entry {
 	return entries
 }
 
-// lastRepair is the number of the newest entry of a node, 0 when there is none.
+// lastRepair returns the number of the node's newest repair record, or 0 if there is none.
 func lastRepair(t *testing.T, m stage.Member) uint64 {
 	t.Helper()
 	last := uint64(0)

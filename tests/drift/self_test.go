@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// sample is a table like ours, without anybody who keeps it.
+// sample is a table that resembles JACO's. No edge manages it.
 const sample = `table inet jaco {
 	set members {
 		type ifname . ipv4_addr
@@ -37,8 +37,8 @@ const sample = `table inet jaco {
 }
 `
 
-// TestChanges makes every change to a table that nobody repairs: nft takes each,
-// and each is seen.
+// TestChanges tests the suite itself on a table that is never repaired. nft must accept every
+// change, and every change must alter the listing.
 func TestChanges(t *testing.T) {
 	node := rig.Start(t, rig.Config{NoEngine: true}).Node()
 	nft(t, node, sample)
