@@ -1,3 +1,3 @@
-// Package engine is the suite that plays the tests of agent/docker and
-// mesh/bridge against real engines: without one they skip.
+// Package engine runs the tests of agent/docker and mesh/bridge against real Docker engines. Those
+// packages skip their live tests when no engine is available.
 package engine

@@ -10,15 +10,15 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "engine") }
 
-// TestAgentDocker runs a whole package's tests: each must pass, and none may
-// skip but on purpose, now that it has what it wants.
+// TestAgentDocker runs the tests of agent/docker with an engine. All must pass, and only skips
+// marked with gotest.OnPurpose are allowed.
 func TestAgentDocker(t *testing.T) {
 	node := rig.Start(t, rig.Config{}).Nodes[0]
 	play(t, node, "./agent/docker")
 }
 
-// TestMeshBridge runs them inside the node's network, against engines of both
-// kinds of packet filter.
+// TestMeshBridge runs the tests of mesh/bridge in the node's network namespace, with both
+// iptables-nft and iptables-legacy.
 func TestMeshBridge(t *testing.T) {
 	for name, legacy := range map[string]bool{"iptables-nft": false, "iptables-legacy": true} {
 		t.Run(name, func(t *testing.T) {
