@@ -1,5 +1,5 @@
-// Package everyday is the suite of what teams do in git: three people and a forge work on one
-// protected branch, with the commands that people type. What they all signed runs without
-// anybody doing more; with one commit that nobody signed it is refused, and each command that
-// is printed then leads to the content that its sentence says.
+// Package everyday tests common git workflows. Three people and a forge work on one protected
+// branch with ordinary git commands. A fully signed history must be deployed without further
+// action. A history with an unsigned commit must be refused, and each command in the refusal's
+// advice must produce the content that the advice promises.
 package everyday

@@ -17,16 +17,16 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "everyday") }
 
-// deployTime is ample for two replicas on a busy machine.
+// deployTime is the timeout for deploying two replicas on a busy machine.
 const deployTime = 2 * time.Minute
 
-// live is the team with a node that runs what it pushes.
+// live is a team together with a real node that deploys the team's pushes.
 type live struct {
 	*stage.Stage
 	*team
 }
 
-// start has the team work on the repository of a new cluster.
+// start creates a cluster and a team that pushes to the cluster's repository.
 func start(t *testing.T) *live {
 	t.Helper()
 	s := stage.New(t, stage.Config{})
@@ -39,7 +39,7 @@ func start(t *testing.T) *live {
 	return l
 }
 
-// in has both report to a subtest.
+// in makes the team and the stage report failures to the subtest t.
 func (l *live) in(t *testing.T) {
 	before := l.t
 	l.t = t
@@ -47,8 +47,9 @@ func (l *live) in(t *testing.T) {
 	t.Cleanup(func() { l.t = before })
 }
 
-// TestTeam has a node run what the team does: with all signed it runs by itself. Then the same
-// is done with one commit that is not signed, and the first command that status prints followed.
+// TestTeam plays habits against a real node. A fully signed habit must be deployed automatically.
+// The habit is then repeated with one unsigned commit, and the first command that status suggests
+// must resolve the refusal.
 func TestTeam(t *testing.T) {
 	l := start(t)
 	played := 0
@@ -80,7 +81,7 @@ func TestTeam(t *testing.T) {
 	}
 }
 
-// refused waits until the branch's head is.
+// refused waits until the branch head is refused, and returns the refusal.
 func (l *live) refused() cluster.RefusalStatus {
 	l.t.Helper()
 	var found cluster.RefusalStatus
@@ -104,7 +105,7 @@ func (l *live) refused() cluster.RefusalStatus {
 	return found
 }
 
-// follow runs a printed command as it stands.
+// follow runs the command of a remedy exactly as printed.
 func (l *live) follow(way remedy) {
 	l.t.Helper()
 	if out, err := l.try(filepath.Join(l.dir, way.by()), way.command); err != nil {
@@ -112,7 +113,8 @@ func (l *live) follow(way remedy) {
 	}
 }
 
-// wantRuns waits until the head is accepted, and the containers are what the team meant.
+// wantRuns waits until the head is accepted and deployed, and checks that the containers match
+// want.
 func (l *live) wantRuns(want string) {
 	l.t.Helper()
 	head := l.tip()
@@ -125,7 +127,7 @@ func (l *live) wantRuns(want string) {
 	}
 }
 
-// containers are what the engine runs: "blog one white, shop two red".
+// containers describes the engine's containers, for example "blog one white, shop two red".
 func (l *live) containers() string {
 	l.t.Helper()
 	var all []string
@@ -143,8 +145,8 @@ func (l *live) containers() string {
 	return strings.Join(all, ", ")
 }
 
-// TestGoodAndInvalid pushes a good commit of a deployment together with one that does not
-// compile: the good one runs, although no poll saw it alone.
+// TestGoodAndInvalid pushes a valid commit followed by a commit that does not compile. The valid
+// commit must be deployed, although it was never the branch head at a poll.
 func TestGoodAndInvalid(t *testing.T) {
 	l := start(t)
 	l.begin()
@@ -160,8 +162,8 @@ func TestGoodAndInvalid(t *testing.T) {
 	}, l)
 }
 
-// TestAmended rewrites the branch, where that is allowed. Root says that it is meant, and what
-// was amended runs at once, with those who signed it.
+// TestAmended amends a commit and force-pushes it. Once a root signer confirms the rewrite, the
+// amended content must be deployed, with that signer as its approver.
 func TestAmended(t *testing.T) {
 	l := start(t)
 	l.begin()

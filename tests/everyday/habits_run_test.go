@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// TestHabits plays every habit in one long history, and judges it as a node does. Before that,
-// it is played on copies, each time with another of its commits not signed.
+// TestHabits plays all habits in one long history and verifies it as a node would. Each habit is
+// first played on copies of the repository, with a different commit unsigned in each copy.
 func TestHabits(t *testing.T) {
 	git := rig.StartGit(t)
 	w := &team{t: t, git: git, home: t.TempDir(), keys: newKeys(t, git, nil)}
@@ -52,7 +52,8 @@ func TestHabits(t *testing.T) {
 	}
 }
 
-// accepted fails unless a verdict takes all in, with that content.
+// accepted checks that the verdict has no refusal and no pending change, and that the approved
+// content matches want.
 func (w *team) accepted(v *signing.Verdict, want, when string) {
 	w.t.Helper()
 	if v.Refusal != nil {
@@ -66,7 +67,8 @@ func (w *team) graph() string {
 	return w.sh(w.origin(), "git log -25 --graph --format='%h %an %s' main")
 }
 
-// spoil plays a habit with one commit that is not signed, and follows each command.
+// spoil plays a habit with the commit at place unsigned, and tries each remedy in the refusal's
+// advice.
 func (w *team) spoil(t *testing.T, h habit, place string, at signing.Position) {
 	bad := w.copy(t, slices.Collect(maps.Keys(w.keys))...)
 	tips := bad.play(h.script, place)
@@ -81,7 +83,7 @@ func (w *team) spoil(t *testing.T, h habit, place string, at signing.Position) {
 			want = h.back[place]
 		}
 		if r.rewrites() && (place != h.live || testing.Short()) {
-			continue // it takes long, and nobody can use it on a protected branch
+			continue // slow, and not usable on a protected branch anyway
 		}
 		after := bad.copy(t, r.by())
 		when := fmt.Sprintf("after %q", r)

@@ -1,18 +1,21 @@
 package everyday
 
-// habit is something that teams do in git. Blog and shop begin with "one white" each.
+// habit is a common git workflow. The deployments blog and shop both start with the message "one"
+// and the color "white".
 type habit struct {
 	name string
-	// script has a line for each thing that somebody does. A commit marked with $A, $B or
-	// so is the one that is not signed, where the case says so.
+	// script has one line per step, in the form "person: commands". Markers such as $A and $B name
+	// the places where a test case can leave a commit unsigned.
 	script string
-	// want is what runs when all is signed, and when what is not is kept.
+	// want is the expected content if all commits are signed, or if a remedy keeps the unsigned
+	// change.
 	want string
-	// back is what runs when the commit of that place is taken back.
+	// back maps each place to the expected content after a remedy undoes the commit at that place.
 	back map[string]string
-	// refused says that the habit makes a commit that nobody signs: git or the forge does.
+	// refused is true if the habit is refused even without an unsigned commit, because git or the
+	// forge creates a commit that no person signed.
 	refused bool
-	// live is the place that is not signed when a real node follows; "" for none.
+	// live is the place that TestTeam leaves unsigned. TestTeam skips the habit if live is "".
 	live string
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/rig"
 )
 
-// objects are those of a repository, read by git.
+// objects holds the git objects of a repository, by hash.
 type objects map[signing.Hash]signing.Object
 
 // Object implements signing.Source.
@@ -44,7 +44,7 @@ func (w *team) read() objects {
 		var id, kind string
 		var size int
 		rig.Must[int](w.t)(fmt.Sscanf(header, "%s %s %d", &id, &kind, &size))
-		data := slices.Clone(out.Next(size + 1)[:size]) // a line end follows
+		data := slices.Clone(out.Next(size + 1)[:size]) // a newline follows the content
 		all[w.hash(id)] = signing.Object{Type: types[kind], Data: data}
 	}
 }
@@ -54,7 +54,7 @@ func (w *team) hash(text string) signing.Hash {
 	return rig.Must[signing.Hash](w.t)(signing.ParseHash(text))
 }
 
-// judge is what a node says that polls at each of the tips.
+// judge returns the final verdict of a node that starts at from and polls once at each of the tips.
 func (w *team) judge(from signing.Position, tips ...string) *signing.Verdict {
 	w.t.Helper()
 	all := w.read()
@@ -68,7 +68,8 @@ func (w *team) judge(from signing.Position, tips ...string) *signing.Verdict {
 
 var said = regexp.MustCompile(`(?s)MESSAGE: "(.*?)".*color: (\w+)`)
 
-// runs is what the deployments say that are approved at a position: "blog one white, shop two red".
+// runs describes the deployments that are approved at a position, for example "blog one white, shop
+// two red".
 func (w *team) runs(at signing.Position) string {
 	w.t.Helper()
 	var all []string
@@ -90,10 +91,10 @@ func (w *team) runs(at signing.Position) string {
 	return strings.Join(all, ", ")
 }
 
-// remedy is one way out of a refusal: a sentence and its command.
+// remedy is one way to resolve a refusal: an explanation and a command.
 type remedy struct{ sentence, command string }
 
-// remedies takes an advice apart.
+// remedies parses the advice of a refusal.
 func remedies(advice string) []remedy {
 	var all []remedy
 	sentence := ""
@@ -107,15 +108,15 @@ func remedies(advice string) []remedy {
 	return all
 }
 
-// takesBack reports whether the sentence says that the refused commits are undone.
+// takesBack reports whether the remedy undoes the refused commits.
 func (r remedy) takesBack() bool {
 	return strings.Contains(r.sentence, " back") && !strings.Contains(r.sentence, "keep")
 }
 
-// rewrites reports whether it is meant for a branch that may be rewritten.
+// rewrites reports whether the remedy requires a branch that allows force pushes.
 func (r remedy) rewrites() bool { return strings.Contains(r.sentence, "may be rewritten") }
 
-// by is one whom the sentence lets do it.
+// by returns a person who is allowed to apply the remedy.
 func (r remedy) by() string {
 	if strings.Contains(r.sentence, "root (alice, bob)") {
 		return "bob"

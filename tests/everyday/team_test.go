@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// policy has two people of root, one who is not, and the forge with its buttons.
+// policy is a trust policy with two root signers, one ordinary signer and a forge.
 const policy = `version: %d
 root: {threshold: 1, signers: [alice, bob]}
 signers:
@@ -26,20 +26,19 @@ rules:
   - {paths: ["deployments/**"], approvals: 1}
 `
 
-// team is a repository whose branch nobody may rewrite, and the clones of those who work
-// on it, all in one directory.
+// team is a directory that holds a repository with a protected branch, and a clone for each signer.
 type team struct {
 	t    *testing.T
 	git  *rig.Git
 	keys map[string]*rig.Key
-	home string // of all copies
+	home string // parent directory of all copies
 	dir  string
 }
 
-// origin is the repository that all push to.
+// origin returns the path of the shared repository.
 func (w *team) origin() string { return filepath.Join(w.dir, "origin.git") }
 
-// newKeys makes everybody's; alice may have hers already.
+// newKeys creates a key for each signer. If alice is not nil, it is used as alice's key.
 func newKeys(t *testing.T, git *rig.Git, alice *rig.Key) map[string]*rig.Key {
 	t.Helper()
 	keys := map[string]*rig.Key{"alice": alice}
@@ -52,7 +51,7 @@ func newKeys(t *testing.T, git *rig.Git, alice *rig.Key) map[string]*rig.Key {
 	return keys
 }
 
-// policyFiles are trust.yaml and keys/ of the team.
+// policyFiles returns the team's trust.yaml and key files.
 func (w *team) policyFiles(version int) map[string]string {
 	files := map[string]string{"trust.yaml": fmt.Sprintf(policy, version)}
 	for name, key := range w.keys {
@@ -65,7 +64,7 @@ func (w *team) policyFiles(version int) map[string]string {
 	return files
 }
 
-// join gives everybody a clone that signs by itself.
+// join protects the shared branch and gives each signer a clone that signs commits automatically.
 func (w *team) join() {
 	w.t.Helper()
 	w.sh(w.origin(), "git config receive.denyNonFastForwards true; git config receive.denyDeletes true")
@@ -81,7 +80,7 @@ func (w *team) join() {
 	}
 }
 
-// copy is a second world, in which the same people can do something else.
+// copy returns an independent copy of the shared repository and the named clones.
 func (w *team) copy(t *testing.T, names ...string) *team {
 	t.Helper()
 	c := *w
@@ -92,13 +91,13 @@ func (w *team) copy(t *testing.T, names ...string) *team {
 	return &c
 }
 
-// words are what people do to files, for short.
+// words defines shell functions that the scripts use to edit files.
 const words = `say() { sed -i "s/MESSAGE: .*/MESSAGE: \"$2\"/" deployments/$1/compose.yaml; }
 paint() { sed -i "s/color: .*/color: $2/" deployments/$1/compose.yaml; }
 version() { sed -i "s/^version: .*/version: $(($(sed -n 's/^version: //p' trust.yaml) + 1))/" trust.yaml; }
 `
 
-// try runs a command line as somebody types it, in a directory.
+// try runs a shell command line in dir and returns its output.
 func (w *team) try(dir, line string) (string, error) {
 	cmd := exec.CommandContext(w.t.Context(), "sh", "-c", line)
 	cmd.Dir, cmd.Env = dir, append(w.git.Env(), "GIT_EDITOR=true")
@@ -115,8 +114,8 @@ func (w *team) sh(dir, line string) string {
 	return out
 }
 
-// play has the team do what a script says, a line for each: "bob: git push". The commit that
-// is marked with the place, as in "git commit $A", is not signed.
+// play runs a script whose lines have the form "bob: git push". The commit that is marked with
+// place, as in "git commit $A", is left unsigned. play returns the successive heads of the branch.
 func (w *team) play(script, place string) (tips []string) {
 	w.t.Helper()
 	unsigned := ""
@@ -136,7 +135,7 @@ func (w *team) play(script, place string) (tips []string) {
 	return tips
 }
 
-// begin has everybody start from the same files: two deployments, and no others.
+// begin resets the deployments to startFiles and updates all clones.
 func (w *team) begin() {
 	w.t.Helper()
 	alice := filepath.Join(w.dir, "alice")
@@ -153,8 +152,8 @@ func (w *team) begin() {
 	}
 }
 
-// startFiles are two deployments whose files say something near their beginning and near
-// their end, so that two people can change one file without a conflict.
+// startFiles returns two deployments. Each file has one editable value near its start and one near
+// its end, so that two people can change it without a conflict.
 func startFiles() map[string]string {
 	files := map[string]string{}
 	for _, name := range []string{"blog", "shop"} {
@@ -165,7 +164,7 @@ func startFiles() map[string]string {
 	return files
 }
 
-// tip is the head of the branch.
+// tip returns the head of the branch.
 func (w *team) tip() string {
 	w.t.Helper()
 	return w.sh(w.origin(), "git rev-parse main")
