@@ -8,8 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// fast restarts a node with a clock that is an hour ahead, or with the right one
-// again.
+// fast restarts a node with its clock one hour ahead, or with the correct clock if ahead is false.
 func (f *trial) fast(m stage.Member, ahead bool) {
 	f.T.Helper()
 	program := "jacod"
@@ -20,7 +19,7 @@ func (f *trial) fast(m stage.Member, ahead bool) {
 	f.Check(m.Restart(f.t.Context()))
 }
 
-// named wants the status to name the node's clock.
+// named returns a condition that is true when status reports that the node's clock is ahead.
 func named(name string) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		node := nodeIn(status, name)
@@ -28,8 +27,8 @@ func named(name string) func(*cluster.Status) (bool, string) {
 	}
 }
 
-// followerAhead gives a follower a clock that is an hour ahead: it is named, and
-// the others go on.
+// followerAhead sets a follower's clock one hour ahead. Status must report the skew, and the other
+// nodes must keep accepting commits.
 func followerAhead(f *trial) {
 	m := f.follower()
 	rest := f.but(m)
@@ -38,6 +37,6 @@ func followerAhead(f *trial) {
 	commit := f.push(rest[0], nil)
 	f.Eventually(settleTime, "the push to run, or to wait for "+m.Name(), runsOrWaits(commit, m.Name()), rest...)
 	f.fast(m, false)
-	f.push(rest[0], nil) // what was refused stays refused: the next commit is taken
+	f.push(rest[0], nil) // a refusal is final, so the node needs a new commit to catch up
 	f.Settle(settleTime)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// diskFull fills the disk of the leader, which makes way for another.
+// diskFull fills the leader's disk. Another node must take over as leader.
 func diskFull(f *trial) {
 	full := f.Leader()
 	rest := f.but(full)
@@ -31,7 +31,7 @@ func diskFull(f *trial) {
 	f.unchanged(calm, "calm")
 }
 
-// noise is text that does not compress well and is the same each time.
+// noise returns deterministic text that compresses poorly.
 func noise(size int) string {
 	var b strings.Builder
 	state := uint64(1)

@@ -1,4 +1,4 @@
-// Package faults is the suite of guarantee G5 on three nodes: leaders, daemons,
-// engines, disks, clocks, networks and whole nodes fail, and what runs keeps
-// running, nothing is doubled and nothing lost.
+// Package faults tests guarantee G5 (see docs/architecture.md) on three nodes. It injects failures
+// of leaders, daemons, engines, disks, clocks, the network and whole nodes. Containers must keep
+// running, and no replica may be duplicated or lost.
 package faults

@@ -22,20 +22,20 @@ import (
 func TestMain(m *testing.M) { rig.Main(m, "faults") }
 
 const (
-	// settleTime is ample for everything to be well again on a busy machine.
+	// settleTime is the timeout for the cluster to recover on a busy machine.
 	settleTime = 90 * time.Second
-	// replicas of each of the two deployments: "busy" changes with every push,
-	// "calm" never does.
+	// replicas is the replica count of both deployments. "busy" changes with every push, and "calm"
+	// never changes.
 	replicas = 3
-	// checkEvery is the time between two healthchecks of the one that changes.
+	// checkEvery is the healthcheck interval of the busy deployment.
 	checkEvery = 5 * time.Second
-	// monitor is how long a new replica must stay well before the next one is replaced.
+	// monitor is how long a new replica must stay healthy before the next replica is replaced.
 	monitor = 300 * time.Millisecond
-	// diskSize is ample for a data directory of the suite, and filled in no time.
+	// diskSize is large enough for a data directory, and small enough to fill quickly.
 	diskSize = 96 << 20
 )
 
-// trial is the cluster that all faults happen to, one after the other.
+// trial holds the cluster that is shared by all faults.
 type trial struct {
 	*stage.Cluster
 	t      *testing.T
@@ -43,8 +43,8 @@ type trial struct {
 	pushes int
 }
 
-// TestFaults breaks one thing after the other in the same cluster. After each
-// everything has to be well again.
+// TestFaults injects one fault after another into the same cluster. The cluster must recover fully
+// after each.
 func TestFaults(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -85,13 +85,13 @@ func TestFaults(t *testing.T) {
 			f.Settle(settleTime)
 			whole = true
 		})
-		if !passed && !whole { // the next fault needs what this one broke
+		if !passed && !whole { // the next fault needs a healthy cluster
 			t.FailNow()
 		}
 	}
 }
 
-// full is a fault that the simulation has too (tests/sim).
+// full wraps a fault so that -short skips it. The simulation in tests/sim also covers these faults.
 func full(run func(*trial)) func(*trial) {
 	return func(f *trial) {
 		stage.Full(f.t)
@@ -99,7 +99,7 @@ func full(run func(*trial)) func(*trial) {
 	}
 }
 
-// programOf is the path of a node's jacod, a link that useProgram sets.
+// programOf returns the path of a node's jacod, which is a symlink that useProgram sets.
 func programOf(node *rig.Node) string { return filepath.Join(node.Dir, "program") }
 
 // useProgram chooses which jacod the node's next start runs.
@@ -114,7 +114,7 @@ func useProgram(node *rig.Node, name string) error {
 	return os.Symlink(path, programOf(node))
 }
 
-// busy is the deployment that changes, in its n-th form.
+// busy returns version n of the busy deployment's compose file.
 func busy(n int) string {
 	return stage.Compose(stage.Service{
 		Name: "web", Tag: stage.ImageTags[n%len(stage.ImageTags)], Replicas: replicas, Check: checkEvery, Monitor: monitor,
@@ -122,8 +122,8 @@ func busy(n int) string {
 	})
 }
 
-// push changes the busy deployment, and more files where they are given, and
-// tells a node of it.
+// push commits a new version of the busy deployment and the files in more, pushes, and delivers a
+// webhook to tell. It returns the commit.
 func (f *trial) push(tell stage.Member, more map[string]string) string {
 	f.T.Helper()
 	f.pushes++
@@ -135,7 +135,7 @@ func (f *trial) push(tell stage.Member, more map[string]string) string {
 	return commit
 }
 
-// but lists the nodes that run, without one.
+// but returns all running nodes except the given node.
 func (f *trial) but(one stage.Member) []stage.Member {
 	var rest []stage.Member
 	for _, m := range f.Running() {
@@ -146,14 +146,15 @@ func (f *trial) but(one stage.Member) []stage.Member {
 	return rest
 }
 
-// follower is a node that does not lead.
+// follower returns a random running node that is not the leader.
 func (f *trial) follower() stage.Member {
 	f.T.Helper()
 	rest := f.but(f.Leader())
 	return rest[f.random.IntN(len(rest))]
 }
 
-// pass lets time pass, where what happens meanwhile is the point.
+// pass sleeps for d. It is for tests that need time to elapse, rather than a condition to become
+// true.
 func (f *trial) pass(d time.Duration) {
 	f.T.Helper()
 	timer := time.NewTimer(d)
@@ -165,8 +166,8 @@ func (f *trial) pass(d time.Duration) {
 	}
 }
 
-// unchanged fails the test when a container of the deployments was replaced or
-// restarted since.
+// unchanged fails the test if a container of the deployments was replaced or restarted since before
+// was recorded.
 func (f *trial) unchanged(before map[string]string, deployments ...string) {
 	f.T.Helper()
 	if after := f.started(deployments...); !maps.Equal(before, after) {
@@ -183,7 +184,7 @@ func (f *trial) started(deployments ...string) map[string]string {
 	return all
 }
 
-// newLeader waits until the nodes agree on a leader that is not the one before.
+// newLeader waits until all nodes in among report a quorum and a leader other than before.
 func (f *trial) newLeader(before stage.Member, among []stage.Member) {
 	f.T.Helper()
 	f.Eventually(30*time.Second, "another leader than "+before.Name(), func(status *cluster.Status) (bool, string) {
@@ -192,9 +193,8 @@ func (f *trial) newLeader(before stage.Member, among []stage.Member) {
 	}, among...)
 }
 
-// runs wants the status to say that the commit is accepted, and that each
-// deployment has all of its replicas healthy and of the wanted spec on other
-// nodes than the one without; old ones may still be there.
+// runs returns a condition that is true when commit is accepted and both deployments have all
+// replicas updated and healthy on nodes other than without. Old replicas may still exist.
 func runs(commit, without string) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		ok := status.Sync.Accepted == commit
@@ -215,8 +215,9 @@ func runs(commit, without string) func(*cluster.Status) (bool, string) {
 	}
 }
 
-// runsOrWaits wants the status to say that the commit is accepted, and that it
-// runs or waits for the node, which is not ready and cannot be told what to stop.
+// runsOrWaits returns a condition that is true when commit is accepted and the busy deployment has
+// either converged or waits for node. A rollout waits for a NotReady node because that node cannot
+// be instructed to stop its replicas.
 func runsOrWaits(commit, node string) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		busy := stage.Deployment(status, "busy")
@@ -228,7 +229,8 @@ func runsOrWaits(commit, node string) func(*cluster.Status) (bool, string) {
 	}
 }
 
-// nodeIn is a node in a status; one that has just started knows of none.
+// nodeIn returns the status of the named node, or the zero value if it is not listed. A daemon that
+// has just started lists no nodes.
 func nodeIn(status *cluster.Status, name string) cluster.NodeStatus {
 	if node := stage.Node(status, name); node != nil {
 		return *node
@@ -236,7 +238,8 @@ func nodeIn(status *cluster.Status, name string) cluster.NodeStatus {
 	return cluster.NodeStatus{}
 }
 
-// cutOff wants the status to say that nothing can change, and what is missing.
+// cutOff returns a condition that is true when status reports the loss of quorum, with a warning
+// that contains all strings in missing.
 func cutOff(missing ...string) func(*cluster.Status) (bool, string) {
 	return func(status *cluster.Status) (bool, string) {
 		warnings := strings.Join(status.Cluster.Warnings, "\n")

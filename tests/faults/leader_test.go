@@ -11,15 +11,14 @@ import (
 )
 
 const (
-	// leaderKills is how often the leader dies, fewKills with -short, each time at
-	// a random moment of a rollout, which takes about rolloutTime.
+	// leaderKills is the number of times that the leader is killed, and fewKills is the number with
+	// -short. Each kill happens at a random time during a rollout, which takes about rolloutTime.
 	leaderKills = 20
 	fewKills    = 2
 	rolloutTime = 2 * time.Second
 )
 
-// leaderKilled kills the leader while it rolls a change out: the next one ends
-// what was begun.
+// leaderKilled kills the leader during a rollout. The next leader must finish the rollout.
 func leaderKilled(f *trial) {
 	calm := f.started("calm")
 	rounds := leaderKills
@@ -45,7 +44,7 @@ func leaderKilled(f *trial) {
 	}
 }
 
-// allKilled kills every daemon at once: they come back to what runs.
+// allKilled kills all daemons at once. After the restart they must adopt the running containers.
 func allKilled(f *trial) {
 	before := f.started("calm", "busy")
 	f.Kill()
@@ -55,8 +54,8 @@ func allKilled(f *trial) {
 	f.unchanged(before, "calm", "busy")
 }
 
-// quorumLost kills two of three daemons: the third keeps what runs, answers, and
-// says what is missing.
+// quorumLost kills two of the three daemons. The third must keep its containers running, serve
+// status, and report the missing voters.
 func quorumLost(f *trial) {
 	before := f.started("calm", "busy")
 	left := f.follower()
@@ -79,8 +78,8 @@ func quorumLost(f *trial) {
 	f.unchanged(calm, "calm")
 }
 
-// minorityCutOff cuts the leader off: the others go on without it, it keeps what
-// it runs and says that it is cut off.
+// minorityCutOff isolates the leader from the network. The majority must continue without it. The
+// isolated node must keep its containers running and report that it has no quorum.
 func minorityCutOff(f *trial) {
 	alone := f.Leader()
 	rest := f.but(alone)

@@ -12,11 +12,11 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// elsewhereTime bounds the time from the loss of a node to its replicas running
-// elsewhere: 6 s until it is down, and twice that for a busy machine.
+// elsewhereTime is the time limit for a lost node's replicas to run on other nodes. It allows 6 s
+// to detect that the node is down, plus about twice that for a busy machine.
 const elsewhereTime = 20 * time.Second
 
-// ids are those of the containers that run, in order.
+// ids returns the sorted short IDs of the running containers.
 func ids(containers []rig.Container) []string {
 	var all []string
 	for _, c := range containers {
@@ -28,7 +28,7 @@ func ids(containers []rig.Container) []string {
 	return all
 }
 
-// poweredOff takes the power of the leader's node.
+// poweredOff powers off the leader. Its replicas must be started on the other nodes.
 func poweredOff(f *trial) {
 	gone := f.Leader()
 	rest := f.but(gone)
@@ -46,7 +46,7 @@ func poweredOff(f *trial) {
 	f.Settle(settleTime)
 }
 
-// engineKilled kills one engine: its containers run on, so nothing moves.
+// engineKilled kills one engine. Its containers keep running, so no replica may move.
 func engineKilled(f *trial) {
 	before := f.started("calm", "busy")
 	m := f.follower()
@@ -56,22 +56,22 @@ func engineKilled(f *trial) {
 		return node.State == cluster.NodeNotReady && strings.Contains(node.Reason, "engine"), node.Reason + "\n" + stage.Summary(status)
 	}
 	f.Eventually(20*time.Second, m.Name()+" to be not ready for its engine", told)
-	f.pass(8 * time.Second) // longer than a node that is silent has
+	f.pass(8 * time.Second) // longer than the timeout after which a silent node is down
 	f.Eventually(5*time.Second, m.Name()+" to be not ready still", told)
 	f.Check(m.Node.Engine.Start(f.t.Context()))
 	f.Settle(settleTime)
 	f.unchanged(before, "calm", "busy")
 }
 
-// wiped takes a node's log, and then all of its data: it must not take part as
-// if it were new, because it may have voted, and comes back by a new token.
+// wiped deletes a node's raft log, and then its whole data directory. The node must not take part
+// in raft with an empty log, because it may already have voted. It must rejoin with a new token.
 func wiped(f *trial) {
 	m := f.follower()
 	rest := f.but(m)
 	f.Kill(m)
 	raft := filepath.Join(m.DataDir, "raft")
 	f.Check(os.Rename(raft, raft+".gone"))
-	if err := m.Start(f.t.Context()); err == nil { // its socket was there for a moment
+	if err := m.Start(f.t.Context()); err == nil { // Start succeeds if the socket existed briefly
 		select {
 		case <-m.Proc().Done():
 		case <-time.After(10 * time.Second):
