@@ -1,3 +1,3 @@
-// Package folders is the suite of what lies beside a compose file: files of the
-// repository, and folders that hold data.
+// Package folders tests bind mounts with paths relative to the compose file: files from the
+// repository, and directories that hold data.
 package folders

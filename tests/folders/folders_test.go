@@ -24,7 +24,8 @@ func TestMain(m *testing.M) { rig.Main(m, "folders") }
 
 const settleTime = 90 * time.Second
 
-// nginxConf answers /version by itself, so that it is seen which configuration runs.
+// nginxConf serves /version from the configuration itself, which shows which configuration is
+// loaded.
 const nginxConf = `daemon off;
 user root root;
 error_log stderr;
@@ -45,9 +46,9 @@ http {
 }
 `
 
-// site is a stack as people write it: a web server with its configuration and pages, a
-// database that begins with a script and whose data lies beside the compose file, and an
-// application that waits for a task, with a web server in its network.
+// site returns a typical compose stack. It has a web server with its configuration and pages, a
+// database with an init script and a relative data directory, and an application that depends on a
+// one-off task. A second web server shares the application's network namespace.
 func site(version string) map[string]string {
 	app := stage.Compose(
 		stage.Service{Name: "app", Tag: "1", Replicas: 1, Extra: "    configs: [motd]\n    depends_on: {prepare: {condition: service_completed_successfully}}\n"},
@@ -92,8 +93,7 @@ configs:
 	}
 }
 
-// nginx is an image of the one that the machine has from its packages, beside the program that
-// looks whether it answers.
+// nginx returns an image with the host's nginx and the program that the healthchecks run.
 func nginx(t *testing.T) rig.Image {
 	files := rig.Must[map[string]string](t)(rig.SharedFiles(t.Context(), "/usr/sbin/nginx"))
 	return rig.Image{
@@ -104,12 +104,13 @@ func nginx(t *testing.T) rig.Image {
 
 // replica is a running container.
 type replica struct {
-	root    string // its file system, as it sees it
+	root    string // host path of the container's root file system
 	address string
 	node    *rig.Node
 }
 
-// replicas are the running containers of a service, by id.
+// replicas returns the running containers of a service by ID, and checks that their number equals
+// want.
 func replicas(t *testing.T, c *stage.Cluster, service string, want int) map[string]replica {
 	t.Helper()
 	found := map[string]replica{}
@@ -135,7 +136,7 @@ func replicas(t *testing.T, c *stage.Cluster, service string, want int) map[stri
 	return found
 }
 
-// get asks a web server from its own node.
+// get requests path from the replica, connecting from the replica's own node, and returns the body.
 func (r *replica) get(t *testing.T, path string) string {
 	t.Helper()
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: r.node.NetNS.DialContext}}
@@ -153,7 +154,7 @@ func (r *replica) get(t *testing.T, path string) string {
 	return string(body)
 }
 
-// orders adds one to the database, unless it is "", and lists them.
+// orders inserts item into the orders table, unless item is "", and returns all items.
 func (r *replica) orders(t *testing.T, item string) string {
 	t.Helper()
 	config := rig.Must[*pgx.ConnConfig](t)(pgx.ParseConfig("host=127.0.0.1 user=postgres database=postgres sslmode=disable"))
@@ -179,8 +180,8 @@ func (r *replica) orders(t *testing.T, item string) string {
 	return all
 }
 
-// TestFolders deploys the stack at the first push, changes one of its files, and takes the
-// power from each node in turn.
+// TestFolders deploys the stack with one push, changes nginx.conf, and then power-cycles each node
+// in turn.
 func TestFolders(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Images: []rig.Image{nginx(t), rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))}})
 	c.Deploy(site("first"))
@@ -243,7 +244,7 @@ func TestFolders(t *testing.T) {
 	nothingLeft(t, c)
 }
 
-// nothingLeft wants no files of replicas that are gone.
+// nothingLeft checks that nodes keep no mounted files for replicas that no longer exist.
 func nothingLeft(t *testing.T, c *stage.Cluster) {
 	for _, m := range c.Members() {
 		kept := rig.Must[[]string](t)(filepath.Glob(filepath.Join(m.DataDir, "files", "*")))
