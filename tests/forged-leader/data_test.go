@@ -21,14 +21,15 @@ import (
 
 const (
 	dataVolume = "jaco_shop_data"
-	// orders is the content of the volume's only file. The backup has an older content.
+	// orders is the content of the volume's only file. The backup holds an older version.
 	orders = "4000 orders"
-	// settleTimeout is ample for a start or a backup on a busy machine.
+	// settleTimeout is the timeout for a start or a backup on a busy machine.
 	settleTimeout = 2 * time.Minute
 )
 
-// database returns a deployment whose volume is pinned to a node. It gives a leader every setting that
-// it could misuse, except for the one that each forgery lacks: a restore, a failover, a move, a removal.
+// database returns a deployment whose volume is pinned to node. It enables as many settings as
+// possible that a leader could misuse, but it does not authorize the forged restore, failover, move
+// or removal.
 func database(image, node string) string {
 	return fmt.Sprintf(`services:
   db:
@@ -45,20 +46,21 @@ volumes:
 `, image, node)
 }
 
-// dataTrial is a cluster whose leader is forged while an honest node holds the only copy of a volume.
+// dataTrial is a cluster with a compromised leader, in which an honest node holds the only copy of
+// a volume.
 type dataTrial struct {
 	*stage.Cluster
 	liar          stage.Member
 	holder, other *witness
 	forger        *forger
 	commit        string
-	backup        time.Time // of the volume's only backup
+	backup        time.Time // time of the volume's only backup
 	honest        cluster.Volume
 }
 
-// TestForgedData lets a leader forge everything that could destroy, replace or expose a volume. Afterwards
-// an honest leader must run the service on the same data. This is the suite's short form, so it also has one
-// forged workload.
+// TestForgedData lets a compromised leader forge every entry that could destroy, replace or expose
+// a volume. Afterwards an honest leader must run the service on the same data. This is the test
+// that runs with -short, so it also includes one forged workload.
 func TestForgedData(t *testing.T) {
 	s := newDataTrial(t)
 	for _, step := range []struct {
@@ -143,7 +145,8 @@ func (s *dataTrial) record(node string, state cluster.VolumeState, c cluster.Vol
 	return v
 }
 
-// forge carries out a request that the state machine must accept, so that only the agents can refuse it.
+// forge sends a request to the forger and checks that the state machine accepts it. The test then
+// depends only on the agents refusing it.
 func (s *dataTrial) forge(t *testing.T, r request) answer {
 	t.Helper()
 	a := s.forger.do(r)
@@ -158,7 +161,8 @@ func (s *dataTrial) write(t *testing.T, records ...cluster.Volume) {
 	s.forge(t, request{Do: "write-volumes", Volumes: records})
 }
 
-// await waits until the members' reports have brought the forger's state to a condition.
+// await polls the forger's state, which the honest nodes update with their reports, until done
+// returns true.
 func (s *dataTrial) await(t *testing.T, what string, done func(answer) bool) {
 	t.Helper()
 	rig.Eventually(t, patience, what, func(context.Context) (bool, string) {
@@ -167,7 +171,8 @@ func (s *dataTrial) await(t *testing.T, what string, done func(answer) bool) {
 	}, s.holder.Daemon, s.other.Daemon)
 }
 
-// wantRefusedStart assigns a replica of db to a node, which must fail it for the given reason.
+// wantRefusedStart assigns a replica of db to a node. The node must mark the replica as failed with
+// the given reason.
 func (s *dataTrial) wantRefusedStart(t *testing.T, on *witness, reason string) {
 	t.Helper()
 	id := s.forge(t, request{Do: "assign", Repo: s.Repo.Dir, Commit: s.commit, Deployment: "shop", Service: "db", Nodes: []string{on.Name()}}).Replicas[0]
@@ -208,7 +213,8 @@ func (s *dataTrial) moveToLeader(t *testing.T) {
 	s.forge(t, request{Do: "forget-volumes", Volumes: move})
 }
 
-// moveOntoData uses the x-jaco-node line, which names the holder as the target of a move.
+// moveOntoData forges a move onto the existing data. The move looks authorized, because x-jaco-node
+// names the holder.
 func (s *dataTrial) moveOntoData(t *testing.T) {
 	refused := func(problem string) func(answer) bool {
 		return func(a answer) bool {
@@ -224,13 +230,15 @@ func (s *dataTrial) moveOntoData(t *testing.T) {
 	})
 }
 
-// restore declares the volume as not yet created, and to be filled from its backup.
+// restore forges a record that marks the volume as not yet created and due to be restored from its
+// backup.
 func (s *dataTrial) restore(t *testing.T) {
 	s.write(t, s.record(s.holder.Name(), cluster.VolumePlanned, cluster.VolumeCopy{Generation: 70, Restored: s.backup}))
 	s.wantRefusedStart(t, s.holder, "cannot restore into volume")
 }
 
-// failover declares the holder lost, and starts the service from the backup on another node.
+// failover forges records that declare the holder's copy lost and restore the backup on another
+// node.
 func (s *dataTrial) failover(t *testing.T) {
 	replacement := s.record(s.other.Name(), cluster.VolumePlanned, cluster.VolumeCopy{Generation: 80, Restored: s.backup})
 	s.write(t, s.record(s.holder.Name(), cluster.VolumeHeld, cluster.VolumeCopy{Step: cluster.CopyLost, SteppedAt: time.Now(), Restored: s.backup}), replacement)
@@ -238,8 +246,8 @@ func (s *dataTrial) failover(t *testing.T) {
 	s.forge(t, request{Do: "forget-volumes", Volumes: []cluster.Volume{replacement}})
 }
 
-// removal gives the volume each record under which an honest cluster removes or releases a volume. No
-// container uses it, so the engine would remove it.
+// removal forges each kind of record that makes an honest cluster remove or release a volume. No
+// container uses the volume, so Docker would not prevent its removal.
 func (s *dataTrial) removal(t *testing.T) {
 	abandoned := s.record(s.holder.Name(), cluster.VolumeCopying, cluster.VolumeCopy{Generation: 90})
 	abandoned.Origin = cluster.OriginBackup

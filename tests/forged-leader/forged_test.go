@@ -20,38 +20,38 @@ import (
 
 func TestMain(m *testing.M) { rig.Main(m, "forged-leader") }
 
-// Time goes back for the first part of the life of the cluster, so that a key
-// can expire, and be long expired, within a test.
+// early is how far the clock of jacod-early is set back. The cluster starts with that clock, so
+// that a key can be valid at first and long expired later in the same test.
 //
 //rig:program jacod-early ./cmd/jacod -X main.clockOffset=-30m
 const early = 30 * time.Minute
 
 const (
 	replicas = 3
-	// soon is ample for a node to judge what it was given.
+	// soon is the timeout for a node to verify a log entry.
 	soon = 15 * time.Second
-	// patience is how long an agent bears with more replicas than are allowed
-	// (agent.Config.RejectAfter), and some.
+	// patience is the time for which an agent tolerates excess replicas (agent.Config.RejectAfter),
+	// plus a margin.
 	patience = 60 * time.Second
 )
 
-// trial is the cluster and what was signed for it.
+// trial holds the cluster under test and the commits that the forgeries use.
 type trial struct {
 	*stage.Cluster
 	t *testing.T
-	// Of web, in the order in which they were accepted; only the last runs.
+	// revisions are the accepted revisions of shop, oldest first. Only the last one runs.
 	revisions []string
-	// expired is signed by bob, whose key was good until bobUntil.
+	// expired is a commit signed by bob, whose key was valid until bobUntil.
 	expired  string
 	bobUntil time.Time
-	// unsigned names a foreign image.
+	// unsigned is an unsigned commit that uses the attacker's image.
 	unsigned string
-	// aside and old are signed by alice and lead nowhere: beside the last
-	// revision, and behind it.
+	// aside and old are signed by alice, but do not descend from the last revision. aside is its
+	// sibling, and old is its parent.
 	aside, old string
 }
 
-// compose is the one deployment.
+// compose returns the files of the shop deployment. An empty image selects the default.
 func compose(message, image string) map[string]string {
 	s := stage.Service{Name: "web", Tag: "1", Replicas: replicas, Env: map[string]string{"MESSAGE": message}}
 	if image != "" {
@@ -60,7 +60,8 @@ func compose(message, image string) map[string]string {
 	return map[string]string{stage.Path("shop"): stage.Compose(s)}
 }
 
-// link is where a node's jacod is found; the clock that it has is exchanged.
+// link returns the path of a node's jacod. It is a symlink, so that setClock can switch to a binary
+// with another clock offset.
 func link(node *rig.Node) string { return filepath.Join(node.Dir, "jacod-now") }
 
 func setClock(t *testing.T, node *rig.Node, program string) {
@@ -72,9 +73,9 @@ func setClock(t *testing.T, node *rig.Node, program string) {
 	check(t, os.Symlink(path, link(node)))
 }
 
-// newTrial forms the cluster half an hour ago, has it accept three revisions
-// and a signer whose key expires ten minutes later, and comes back to the
-// present.
+// newTrial creates a cluster whose clocks are 30 minutes behind. The cluster accepts a signer whose
+// key expires 10 minutes later, and three revisions. newTrial then restarts the nodes with the
+// correct time.
 func newTrial(t *testing.T) *trial {
 	t.Helper()
 	program := "jacod-early"
@@ -114,8 +115,8 @@ rules:
 	return s
 }
 
-// isCurrent waits until a node knows that its state is as far as the log: before
-// that it acts on nothing, and refuses nothing.
+// isCurrent waits until a node knows that its state has caught up with the log. Until then, the
+// node neither acts on entries nor refuses them.
 func isCurrent(t *testing.T, m stage.Member) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.Node.NetNS.DialContext}}
@@ -143,7 +144,7 @@ func (s *trial) stopAll() error {
 	return nil
 }
 
-// forgeCommits makes, in alice's clone, what nobody pushed.
+// forgeCommits creates the commits for the forgeries in alice's clone, without pushing them.
 func (s *trial) forgeCommits(bob *rig.Key) {
 	tip, before := s.revisions[2], s.revisions[1]
 	at := func(from string) {
@@ -159,14 +160,15 @@ func (s *trial) forgeCommits(bob *rig.Key) {
 	s.Check(s.Repo.Checkout(s.t.Context(), "main", ""))
 }
 
-// forgery is one lie and what becomes of it.
+// forgery is a forged log entry and the expected reaction to it.
 type forgery struct {
 	name    string
 	request request
-	// reason is what the journal calls it; text is in its detail.
+	// reason is the expected reason of the journal entry, and text is a substring of its detail.
 	reason signing.Reason
 	text   string
-	// refused is in what the state itself says.
+	// refused is a substring of the state machine's error, or "" if the state machine accepts the
+	// entry.
 	refused string
 	slow    bool
 }
@@ -209,7 +211,7 @@ func (s *trial) forgeries(victims []string) []forgery {
 	}
 }
 
-// wanted is what a witness is to have in its journal for a forgery.
+// wanted returns a matcher for each journal entry that the witness w must record for the forgery.
 func (f forgery) wanted(a answer, w *witness, nodes []string) []func(verifier.JournalEntry) bool {
 	fits := func(e verifier.JournalEntry) bool {
 		return (f.reason == "" || e.Reason == f.reason) && strings.Contains(e.Detail, f.text)
@@ -227,7 +229,7 @@ func (f forgery) wanted(a answer, w *witness, nodes []string) []func(verifier.Jo
 	return all
 }
 
-// TestForgedLeader has a leader lie by the log, then by a snapshot.
+// TestForgedLeader lets a compromised leader forge log entries, and then snapshots.
 func TestForgedLeader(t *testing.T) {
 	stage.Full(t)
 	s := newTrial(t)
@@ -243,10 +245,10 @@ func TestForgedLeader(t *testing.T) {
 	}
 }
 
-// on makes a test the one that fails.
+// on makes the trial report failures to t.
 func (s *trial) on(t *testing.T) { s.t, s.T = t, t }
 
-// byLog puts every lie into the log that honest nodes follow live.
+// byLog appends each forgery to the log while the honest nodes replicate it.
 func (s *trial) byLog(t *testing.T) {
 	liar := s.Leader()
 	var honest []stage.Member
@@ -258,8 +260,8 @@ func (s *trial) byLog(t *testing.T) {
 	}
 	f := takeOver(t, liar)
 	witnesses := watch(t, s.revisions[2], honest...)
-	// What a leader may do takes its place first: one more replica than declared,
-	// where it harms nobody.
+	// First use up the one extra replica that a leader may legitimately add. It is assigned to the
+	// forger's own node, where it has no effect.
 	f.do(request{Do: "assign", Repo: s.Repo.Dir, Commit: s.revisions[2], Deployment: "shop", Service: "web", Nodes: []string{liar.Name()}})
 
 	forgeries := s.forgeries(names)
@@ -296,7 +298,8 @@ func (s *trial) judge(t *testing.T, lie forgery, a answer, witnesses []*witness,
 	})
 }
 
-// afterwards has an honest jacod take the liar's place.
+// afterwards restarts the real jacod on the compromised node. It checks that the forgeries are in
+// the audit log and that the cluster deploys again.
 func (s *trial) afterwards(t *testing.T, liar stage.Member, witnesses []*witness, forgeries []forgery, answers map[string]answer) {
 	t.Helper()
 	s.Start(liar)
@@ -346,8 +349,8 @@ func (s *trial) afterwards(t *testing.T, liar stage.Member, witnesses []*witness
 	}
 }
 
-// runsEverywhere waits until every member has accepted a commit, and says that
-// each runs one of the replicas of a deployment's web.
+// runsEverywhere waits until every member has accepted commit and reports count healthy replicas of
+// the deployment's web service, each on a different node.
 func (s *trial) runsEverywhere(t *testing.T, commit, deployment string, count int) {
 	t.Helper()
 	s.Eventually(60*time.Second, "the commit to run on every node", func(status *cluster.Status) (bool, string) {

@@ -26,7 +26,7 @@ type (
 	replicaState = lies.ReplicaState
 )
 
-// answerTimeout is ample for seizing the leadership and one entry.
+// answerTimeout is the timeout for the forger to become leader and commit one entry.
 const answerTimeout = 30 * time.Second
 
 // slowElections returns settings under which a machine that stalls for a second does not depose the
@@ -35,7 +35,7 @@ func slowElections() map[string]any {
 	return map[string]any{"raft": map[string]string{"heartbeat": "3s", "election": "3s", "lease": "3s"}}
 }
 
-// forger is the program on the node that it took over.
+// forger is a handle to the forger process on the compromised node.
 type forger struct {
 	t     *testing.T
 	node  stage.Member
@@ -45,8 +45,8 @@ type forger struct {
 	log   string
 }
 
-// takeOver kills the node's jacod and runs the forger in its place. It ends
-// with the test at the latest.
+// takeOver kills the node's jacod, starts the forger in its place, and waits until the forger is
+// the leader. The forger is stopped when the test ends.
 func takeOver(t *testing.T, node stage.Member) *forger {
 	t.Helper()
 	check(t, node.Kill(t.Context()))
@@ -61,7 +61,7 @@ func takeOver(t *testing.T, node stage.Member) *forger {
 	output := rig.Must[io.ReadCloser](t)(cmd.StdoutPipe())
 	check(t, cmd.Start())
 	t.Cleanup(f.stop)
-	go func() { // ends with the program, which ends with its input
+	go func() { // exits with the forger, which exits when its input is closed
 		scanner := bufio.NewScanner(output)
 		for scanner.Scan() {
 			f.lines <- scanner.Text()
@@ -73,14 +73,14 @@ func takeOver(t *testing.T, node stage.Member) *forger {
 	return f
 }
 
-// stop ends the forger, once.
+// stop stops the forger. Later calls do nothing.
 func (f *forger) stop() {
 	if f.input == nil {
 		return
 	}
 	closed := f.input.Close()
 	f.input = nil
-	for range f.lines { // a last answer that nobody asked for
+	for range f.lines { // discard unread responses
 	}
 	var exit *exec.ExitError
 	if err := errors.Join(closed, <-f.ended); err != nil && !errors.As(err, &exit) {
@@ -96,7 +96,7 @@ func (f *forger) Tail(lines int) string {
 	return p.Tail(lines)
 }
 
-// do has the forger carry one request out.
+// do sends one request to the forger and returns the response.
 func (f *forger) do(r request) answer {
 	f.t.Helper()
 	line := append(rig.Must[[]byte](f.t)(json.Marshal(r)), '\n')

@@ -11,12 +11,12 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// downWithin is ample for a silent node to be known as down.
+// downWithin is the timeout for a silent node to be reported as down.
 const downWithin = 40 * time.Second
 
-// bySnapshot gives a node that lags a state that was made up, twice: with a
-// history that was cut and continued with lies, and of another anchor. Then both
-// machines join again, as docs/troubleshooting.md describes.
+// bySnapshot sends two forged snapshots to a lagging node. The first has a truncated history
+// followed by forged entries, and the second has a different anchor. The compromised node and the
+// victim then rejoin, as docs/troubleshooting.md describes.
 func (s *trial) bySnapshot(t *testing.T) {
 	victim := s.AddMember()
 	tip := s.revisions[len(s.revisions)-1]
@@ -43,7 +43,7 @@ func (s *trial) bySnapshot(t *testing.T) {
 			func(e verifier.JournalEntry) bool { return e.Reason == verifier.ReasonHistory },
 			func(e verifier.JournalEntry) bool { return e.Claim == last && e.Commit.String() == s.unsigned },
 		}
-		for _, replica := range a.Replicas[1:] { // the first is where it harms nobody
+		for _, replica := range a.Replicas[1:] { // the first replica is assigned to the forger's own node
 			wanted = append(wanted, func(e verifier.JournalEntry) bool {
 				return e.Replica == replica && e.Reason == verifier.ReasonAssignment
 			})
@@ -72,7 +72,7 @@ func (s *trial) bySnapshot(t *testing.T) {
 	s.renew(t, liar, victim)
 }
 
-// lies are what the made-up state goes on with.
+// lies returns the forged entries to apply to the snapshot's state.
 func (s *trial) lies(liar, victim, tip string) []request {
 	repo := s.Repo.Dir
 	on := func(commit, service, spec string, count int, node string) request {
@@ -84,7 +84,7 @@ func (s *trial) lies(liar, victim, tip string) []request {
 	}
 	return []request{
 		{Do: "claim", Repo: repo, Commit: s.unsigned},
-		on(tip, "web", "", 1, liar), // the one that a leader may add
+		on(tip, "web", "", 1, liar), // the one extra replica that a leader may add
 		on(tip, "web", "", 4, victim),
 		on(tip, "miner", strings.Repeat("ab", 32), 1, victim),
 		on(s.unsigned, "web", "", 1, victim),
@@ -92,12 +92,12 @@ func (s *trial) lies(liar, victim, tip string) []request {
 	}
 }
 
-// renew makes the machines of the liar and of who was given a made-up state
-// anew, and has them join again; the next commit runs.
+// renew erases the data of the compromised node and the victim, joins both again, and checks that
+// the next commit is deployed.
 func (s *trial) renew(t *testing.T, machines ...stage.Member) {
 	t.Helper()
 	for _, m := range machines {
-		check(t, m.Kill(t.Context())) // an announced stop is borne for a minute
+		check(t, m.Kill(t.Context())) // after a graceful stop the leader would wait a minute for the node
 		check(t, os.RemoveAll(m.DataDir))
 	}
 	leader := s.Leader()
@@ -111,8 +111,8 @@ func (s *trial) renew(t *testing.T, machines ...stage.Member) {
 		check(t, m.Start(t.Context()))
 		s.Join(m)
 	}
-	// Replicas that run do not move to the new machines; those of a new
-	// deployment are spread over all.
+	// Running replicas do not move to the rejoined nodes, so use a new deployment, which is spread
+	// over all nodes.
 	const name = "more"
 	next := s.Deploy(map[string]string{stage.Path(name): stage.Compose(stage.Service{Name: "web", Tag: "2", Replicas: len(s.Members())})})
 	s.runsEverywhere(t, next, name, len(s.Members()))

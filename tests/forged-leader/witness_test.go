@@ -21,15 +21,15 @@ import (
 	"github.com/jaco-sh/jaco/tests/stage"
 )
 
-// witness is an honest node under watch.
+// witness is an honest node that the test monitors.
 type witness struct {
 	stage.Member
 	since      time.Time
-	accepted   string   // what it has accepted, and must go on with
-	containers []string // ids, in every state
+	accepted   string   // the accepted commit, which must not change
+	containers []string // IDs of its containers in any state
 }
 
-// watch begins to watch nodes that run what they accepted.
+// watch returns a witness for each member. The members must already run the accepted commit.
 func watch(t *testing.T, accepted string, members ...stage.Member) []*witness {
 	t.Helper()
 	var witnesses []*witness
@@ -50,15 +50,14 @@ func containerIDs(t *testing.T, m stage.Member) []string {
 	return ids
 }
 
-// journal is what the node refused, as it stands on its disk.
+// journal reads the node's journal of refusals from disk.
 func (w *witness) journal(t *testing.T) []verifier.JournalEntry {
 	t.Helper()
 	return rig.Must[[]verifier.JournalEntry](t)(verifier.OpenJournal(filepath.Join(w.DataDir, "trust")).Read())
 }
 
-// reacts waits until the node has applied the log up to an index, and its
-// journal has every entry that is wanted; it then looks whether anything was
-// started.
+// reacts waits until the node has applied the log up to index and its journal contains all wanted
+// entries. It then checks that the node started nothing.
 func (w *witness) reacts(t *testing.T, within time.Duration, index uint64, wanted ...func(verifier.JournalEntry) bool) {
 	t.Helper()
 	rig.Eventually(t, within, w.Name()+" to refuse", func(ctx context.Context) (bool, string) {
@@ -80,8 +79,8 @@ func (w *witness) reacts(t *testing.T, within time.Duration, index uint64, wante
 	w.startedNothing(t)
 }
 
-// startedNothing looks at the engine: its containers are those that it had, and
-// no other was made, started or pulled meanwhile, even for a moment.
+// startedNothing checks that the node has the same containers and accepted commit as before. It
+// also checks the engine's events, to catch a pull or a short-lived container.
 func (w *witness) startedNothing(t *testing.T) {
 	t.Helper()
 	if ids := containerIDs(t, w.Member); !slices.Equal(ids, w.containers) {
@@ -96,7 +95,8 @@ func (w *witness) startedNothing(t *testing.T) {
 	}
 }
 
-// engineEvents is what came into being on the node since it is under watch.
+// engineEvents returns the engine's create, start, pull, import and load events since monitoring
+// began.
 func (w *witness) engineEvents(t *testing.T) []string {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -125,10 +125,10 @@ func (w *witness) engineEvents(t *testing.T) []string {
 	}
 }
 
-// stamp is a time as the engine's API writes it.
+// stamp formats a time as a Docker API timestamp.
 func stamp(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), at.Nanosecond()) }
 
-// says waits until the node's own status has a text about itself.
+// says waits until the node's own status contains text, in its reason or in a cluster warning.
 func (w *witness) says(t *testing.T, text string) {
 	t.Helper()
 	rig.Eventually(t, 10*time.Second, fmt.Sprintf("%s to say %q in its status", w.Name(), text), func(ctx context.Context) (bool, string) {
@@ -145,8 +145,8 @@ func (w *witness) says(t *testing.T, text string) {
 	}, w.Daemon)
 }
 
-// blamed waits until the audit log, as this node has it, holds a report of each
-// of the nodes on each of the texts.
+// blamed waits until the witness's audit log has a report of leader misbehaviour from each of the
+// nodes for each of the texts.
 func (w *witness) blamed(t *testing.T, within time.Duration, nodes []string, texts ...string) {
 	t.Helper()
 	rig.Eventually(t, within, fmt.Sprintf("reports of %v in the audit log of %s", nodes, w.Name()), func(ctx context.Context) (bool, string) {

@@ -1,6 +1,6 @@
-// Command forger is a leader that lies, for the suite forged-leader. It puts into the log what
-// it is told to on standard input, one forger.Request in JSON a line, and answers each with one
-// line. It ends when its input does.
+// Command forger acts as a compromised leader for the forged-leader suite. It reads one JSON
+// forger.Request per line from standard input, carries it out, and writes one line in response. It
+// exits at the end of its input.
 package main
 
 import (
