@@ -14,8 +14,9 @@ import (
 type Input struct {
 	// ClusterID is used to derive the IDs of new replicas.
 	ClusterID string
-	// Now must not be before the time of the last applied entry, or replicas would appear to have
-	// been created in the future.
+	// Now is the time to plan for; use TimeOf to obtain it. It is before Logged only if a leader's
+	// clock was wrong, and replicas may then have timestamps in the future (see
+	// timestampCorrector).
 	Now time.Time
 	// Logged is the time of the last applied entry. It never decreases: while the leader's clock is
 	// behind it, it advances by one nanosecond per plan (see cluster.State.Date).
@@ -100,7 +101,7 @@ type Result struct {
 }
 
 // Compute returns a plan that takes the state one step closer to the view. If the state needs no
-// change, it returns a nil plan and a zero Wake.
+// change, Result.Plan is nil. Result.Wake may still be set, for example for a job's next run.
 func Compute(in Input) Result {
 	if in.View == nil {
 		return Result{}

@@ -54,7 +54,8 @@ func (p *pass) unreadyDependency(s *service) string {
 	return ""
 }
 
-// dependencyPaused reports whether the rollout of a service that s waits for is paused.
+// dependencyPaused reports whether a required dependency of s has a paused rollout and falls back
+// to its previous spec.
 func (p *pass) dependencyPaused(s *service) bool {
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
 		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]

@@ -23,8 +23,11 @@ type pendingFence struct {
 }
 
 // pendingFenceOf returns the fence that must take effect before a replica on node n can be
-// replaced. It returns nil if the node does not fence the replica's volumes, if the deadline has
-// passed, or if a failover has already waited for the fence. Removing the node also ends the wait.
+// replaced. It returns nil if n is not Down or is removed, if n does not fence the replica's
+// volumes, or if a failover has already waited for the fence.
+//
+// The wait normally ends at the deadline. It continues while the machine responds but its jacod
+// does not, and until a new leader has probed the machine.
 func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingFence {
 	if !n.down() || n.removed {
 		return nil

@@ -36,10 +36,10 @@ type ServiceHealth struct {
 //
 // A deployment is:
 //
-//   - Degraded if a rollout is paused, or a replica has failed, is unhealthy, cannot be placed or
-//     waits for a Down node;
+//   - Degraded if its newest revision was rolled back, a rollout is paused, or a replica has
+//     failed, is unhealthy, cannot be placed or waits for a Down node;
 //   - Missing if none of its replicas is running or starting;
-//   - Suspended if it has no desired replicas;
+//   - Suspended if it has no desired replicas and no triggered job;
 //   - Progressing while it approaches its desired state without intervention.
 func Health(in Input) []DeploymentHealth {
 	if in.View == nil {

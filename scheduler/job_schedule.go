@@ -146,7 +146,7 @@ func alreadyRan(sl *slot, due time.Time) bool {
 	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return r.Due.Equal(due) && r.Request == cluster.RunID{} })
 }
 
-// startRun creates a run and reports whether it succeeded. If a prerequisite is missing, it adds
+// startRun creates a run and reports whether it was created. If a prerequisite is missing, it adds
 // the reason to s.
 func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
 	if why := p.unreadyDependency(s); why != "" {
@@ -164,7 +164,7 @@ func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
 }
 
 // shouldRetryRun reports whether the slot's last run should be retried, because it was lost or its
-// node rejected it.
+// node rejected it. A rejected run gets at most maxStarts attempts.
 func shouldRetryRun(last *cluster.Replica) bool {
 	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts)
 }

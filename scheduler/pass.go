@@ -37,7 +37,8 @@ type pass struct {
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*cluster.BackupHold
-	// kept has an entry for each deployment whose newest revision has not converged.
+	// kept has an entry for each deployment whose newest revision has a predecessor and has not
+	// converged.
 	kept map[string][]cluster.KeptService
 	// migrations are the unfinished runs of gates, by deployment.
 	migrations map[string][]migration

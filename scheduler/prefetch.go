@@ -27,7 +27,8 @@ func (s *service) prefetchNode(sl *slot) string {
 	return m.To
 }
 
-// changesNode reports whether the slot's next replica is about to be placed.
+// changesNode reports whether the slot is waiting for a prefetch, or has stopped its replica and
+// has no replacement yet. No other slot may start a prefetch meanwhile.
 func (s *service) changesNode(sl *slot) bool {
 	switch {
 	case sl.current != nil || sl.unplaced || sl.waits:

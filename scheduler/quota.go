@@ -52,8 +52,8 @@ func (p *pass) charge(q *quota, node string, n int) {
 	}
 }
 
-// release returns the quota of a replica that this plan ends, and marks its resources as soon to be
-// free.
+// release subtracts a replica that this plan ends from the quota, and marks its resources as soon
+// to be free.
 func (p *pass) release(s *service, r *cluster.Replica) {
 	p.markEnding(s, r)
 	if s.spec != nil && !r.Stop && active(r) {

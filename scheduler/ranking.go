@@ -122,8 +122,9 @@ func (r *ranking) before(a, b int) bool {
 
 // nodeBefore reports whether the i-th node ranks ahead of the j-th. The spread strategy prefers the
 // node with the fewest replicas of the service, then the fewest replicas overall. The pack strategy
-// prefers the node with the most reserved. Ties go to a node without a recent failure of the
-// service, then to a node that has the image, then to the first node by name.
+// prefers the node with the most reserved memory, then the most reserved CPU, then the most
+// replicas. Ties go to a node without a recent failure of the service, then to a node that has the
+// image, then to the first node by name.
 func (r *ranking) nodeBefore(i, j int) bool {
 	a, b := &r.nodes[i], &r.nodes[j]
 	switch {

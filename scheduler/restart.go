@@ -94,13 +94,15 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 // decideRestart decides whether and when a replica of spec follows last, the slot's most recent
 // final replica.
 //
-// The next replica starts at once if last was stopped, ran another spec, predates the current
-// rollout, or was lost. None of these counts as a failed attempt, and neither does a healthy
-// replica that was ended manually.
+// The next replica starts at once if last was stopped, ran another spec, predates the rollout in
+// progress, or was lost. None of these counts as a failed attempt. A rejection for a wrong clock
+// does not count either, and is retried after clockBackOff.
 //
-// Otherwise the restart policy applies. If last never became healthy, the back-off counts from its
-// end. If it did, the back-off counts from when it became healthy and is zero the first time. A
-// replica that keeps crashing soon after it starts therefore waits longer each time.
+// Otherwise the restart policy applies. If it allows a restart, a healthy replica that was ended
+// manually is replaced at once, without using up an attempt. A delay in the policy replaces the
+// back-off. If last never became healthy or is a job, the back-off counts from its end. Otherwise
+// the back-off counts from when last became healthy and is zero the first time. A replica that
+// keeps crashing soon after it starts therefore waits longer each time.
 func (p *pass) decideRestart(s *service, spec *desired.Service, last *cluster.Replica) startDecision {
 	ro := &s.rec.Rollout
 	switch {

@@ -29,8 +29,8 @@ func (p *pass) advanceRollout(s *service) {
 }
 
 // rollOut replaces old replicas, as fast as the service's update_config allows. It must run after
-// fillSlots: filling empty slots costs no availability, and shows which slots cannot be placed and
-// so do not count towards it.
+// fillSlots. Filling empty slots costs no availability, and it reveals the slots that cannot be
+// placed, which the rollout then ignores.
 func (p *pass) rollOut(s *service) {
 	if s.rec.Rollout.State != cluster.RolloutProgressing {
 		return
@@ -64,7 +64,7 @@ func (p *pass) beginRollout(s *service) {
 			state = cluster.RolloutProgressing
 		}
 	case ro.State == cluster.RolloutProgressing:
-		ro.Revision = revision // only a commit after a pause resumes the rollout
+		ro.Revision = revision // so that a commit from before a pause does not resume the rollout
 		return
 	case ro.State == cluster.RolloutPaused && commit, ro.State != cluster.RolloutPaused && (moves || reruns || begins && commit):
 		state = cluster.RolloutProgressing
@@ -196,9 +196,10 @@ func (p *pass) replaceNextBatch(s *service) {
 	}
 }
 
-// shrinking reports whether surplus slots of a stop-first service are still stopping. Until they
-// have stopped, no wanted slot is stopped for an update, because a later pass could not distinguish
-// the two. Global services are exempt, because their slots are identified by node.
+// shrinking reports whether surplus slots of a stop-first service are still stopping on Ready
+// nodes. Until they have stopped, no wanted slot is stopped for an update, because a later pass
+// could not distinguish the two. Global services are exempt, because their slots are identified by
+// node.
 func (p *pass) shrinking(s *service) bool {
 	if s.spec.Mode == desired.Global || s.order() != desired.StopFirst {
 		return false

@@ -173,7 +173,8 @@ func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 const progressDeadline = 15 * time.Minute
 
 // startTimeoutFailure returns a failure message if the slot's current replica was created by this
-// rollout and has not started within progressDeadline, or else "".
+// rollout and has not started within progressDeadline, or else "". The deadline applies only while
+// the replica's node is Ready and reports an obstacle other than a restore in progress.
 func (p *pass) startTimeoutFailure(s *service, sl *slot) string {
 	r := sl.current
 	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.isReady(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
@@ -209,7 +210,8 @@ func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
 }
 
 // stopUnstableReplacements stops the replacements of a paused rollout that are not stable yet, if
-// the old replica still runs or can be started again. A running migration is left to finish.
+// the old replica still runs. If the old replica is gone, it stops only an unhealthy replacement,
+// and only if the previous spec can start again. A running migration is left to finish.
 func (p *pass) stopUnstableReplacements(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]

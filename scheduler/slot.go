@@ -52,7 +52,8 @@ type slot struct {
 }
 
 // classify sets the slot's current, old, extra, stopping and last fields from its replicas. A stale
-// run is never sl.last.
+// run is never sl.last. Unless s is a triggered job, a replica that has completed the current spec
+// remains sl.last even if later replicas have ended.
 func (p *pass) classify(s *service, sl *slot) {
 	for _, r := range sl.replicas {
 		switch {
@@ -149,9 +150,12 @@ func (s *service) rollbackSpec() *desired.Service {
 }
 
 // steady reports whether a service and its record are exactly in the desired state: each slot has
-// one healthy replica of the current spec on an eligible node, and nothing else. The pass builds no
-// slots for a steady service, and with no slots the service counts as converged and up. Nearly all
-// services are steady nearly all the time, which keeps a pass over a large cluster cheap.
+// one healthy replica of the current spec on an eligible node, and nothing else. Global services,
+// triggered jobs and services that share a network namespace are never steady.
+//
+// The pass builds no slots for a steady service, and with no slots the service counts as converged
+// and up. Nearly all services are steady nearly all the time, which keeps a pass over a large
+// cluster cheap.
 func (p *pass) steady(s *service) bool {
 	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||

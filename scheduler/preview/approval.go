@@ -18,7 +18,8 @@ func (p *planner) verifyOptions() signing.Options {
 	return cluster.VerifyOptions(rules, p.Now, "", nil)
 }
 
-// guardedSections warns about changed sections of cluster.yaml that the file's rule does not cover.
+// guardedSections warns about changes to the sections of cluster.yaml in signing.GuardedSections
+// that still lack approvals. The warning includes the command that approves them.
 func (p *planner) guardedSections(u signing.UnitReview) {
 	if u.Unit != signing.ClusterUnit {
 		return
