@@ -64,7 +64,7 @@ func (w *Watch) takeSample() {
 	w.samples = append(w.samples, sample{time.Now(), stalled(os.DirFS("/proc"), runtime.NumCPU())})
 }
 
-// Between returns the time from from to to, minus stalls. Both times must be after the call to
+// Between returns the length of the interval, minus stalls. Both times must be after the call to
 // Start.
 func (w *Watch) Between(from, to time.Time) time.Duration {
 	w.takeSample()
