@@ -12,7 +12,7 @@ import (
 //
 // A network is ready if the edge is connected, has applied the node's current networks, and reports
 // at least one of the network's slices as ready with its current prefix. The tracker must also have
-// seen the state at raft index index or later, so that a caller that read an assignment at that
+// seen the state at the given raft index or later, so that a caller that read an assignment at that
 // index waits for the networks that came with it.
 func (t *EdgeTracker) Open(index uint64, networks []string) (open map[string][]Slice, missing string) {
 	switch {

@@ -90,8 +90,8 @@ func (t *EdgeTracker) Lose(why string, now time.Time) (news bool) {
 	return news
 }
 
-// Offer makes next the desired configuration. next is the result of BuildEdge for a state at raft
-// index index or later.
+// Offer makes next the desired configuration. next is the result of BuildEdge for a state at the given
+// raft index or later.
 //
 // Offer withholds next and returns true if the edge already has a newer configuration, from an
 // earlier jacod process that had applied more of the log. It does not withhold a state of another
