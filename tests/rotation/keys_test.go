@@ -105,7 +105,8 @@ func TestCompromisedVoter(t *testing.T) {
 
 	loot.wantUseless(t, c, others, oldRecipient)
 	newcomer := c.AddDaemon()
-	newcomer.JacoFails(1, stage.JoinArgs(operator.Server(), joinToken)...)
+	const exitRevoked = 5 // the CA rotation revoked the unused join token
+	newcomer.JacoFails(exitRevoked, stage.JoinArgs(operator.Server(), joinToken)...)
 	c.Join(newcomer)
 	wantOldPinsValid(t, c, readToken, oldCA)
 
