@@ -37,8 +37,11 @@ const (
 	// FormatTypedReasons adds typed fields for the facts that earlier formats store only in
 	// sentences. legacy_text.go has those sentences.
 	FormatTypedReasons uint32 = 11
+	// FormatServing adds the facts that show whether replicas serve their clients, such as restart
+	// counts and the state of routed ports.
+	FormatServing uint32 = 12
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatTypedReasons
+	FormatNewest = FormatServing
 )
 
 // KindSetFormat is the kind of SetFormat.
