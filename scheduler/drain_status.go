@@ -23,14 +23,15 @@ func Drains(in Input) map[string]*status.Drain {
 			drains[n.name] = &status.Drain{Stays: []status.StayingReplica{}}
 		}
 	}
-	for _, s := range p.services {
+	services := p.schedulingOrder()
+	for _, s := range services {
 		if s.spec != nil && len(drains) > 0 {
 			p.chooseSlots(s)
 			s.needsWork = true
 			p.reserveFreed(s)
 		}
 	}
-	p.drain(p.services)
+	p.drain(services)
 	for _, global := range []bool{false, true} { // global services come last, because their status depends on the others
 		for _, s := range p.services {
 			if (s.spec != nil && s.spec.Mode == desired.Global) == global {

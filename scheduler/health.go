@@ -56,10 +56,12 @@ func Health(in Input) []DeploymentHealth {
 	for name := range in.View.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
 	}
-	for _, s := range p.services {
+	for _, s := range p.schedulingOrder() {
 		if s.spec != nil {
 			p.chooseSlots(s)
 		}
+	}
+	for _, s := range p.services {
 		d := byName[s.key.Deployment]
 		if d == nil {
 			d = &DeploymentHealth{Deployment: s.key.Deployment}

@@ -87,7 +87,7 @@ func (w *world) drawJoined(t *rapid.T) []desired.Service {
 		}
 		return s
 	}
-	return []desired.Service{draw("owner"), draw("zjoined", joins("owner"))}
+	return []desired.Service{draw("owner"), draw("joined", joins("owner"))}
 }
 
 // checkJoined checks that services that share a network namespace run on the same node, or have a
@@ -100,9 +100,9 @@ func (w *world) checkJoined(t *rapid.T) {
 		}
 	}
 	for name := range w.view.Deployments {
-		joined, owner := at[name+"/zjoined"], at[name+"/owner"]
-		if rec := w.services[name+"/zjoined"]; joined != "" && joined != owner && (rec == nil || rec.Reason == "") {
-			t.Fatalf("%s/zjoined runs on %s, and the owner of its network on %q, without a reason:\n%s", name, joined, owner, tail(w.log.String()))
+		joined, owner := at[name+"/joined"], at[name+"/owner"]
+		if rec := w.services[name+"/joined"]; joined != "" && joined != owner && (rec == nil || rec.Reason == "") {
+			t.Fatalf("%s/joined runs on %s, and the owner of its network on %q, without a reason:\n%s", name, joined, owner, tail(w.log.String()))
 		}
 	}
 }

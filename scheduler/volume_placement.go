@@ -427,7 +427,8 @@ func (p *pass) newSlotInventoryWait(sl *slot) string {
 // placeColocated places a replica, preferring a node that also fits the services that must run on
 // the same node. If there is no such node, it places the replica on its own.
 func (p *pass) placeColocated(q *request, prefer string) int {
-	tenants := p.colocatedSpecs(q.service, q.spec)
+	tenants, node := p.colocatedSpecs(q.service, q.spec)
+	prefer = cmp.Or(prefer, node)
 	if len(tenants)+len(q.colocated) > 0 {
 		q.colocated, q.ranking = tenants, nil
 	}
@@ -460,29 +461,4 @@ func colocationRefusal(q *request, n *node) refusal {
 		return refusal{kind: refusedCPU}
 	}
 	return refusal{}
-}
-
-// colocatedSpecs returns the services of the deployment that have no replicas yet and must run on
-// the node that is chosen for s. Each of them shares a new volume with the given spec of s, or uses
-// the network namespace of s.
-func (p *pass) colocatedSpecs(s *service, spec *desired.Service) []*desired.Service {
-	uses := s.usesOf(spec)
-	if len(uses) == 0 && len(p.networkUsers(s)) == 0 {
-		return nil
-	}
-	var out []*desired.Service
-	for i := range s.accepted.Desired.Services {
-		other := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: s.accepted.Desired.Services[i].Name}]
-		if other == nil || other == s || other.spec == nil || other.spec.Mode == desired.Global || len(other.replicas) > 0 {
-			continue
-		}
-		shares := p.networkOwner(other) == s || slices.ContainsFunc(other.usesOf(other.spec), func(o volumeUse) bool {
-			return slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == o.Engine && len(p.volumes.copies[u.Engine]) == 0 })
-		})
-		if shares {
-			out = append(out, other.spec)
-		}
-	}
-	slices.SortFunc(out, func(a, b *desired.Service) int { return cmp.Compare(a.Name, b.Name) })
-	return out
 }
