@@ -173,8 +173,17 @@ func relative(dir, name string) string {
 	return name[len(dir)+1:]
 }
 
-// readFile reads a file of at most MaxFileBytes.
+// readFile reads a file that is to be parsed. It refuses a Git LFS pointer.
 func readFile(fsys fs.FS, name string) ([]byte, error) {
+	data, err := readRegularFile(fsys, name)
+	if isLFSPointer(data) {
+		return nil, errLFSPointer
+	}
+	return data, err
+}
+
+// readRegularFile reads a file of at most MaxFileBytes.
+func readRegularFile(fsys fs.FS, name string) ([]byte, error) {
 	info, err := fs.Stat(fsys, name)
 	if err != nil {
 		return nil, err

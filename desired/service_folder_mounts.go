@@ -127,9 +127,12 @@ func (b *builder) folderFiles(name string) ([]File, error) {
 		}
 		data, known := b.folderData[at]
 		if !known {
-			read, err := readFile(b.fsys, at)
+			read, err := readRegularFile(b.fsys, at)
 			if err != nil {
 				return fmt.Errorf("%s: %s", quoted(at), readError(err))
+			}
+			if isLFSPointer(read) {
+				b.refuseLFSPointer(at)
 			}
 			data = string(read)
 			b.folderData[at] = data
