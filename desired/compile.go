@@ -298,6 +298,7 @@ func (b *builder) deployment() *Deployment {
 	b.addAliases(d) // after hashing, because the mesh's DNS resolves these names and a change needs no new container
 	d.Routes = b.routes(d)
 	b.suggestRoutes(d)
+	b.noteImageVariables()
 	d.Needs = sortedNeeds(b.needs)
 	return d
 }

@@ -19,6 +19,7 @@ const ImagesFile = "images.env"
 // The forms of x-jaco-update.tag.
 const (
 	updateDigest  = "digest"
+	updateManual  = "manual" // the tag comes from ImagesFile, but the bot does not choose it
 	updateVersion = "semver:"
 )
 
@@ -35,6 +36,9 @@ type ImageUpdate struct {
 	// Versions is the range of acceptable versions. If it is nil, the tag is kept and only its
 	// digest is updated.
 	Versions *semver.Constraints
+	// Conflict explains why the variable must not be updated: another service uses it for a
+	// different image, or would keep the old tag. It is "" if there is no such service.
+	Conflict string
 }
 
 // imageWithVariable matches an image whose tag is a variable: NAME:$VAR, NAME:${VAR},
@@ -46,7 +50,7 @@ var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?
 
 // ImageUpdates returns the x-jaco-update settings of a deployment. It takes the same arguments as
 // Compile. The deployment does not have to compile, since a tag may still be missing. If no service
-// uses x-jaco-update, problems in the files are ignored.
+// uses x-jaco-update, problems in the files are ignored. Services with `tag: manual` are omitted.
 func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
 	c := newCompilation(fsys, name, prefix)
 	_, file, tree, err := c.read()
@@ -57,6 +61,10 @@ func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
 		return nil, err
 	}
 	updates := c.imageUpdates(tree, c.fileReport(file))
+	images := c.serviceImages(tree)
+	for i := range updates {
+		updates[i].Conflict = updateConflict(updates[i], images)
+	}
 	return updates, c.rep.err()
 }
 
@@ -71,16 +79,16 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 		tag, image := wish.value.child("tag"), e.value.child("image")
 		switch {
 		case tag == nil:
-			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"} or {tag: digest}")
+			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"}, {tag: digest} or {tag: manual}")
 			continue
 		case image == nil || image.variable == "":
 			rep.addf(wish.line, place, "the service's image must have a variable as its tag, such as `image: \"shop/web:${WEB_TAG}\"`; %s supplies the value", ImagesFile)
 			continue
+		case tag.text == updateManual:
+			continue
 		}
 		u := ImageUpdate{Service: e.key, Variable: image.variable}
-		last := strings.LastIndexByte(image.text, '/') + 1 // skip the registry host, which may have a port
-		name, value, _ := strings.Cut(image.text[last:], ":")
-		u.Image, u.Value = image.text[:last]+name, value
+		u.Image, u.Value = splitImage(image.text)
 		if tag.text != updateDigest {
 			var err error
 			if u.Versions, err = versionRange(tag.text); err != nil {
@@ -93,11 +101,18 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 	return updates
 }
 
+// splitImage splits an image reference into its name and the rest: TAG, TAG@DIGEST or "".
+func splitImage(image string) (name, value string) {
+	last := strings.LastIndexByte(image, '/') + 1 // skip the registry host, which may have a port
+	name, value, _ = strings.Cut(image[last:], ":")
+	return image[:last] + name, value
+}
+
 // versionRange parses a range such as "semver:^1.4".
 func versionRange(text string) (*semver.Constraints, error) {
 	wanted, found := strings.CutPrefix(text, updateVersion)
 	if !found || strings.TrimSpace(wanted) == "" {
-		return nil, fmt.Errorf("%s: want digest, or semver: followed by a version range, such as \"semver:^1.4\"", quoted(text))
+		return nil, fmt.Errorf("%s: want digest, or semver: followed by a version range, such as \"semver:^1.4\", or manual", quoted(text))
 	}
 	if len(wanted) > maxVersionRange {
 		return nil, fmt.Errorf("a range of %d bytes, more than the limit of %d", len(wanted), maxVersionRange)
@@ -110,18 +125,21 @@ func versionRange(text string) (*semver.Constraints, error) {
 }
 
 // applyImageTag substitutes the tag from ImagesFile into the image of a service with x-jaco-update.
+// It also records the template of every service's image.
 func (c *compilation) applyImageTag(service *value) {
+	image := service.child("image")
+	if image != nil {
+		image.template, _ = image.scalar.(string)
+	}
 	if service.get("x-jaco-update") == nil {
 		return
 	}
 	c.hasImageUpdates = true
-	image := service.child("image")
 	if image == nil {
 		return
 	}
-	written, isText := image.scalar.(string)
-	parts := imageWithVariable.FindStringSubmatch(written)
-	if !isText || parts == nil {
+	parts := imageWithVariable.FindStringSubmatch(image.template)
+	if parts == nil {
 		return // imageUpdates reports this if the service is deployed
 	}
 	image.variable = parts[2] + parts[3]

@@ -35,6 +35,8 @@ type value struct {
 	// variable is the name of the variable that supplies an image's tag. It is set only on the
 	// image of a service with x-jaco-update.
 	variable string
+	// template is the text of a service's image before interpolation.
+	template string
 	entries  []entry
 	items    []*value
 }

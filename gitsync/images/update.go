@@ -7,6 +7,7 @@
 //     they verify its commits like any others.
 //   - It writes only desired.ImagesFile in the folders of deployments.
 //   - It never downgrades an image.
+//   - It updates a variable only if every image that uses the variable takes the same new value.
 package images
 
 import (
@@ -130,8 +131,7 @@ type trackedImage struct {
 	desired.ImageUpdate
 }
 
-// readTrackedImages returns the tracked images of all deployments. Services can share a variable if
-// they have the same image and version range.
+// readTrackedImages returns the tracked images of all deployments.
 func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
 	folders, err := fs.ReadDir(files, deployments)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -155,20 +155,33 @@ func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
 			report.Problems = append(report.Problems, Problem{Deployment: folder.Name(), Err: err})
 			continue
 		}
-		first := map[string]desired.ImageUpdate{}
-		for _, update := range updates {
-			same, known := first[update.Variable]
-			switch {
-			case !known:
-				first[update.Variable] = update
-				tracked = append(tracked, trackedImage{folder.Name(), update})
-			case same.Image != update.Image || rangeOf(same) != rangeOf(update):
-				report.Problems = append(report.Problems, Problem{folder.Name(), update.Image, fmt.Errorf(
-					"services %s and %s share %s, but differ in image or x-jaco-update; give each service its own variable", same.Service, update.Service, update.Variable)})
-			}
-		}
+		tracked = append(tracked, trackVariables(folder.Name(), updates, report)...)
 	}
 	return tracked, nil
+}
+
+// trackVariables returns one tracked image for each variable of a deployment. If the services that
+// share a variable need different values, it reports a problem and omits the variable.
+func trackVariables(deployment string, updates []desired.ImageUpdate, report *Report) []trackedImage {
+	var tracked []trackedImage
+	seen := map[string]bool{}
+	for _, u := range updates {
+		if seen[u.Variable] {
+			continue
+		}
+		seen[u.Variable] = true
+		other := slices.IndexFunc(updates, func(o desired.ImageUpdate) bool { return o.Variable == u.Variable && rangeOf(o) != rangeOf(u) })
+		switch {
+		case u.Conflict != "":
+			report.Problems = append(report.Problems, Problem{deployment, u.Image, errors.New("not updated: " + u.Conflict)})
+		case other >= 0:
+			report.Problems = append(report.Problems, Problem{deployment, u.Image, fmt.Errorf(
+				"not updated: services %s and %s share %s, but differ in x-jaco-update; give each service its own variable", u.Service, updates[other].Service, u.Variable)})
+		default:
+			tracked = append(tracked, trackedImage{deployment, u})
+		}
+	}
+	return tracked
 }
 
 func rangeOf(u desired.ImageUpdate) string {

@@ -237,20 +237,41 @@ func TestUpdateThatWaits(t *testing.T) {
 }
 
 func TestSharedVariables(t *testing.T) {
-	f := newFleet(t)
-	f.push(f.alice, map[string]string{
-		"deployments/a/compose.yaml": "services:\n  one: &one {image: \"web:$TAG\", x-jaco-update: {tag: digest}}\n  two: *one\n",
-		"deployments/a/images.env":   "TAG=latest\n",
-		"deployments/b/compose.yaml": "services:\n  one: {image: \"web:$TAG\", x-jaco-update: {tag: \"semver:*\"}}\n  two: {image: \"other:$TAG\", x-jaco-update: {tag: \"semver:*\"}}\n",
-	})
-	u := f.updater(tagged{"web": "1.0.0"})
+	const digest, semver, manual = ", x-jaco-update: {tag: digest}", `, x-jaco-update: {tag: "semver:*"}`, ", x-jaco-update: {tag: manual}"
+	tests := map[string]struct{ one, two, problem string }{
+		"same":         {`"web:${TAG:-1.0.0}"` + digest, `"web:${TAG:-1.0.0}"` + digest, ""},
+		"follower":     {`"web:${TAG:-0.9.0}"` + semver, `"web:${TAG:-0.9.0}"` + manual, ""},
+		"repositories": {`"web:$TAG"` + semver, `"other:$TAG"` + semver, "one and two share TAG, but use different images"},
+		"manual":       {`"web:$TAG"` + semver, `"other:$TAG"` + manual, "one and two share TAG, but use different images"},
+		"defaults":     {`"web:${TAG:-latest}"` + digest, `"web:${TAG:-worker}"` + digest, "(web:latest and web:worker)"},
+		"ranges":       {`"web:${TAG:-1.0.0}"` + digest, `"web:${TAG:-1.0.0}"` + semver, "differ in x-jaco-update"},
+		"left-behind":  {`"web:${TAG:-0.9.0}"`, `"web:${TAG:-0.9.0}"` + semver, "service one would keep its old image"},
+	}
+	f, files := newFleet(t), map[string]string{}
+	for name, test := range tests {
+		files["deployments/"+name+"/compose.yaml"] = fmt.Sprintf("services:\n  one: {image: %s}\n  two: {image: %s}\n", test.one, test.two)
+	}
+	f.push(f.alice, files)
+	u := f.updater(tagged{"web": "1.0.0", "other": "1.0.0"})
 	u.DryRun = true
 	report := rig.Must[*Report](t)(u.Run(t.Context()))
-	if len(report.Changes) != 2 || !strings.HasPrefix(report.Changes[0].To, "latest@sha256:") || len(report.Commits) > 0 {
-		t.Errorf("changes %+v, commits %v; want one for each variable, and nothing pushed", report.Changes, report.Commits)
+	changes, problems := map[string]int{}, map[string]string{}
+	for _, c := range report.Changes {
+		changes[c.Deployment]++
 	}
-	if len(report.Problems) != 1 || !strings.Contains(report.Problems[0].Err.Error(), "one and two share TAG") {
-		t.Errorf("problems %+v, want that two images share a variable", report.Problems)
+	for _, p := range report.Problems {
+		problems[p.Deployment] += p.Err.Error()
+	}
+	for name, test := range tests {
+		switch {
+		case test.problem == "" && (changes[name] != 1 || problems[name] != ""):
+			t.Errorf("%s: %d changes and problem %q, want one change", name, changes[name], problems[name])
+		case test.problem != "" && (changes[name] != 0 || !strings.Contains(problems[name], test.problem)):
+			t.Errorf("%s: %d changes and problem %q, want no change and %q", name, changes[name], problems[name], test.problem)
+		}
+	}
+	if len(report.Commits) > 0 {
+		t.Errorf("a dry run pushed %v", report.Commits)
 	}
 }
 
