@@ -153,6 +153,10 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 
 // planWithoutContainer handles an assignment that has no container.
 func (d *differ) planWithoutContainer(r cluster.Replica) {
+	if o, ok := d.timeoutOutcome(r); ok {
+		d.setOutcome(r, nil, o)
+		return
+	}
 	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {
 		d.setOutcome(r, nil, outcome{
 			phase:  cluster.Failed,
@@ -201,6 +205,10 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 	case engine.StatusCreated:
 		d.planStart(r, c)
 	case engine.StatusExited:
+		if o, ok := d.timeoutOutcome(r); ok && d.memory[r.ID].failed == actRemove { // planTimeout has stopped the container
+			d.setOutcome(r, c, o)
+			return
+		}
 		if known := c.EndedAt.Add(eventDelay); !d.memory[r.ID].events.dieReceived && d.now.Before(known) && !d.now.Before(c.EndedAt) {
 			d.wakeAt(known)
 			return
@@ -223,6 +231,9 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 		}
 		d.addAction(action{kind: actRecheck, key: r.ID, container: c, why: "found paused"})
 	case engine.StatusRunning:
+		if d.planTimeout(r, c) {
+			return
+		}
 		if what := d.lostSharedNetwork(c); what != "" {
 			d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: what, blameless: true})
 			return

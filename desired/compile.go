@@ -289,6 +289,7 @@ func (b *builder) deployment() *Deployment {
 	b.checkJobDependencies(d)
 	b.checkCycles(d)
 	b.markAwaitedJobs(d)
+	b.checkTimeouts(d)
 	d.Networks = b.networks(d)
 	d.Volumes = b.volumes(d)
 	for i := range d.Services {
@@ -319,6 +320,7 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	if triggers := b.triggers[svc.Name]; triggers != nil {
 		b.applyTriggers(&s, triggers, over)
 	}
+	b.applyTimeout(&s, svc)
 	b.applyJobDefaults(&s, svc)
 	return s
 }

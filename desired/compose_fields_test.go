@@ -56,6 +56,7 @@ func TestNoFieldIsInvented(t *testing.T) {
 		"volumes.*.x-jaco-home":        true,
 		"volumes.*.x-jaco-node":        true,
 		"services.*.x-jaco-drain":      true,
+		"services.*.x-jaco-timeout":    true,
 		"services.*.x-jaco-update":     true,
 		"services.*.x-jaco-update.tag": true,
 		"services.*.ports.[]":          true, // the short syntax

@@ -89,6 +89,7 @@ func diffService(old, new *Deployment, a, b *Service) []Change {
 		"restart_policy":        {a.Restart, b.Restart},
 		"depends_on":            {a.DependsOn, b.DependsOn},
 		"x-jaco-drain":          {a.Drain, b.Drain},
+		"x-jaco-timeout":        {a.Timeout, b.Timeout},
 		"x-jaco-backup":         {backupsOf(old, &a.Container), backupsOf(new, &b.Container)},
 		"rebalance":             {!a.NoRebalance, !b.NoRebalance},
 		"triggers":              {true, a.OnDemand == b.OnDemand && slices.EqualFunc(a.Schedules, b.Schedules, Schedule.Equal)},

@@ -107,7 +107,7 @@ func (b *builder) dependencies(svc types.ServiceConfig) []Dependency {
 	var out []Dependency
 	for _, name := range sortedKeys(svc.DependsOn) {
 		place := []string{"services", svc.Name, "depends_on", name}
-		d := Dependency{Service: name, Required: svc.DependsOn[name].Required}
+		d := Dependency{Service: name, Required: svc.DependsOn[name].Required, Restart: svc.DependsOn[name].Restart}
 		switch condition := svc.DependsOn[name].Condition; condition {
 		case "", types.ServiceConditionStarted:
 			d.Condition = Started

@@ -67,13 +67,16 @@ type Service struct {
 	Name     string
 	Mode     Mode
 	Replicas int // only for Replicated
-	// Job is true if replicas run to completion. There are three kinds of jobs:
+	// Job is true if replicas run to completion. There are four kinds of jobs:
 	//   - a service with deploy.mode replicated-job or global-job;
 	//   - a service whose completion another service awaits;
+	//   - a service with a Timeout;
 	//   - a job with triggers (see Triggered).
 	//
-	// The first two kinds run once per version of the service.
+	// The first three kinds run once per version of the service.
 	Job bool `json:",omitempty"`
+	// Timeout is the time limit for each run of a job (x-jaco-timeout). 0 means no limit.
+	Timeout time.Duration `json:",omitempty"`
 	// Schedules are the schedules of a job. One container runs each time a schedule is due.
 	Schedules []Schedule `json:",omitempty"`
 	// OnDemand is true if a signed tag can request a run of the job.
@@ -394,6 +397,9 @@ type Dependency struct {
 	Service   string
 	Condition Condition
 	Required  bool
+	// Restart is true if the dependent service is replaced after the dependency was updated or got
+	// another address.
+	Restart bool `json:",omitempty"`
 }
 
 // Network is one network of a deployment.
