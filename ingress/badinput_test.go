@@ -82,10 +82,11 @@ func TestSmuggling(t *testing.T) {
 		{"a name with a zero", "GET / HTTP/1.1\r\nHost: a.example\r\nX\x00: y\r\n\r\n", 400, 0},
 		{"a value with a line feed", "GET / HTTP/1.1\r\nHost: a.example\r\nX: y\x00z\r\n\r\n", 400, 0},
 		{"a target with a space", "GET /a b HTTP/1.1\r\nHost: a.example\r\n\r\n", 400, 0},
-		{"HTTP/0.9", "GET /\r\n", 400, 0},
+		{"HTTP/0.9", "GET /index.html\r\n", 400, 0},
 		{"HTTP/9", "GET / HTTP/9.0\r\nHost: a.example\r\n\r\n", 505, 0},
 		{"TLS on the plain port", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400, 0},
 		{"the preface of HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 0, 0},
+		{"a URL inside the target", "GET x:http://a.example/smuggled HTTP/1.1\r\nHost: a.example\r\n\r\n", 400, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			// Use one path per case, because a request may reach the replica after the client has

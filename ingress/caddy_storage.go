@@ -110,7 +110,11 @@ func (c *caddyStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	}
 	token := tokenKey(key)
 	if token == "" {
-		return c.Storage.Load(ctx, key)
+		value, err := c.Storage.Load(ctx, key)
+		if err != nil && ctx.Err() == nil { // if a reload canceled the read, Caddy reads the key again
+			c.server.certificateLoads.fail(key)
+		}
+		return value, err
 	}
 	name := strings.TrimSuffix(path.Base(token), ".json")
 	if !c.server.usesACME(name) {

@@ -21,8 +21,8 @@ type Config struct {
 	// Dashboard is the route to jacod's dashboard, or nil for none. No other route may use its
 	// domain.
 	Dashboard *desired.Dashboard
-	// TrustedProxies are the client addresses whose X-Forwarded-* headers are trusted. The ingress
-	// overwrites these headers in the requests of all other clients.
+	// TrustedProxies are the client addresses whose forwardingHeaders are trusted. The ingress
+	// removes these headers from the requests of all other clients.
 	TrustedProxies []netip.Prefix
 	// Cluster is the cluster ID. Addresses are the addresses that the ingress nodes advertise to
 	// other nodes.
@@ -59,6 +59,7 @@ type Route struct {
 	Domain    string // lower case; "*.example.com" matches exactly one extra label
 	Path      string // prefix, matched by whole segments; begins with "/"
 	StripPath bool
+	Port      uint16 // the container port in the current revision
 	TLS       desired.RouteTLSMode
 	Secret    string        // set if TLS is desired.TLSSecret
 	Timeout   time.Duration // limit for the response header; 0 means none
@@ -77,6 +78,7 @@ type Stream struct {
 type Backend struct {
 	Replica  string
 	Address  netip.AddrPort
+	HTTPS    bool // the port expects TLS; only for a Route
 	Local    bool // runs on this node
 	Ready    bool // accepts traffic
 	Stopping bool // gets no new requests; requests in flight may finish
@@ -137,7 +139,7 @@ func Build(state *edgestate.State) Config {
 			continue
 		}
 		config.Routes = append(config.Routes, Route{
-			Target: target, Domain: route.Domain, Path: route.Path, StripPath: route.StripPath,
+			Target: target, Domain: route.Domain, Path: route.Path, StripPath: route.StripPath, Port: route.Port,
 			TLS: route.TLS.Mode, Secret: route.TLS.Secret, Timeout: route.Timeout, MaxBody: route.MaxBody,
 		})
 	}
@@ -156,5 +158,5 @@ func (t *Target) equal(o *Target) bool {
 
 func (r *Route) equal(o *Route) bool {
 	return r.Domain == o.Domain && r.Path == o.Path && r.StripPath == o.StripPath && r.TLS == o.TLS && r.Secret == o.Secret &&
-		r.Timeout == o.Timeout && r.MaxBody == o.MaxBody && r.Target.equal(&o.Target)
+		r.Port == o.Port && r.Timeout == o.Timeout && r.MaxBody == o.MaxBody && r.Target.equal(&o.Target)
 }

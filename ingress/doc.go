@@ -8,8 +8,11 @@
 //     replicas or health swaps the table and does not reload Caddy. Caddy is reloaded only when
 //     listeners or TLS settings change. If it rejects a new configuration, the previous one stays
 //     in effect.
-//   - Per-replica state (requests in flight, failures, open tunnels) is keyed by replica and
-//     address, so it survives table swaps.
+//   - Per-replica state (connections, requests in flight, failures, open tunnels) is keyed by
+//     replica and address, so it survives table swaps.
+//   - A service receives a request unchanged, apart from the headers listed in docs/ingress.md.
+//     The client must therefore pass the allow list of every route that the service could take the
+//     path for; see path_readings.go.
 //   - Only the Caddy modules imported in modules.go are linked. Caddy's state is global to the
 //     process, so only one Server can run at a time. Caddy can only call our code through its
 //     module registry, so New registers modules that are bound to the Server, under a name unique

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/caddyserver/caddy/v2"
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp"
@@ -24,6 +26,9 @@ const (
 	// retryAfter is the Retry-After value of error responses, in seconds. It is roughly the time
 	// that a replica needs to start.
 	retryAfter = "5"
+	// grpcIdleTimeout replaces Options.BodyIdleTimeout for gRPC, whose streams may stay silent
+	// indefinitely. Caddy has no value for "unlimited".
+	grpcIdleTimeout = 365 * 24 * time.Hour
 )
 
 // handler handles Caddy's single catch-all route. It looks up the request in the routing table and
@@ -42,7 +47,7 @@ func (h *handler) CaddyModule() caddy.ModuleInfo {
 // would close the previous configuration's tunnels on a reload. It holds no other resources.
 func (h *handler) Provision(ctx caddy.Context) error {
 	h.proxy = &reverseproxy.Handler{
-		Transport:        h.server.transport,
+		Transport:        &transport{server: h.server},
 		DynamicUpstreams: upstreamSource{h.server},
 		LoadBalancing:    &reverseproxy.LoadBalancing{SelectionPolicy: selectFirst{}, Retries: maxAttempts - 1},
 	}
@@ -55,6 +60,7 @@ func (h *handler) Provision(ctx caddy.Context) error {
 
 // ServeHTTP implements caddyhttp.MiddlewareHandler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyhttp.Handler) error {
+	restoreHeaders(r.Header)
 	if h.server.greet(w, r) {
 		return nil
 	}
@@ -65,6 +71,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request, next caddyht
 	defer end()
 	if !ok {
 		return nil
+	}
+	// The service would read such a target differently than the routing table. Only HTTP/2 and HTTP/3
+	// can carry a space.
+	if r.URL.Opaque != "" || strings.Contains(r.RequestURI, " ") {
+		return caddyhttp.Error(http.StatusBadRequest, fmt.Errorf("malformed request target %q", r.RequestURI))
 	}
 	found, known := h.server.table.Load().lookup(hostName(r.Host), r.URL)
 	if found.route == nil {
@@ -97,12 +108,12 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	if !m.allows(r) {
 		return caddyhttp.Error(http.StatusForbidden, errors.New("the client's address is not in the route's allow list"))
 	}
-	x := &exchange{route: found}
+	x := &exchange{route: found, path: m.path}
 	if config.MaxBody > 0 {
 		if r.ContentLength > config.MaxBody {
 			return caddyhttp.Error(http.StatusRequestEntityTooLarge, &http.MaxBytesError{Limit: config.MaxBody})
 		}
-		if r.Body != nil && r.Body != http.NoBody {
+		if hasBody(r) {
 			r.Body = &limitedBody{ReadCloser: http.MaxBytesReader(w, r.Body, config.MaxBody), exchange: x}
 		}
 	}
@@ -110,8 +121,11 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		serveUnavailable(w, found)
 		return nil
 	}
-	if config.StripPath {
-		strip(r.URL, config.Path)
+	removeSpoofedHeaders(r.Header, fromTrustedProxy(r))
+	if !isGRPC(r) {
+		keepUserAgents(r.Header)
+	} else if body, _ := caddyhttp.IdleTimeoutsFromContext(r.Context()); body != nil {
+		body.Override(grpcIdleTimeout, 0)
 	}
 	caddyhttp.SetVar(r.Context(), exchangeVar, x)
 	err := h.proxy.ServeHTTP(w, r, next)
@@ -134,7 +148,11 @@ func (h *handler) redirect(w http.ResponseWriter, r *http.Request) {
 		host += ":" + strconv.Itoa(int(port))
 	}
 	w.Header().Set("Connection", "close")
-	w.Header().Set("Location", "https://"+host+r.URL.RequestURI())
+	location := "https://" + host + cmp.Or(rawPath(r.URL), "/")
+	if r.URL.ForceQuery || r.URL.RawQuery != "" {
+		location += "?" + r.URL.RawQuery
+	}
+	w.Header().Set("Location", location)
 	w.WriteHeader(http.StatusPermanentRedirect)
 }
 
@@ -155,7 +173,7 @@ func cameByTLS(r *http.Request) bool {
 	if r.TLS != nil {
 		return true
 	}
-	if trusted, _ := caddyhttp.GetVar(r.Context(), caddyhttp.TrustedProxyVarKey).(bool); !trusted {
+	if !fromTrustedProxy(r) {
 		return false
 	}
 	for proto := range strings.SplitSeq(strings.Join(r.Header.Values("X-Forwarded-Proto"), ","), ",") {

@@ -25,12 +25,14 @@ func (m module) CaddyModule() caddy.ModuleInfo {
 
 // Caddy namespaces of this package's modules.
 const (
-	namespaceHandler = "http.handlers."
-	namespaceStream  = "layer4.handlers."
-	namespaceStorage = "caddy.storage."
-	namespaceLog     = "caddy.logging.cores."
-	namespaceLoader  = "tls.certificates."
-	namespaceIssuer  = "tls.issuance."
+	namespaceHandler   = "http.handlers."
+	namespaceStream    = "layer4.handlers."
+	namespaceStorage   = "caddy.storage."
+	namespaceLog       = "caddy.logging.cores."
+	namespaceLoader    = "tls.certificates."
+	namespaceIssuer    = "tls.issuance."
+	namespaceHandshake = "tls.context."
+	namespaceProxies   = "http.ip_sources."
 )
 
 // register adds the Server's modules to Caddy's registry. Caddy panics on a duplicate name and
@@ -43,6 +45,8 @@ func (s *Server) register() error {
 		{namespaceLog + s.options.Name, func() caddy.Module { return newLogCore(s) }},
 		{namespaceLoader + s.options.Name, func() caddy.Module { return &certificateLoader{server: s} }},
 		{namespaceIssuer + s.options.Name, func() caddy.Module { return &issuer{server: s} }},
+		{namespaceHandshake + s.options.Name, func() caddy.Module { return &certificateWaiter{server: s} }},
+		{namespaceProxies + s.options.Name, func() caddy.Module { return &proxySource{server: s} }},
 	}
 	for _, m := range modules {
 		if _, err := caddy.GetModule(m.id); err == nil {

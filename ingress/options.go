@@ -40,6 +40,9 @@ type Options struct {
 	// ReadHeaderTimeout limits how long a client may take to send a request header. The default is
 	// Caddy's, one minute.
 	ReadHeaderTimeout time.Duration
+	// BodyIdleTimeout limits how long a client may pause while it sends a request body, except in a
+	// gRPC call. The default is Caddy's, one minute.
+	BodyIdleTimeout time.Duration
 	// MaxHeader limits the size of a request header in bytes, including the request line. The
 	// default is 64 KiB. net/http allows 4 KiB on top of the limit.
 	MaxHeader int

@@ -5,63 +5,16 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 )
 
-// Services differ in how they interpret a path. Some resolve "..", treat %2F as a slash, ignore
-// everything after a ";", or ignore case. A request is routed by the default interpretation, but
-// the client must also be allowed on every route that another interpretation would match. This way
-// no alternative spelling of a path can bypass a route's allow list.
-
-// pathRules is one way to interpret a path.
-type pathRules struct {
-	dots    bool // resolve "." and ".."
-	slashes bool // treat %2F and \ as separators
-	anyCase bool
-}
-
-// routingRules returns the interpretation by which requests are routed.
-func routingRules() pathRules { return pathRules{dots: true, slashes: true} }
-
-// alternativeRules returns all other interpretations. They matter only if splitsAlike is false.
-func alternativeRules() []pathRules {
-	return []pathRules{
-		{dots: true}, {slashes: true}, {},
-		{dots: true, slashes: true, anyCase: true}, {dots: true, anyCase: true}, {slashes: true, anyCase: true}, {anyCase: true},
+// rawPath returns a request's path as the client sent it. URL.EscapedPath would encode the whole
+// path again if it has a character such as "|", and so turn %2F into a slash.
+func rawPath(u *url.URL) string {
+	if u.RawPath != "" {
+		return u.RawPath
 	}
-}
-
-// split returns the path's segments, still escaped. Repeated slashes count as a single slash.
-func (how pathRules) split(u *url.URL) []string {
-	path := u.EscapedPath()
-	if how.slashes {
-		path = strings.NewReplacer("%2F", "/", "%2f", "/", "%5C", "/", "%5c", "/").Replace(path)
-	}
-	var out []string
-	for part := range strings.SplitSeq(path, "/") {
-		switch name := withoutParameters(unescape(part)); {
-		case name == "", how.dots && name == ".":
-		case how.dots && name == "..":
-			out = out[:max(len(out)-1, 0)]
-		default:
-			out = append(out, part)
-		}
-	}
-	return out
-}
-
-// unescape decodes a part of an escaped path.
-func unescape(part string) string {
-	name, err := url.PathUnescape(part)
-	if err != nil {
-		return part // unreachable: url.URL has validated the escapes
-	}
-	return name
-}
-
-// withoutParameters strips the matrix parameters from a segment: "a;v=1" becomes "a".
-func withoutParameters(name string) string {
-	name, _, _ = strings.Cut(name, ";")
-	return name
+	return u.EscapedPath()
 }
 
 // segments yields the non-empty segments of a path.
@@ -77,72 +30,150 @@ func segments(p string) iter.Seq[string] {
 	}
 }
 
-// splitsAlike reports whether all interpretations split u.Path into the same segments.
-func splitsAlike(u *url.URL) bool {
-	return u.RawPath == "" && !strings.Contains(u.Path, "/.") && !strings.Contains(u.Path, `\`) && !strings.Contains(u.Path, "/;")
+// unescape decodes all escapes in a path.
+func unescape(path string) string { return decode(path, func(byte) bool { return true }) }
+
+// separatorLength returns the length of the separator at the start of a raw path, or 0 if there is
+// none. A separator is a slash or a backslash, escaped or not.
+func separatorLength(path string) int {
+	switch {
+	case strings.HasPrefix(path, "/"), strings.HasPrefix(path, `\`):
+		return 1
+	case len(path) >= 3 && path[0] == '%' && (strings.EqualFold(path[:3], "%2f") || strings.EqualFold(path[:3], "%5c")):
+		return 3
+	}
+	return 0
+}
+
+// normalize returns the decoded segments by which a raw path is routed. It drops empty segments and
+// resolves "." and "..". For each segment, it also returns the offset of its end in the raw path.
+func normalize(path string) (names []string, ends []int) {
+	for start := 0; start < len(path); {
+		end := start
+		for end < len(path) && separatorLength(path[end:]) == 0 {
+			end++
+		}
+		switch name := unescape(path[start:end]); withoutParameters(name) {
+		case "", ".":
+		case "..":
+			depth := max(len(names)-1, 0)
+			names, ends = names[:depth], ends[:depth]
+		default:
+			names, ends = append(names, name), append(ends, end)
+		}
+		start = end + separatorLength(path[end:])
+	}
+	return names, ends
+}
+
+// strip removes a route's prefix from the raw path of a matching request. The rest of the path keeps
+// the client's spelling.
+func strip(path, prefix string) string {
+	_, ends := normalize(path)
+	rest := path
+	for range segments(prefix) {
+		rest, ends = path[ends[0]:], ends[1:]
+	}
+	return "/" + rest[separatorLength(rest):]
 }
 
 // match is the result of a route lookup.
 type match struct {
 	route *route // nil if no route matches
-	// others are the routes that would match under other interpretations of the path.
+	path  string // the raw path that the service receives
+	// others are the other routes with an allow list that the service could take the request for.
 	others []*route
 }
 
-// match looks up u's path in the trie of one host.
-func (n *node) match(u *url.URL) match {
+// match looks up a raw path in the trie of one host.
+func (n *node) match(path string) match {
+	m := match{route: n.route, path: path}
 	if len(n.children) == 0 {
-		return match{route: n.route}
-	}
-	if splitsAlike(u) {
-		m := match{route: n.find(segments(u.Path), false)}
-		m.add(n.find(segments(u.Path), true))
 		return m
 	}
-	find := func(how pathRules) *route {
-		parts := how.split(u)
-		for i := range parts {
-			parts[i] = unescape(parts[i])
-		}
-		return n.find(slices.Values(parts), how.anyCase)
-	}
-	m := match{route: find(routingRules())}
-	for _, how := range alternativeRules() {
-		r := find(how)
-		if r == nil && !how.anyCase {
+	if isPlain(path) {
+		m.route = n.find(segments(path))
+	} else {
+		names, _ := normalize(path)
+		if m.route = n.find(slices.Values(names)); n.route == nil && !n.routesAllReadings(path) {
 			return match{} // an unrouted path must not become reachable through another spelling
 		}
-		m.add(r)
+	}
+	if m.route == nil {
+		return match{}
+	}
+	if m.route.config.StripPath {
+		m.path = strip(path, m.route.config.Path)
+	}
+	if len(n.restricted) > 0 && !n.addOthers(&m, path) {
+		m.others = n.restricted
 	}
 	return m
 }
 
-// add adds r to m.others, unless it is nil or already in m.
-func (m *match) add(r *route) {
-	if r != nil && r != m.route && !slices.Contains(m.others, r) {
-		m.others = append(m.others, r)
+// routesAllReadings reports whether every reading of a raw path stays below some route. It tolerates
+// repeated slashes, escaped letters and matrix parameters in the route's own prefix.
+func (n *node) routesAllReadings(path string) bool {
+	all, complete := readings(path, pathRewrites)
+	return complete && !slices.ContainsFunc(all, func(reading string) bool {
+		return n.find(func(yield func(string) bool) {
+			for segment := range segments(reading) {
+				if !yield(unescape(segment)) {
+					return
+				}
+			}
+		}) == nil
+	})
+}
+
+// addOthers fills in m.others for the raw path that the client sent. It returns false if the path
+// has too many readings to check.
+func (n *node) addOthers(m *match, path string) bool {
+	own := &m.route.config
+	anyRoute := func(*Route) bool { return true }
+	// The service is unaware of routes to other services, so those routes do not hide its own.
+	sameService := func(r *Route) bool {
+		return r.Deployment == own.Deployment && r.Service == own.Service && r.Port == own.Port
+	}
+	sent, complete := readings(path, urlRewrites)
+	for _, reading := range sent {
+		n.addMatches(m, reading, anyRoute, nil)
+		n.addMatches(m, reading, sameService, nil)
+	}
+	if !own.StripPath || !complete {
+		return complete
+	}
+	received, complete := readings(m.path, urlRewrites)
+	for _, reading := range received {
+		// The service resolves ".." against its own root, which is the route's prefix.
+		n.addMatches(m, own.Path+reading, anyRoute, nil)
+		n.addMatches(m, own.Path+reading, sameService, nil)
+		// If /v1 is stripped, the service cannot distinguish /v1/admin from its route /admin. Its
+		// route "/" is left out, because that route would match every request.
+		n.addMatches(m, reading, func(r *Route) bool { return sameService(r) && !r.StripPath && r.Path != "/" }, nil)
+	}
+	return complete
+}
+
+// addMatches adds the route with the longest prefix of a reading to m.others, if that route has an
+// allow list. It tries each segment with and without regard to case, so it may add several routes.
+// It ignores the routes for which counts returns false. The parameter best is the match above n.
+func (n *node) addMatches(m *match, reading string, counts func(*Route) bool, best *route) {
+	if n.route != nil && counts(&n.route.config) {
+		best = n.route
+	}
+	reading = strings.TrimPrefix(reading, "/")
+	segment, _, _ := strings.Cut(reading, "/")
+	for _, child := range n.folded[foldCase(segment)] {
+		child.addMatches(m, reading[len(segment):], counts, best)
+	}
+	if n.children[segment] == nil && best != nil && best != m.route && len(best.config.Allow) > 0 && !slices.Contains(m.others, best) {
+		m.others = append(m.others, best)
 	}
 }
 
-// strip removes a route's path prefix from the URL of a matching request. The rest of the path
-// normally keeps the client's spelling. The rest is normalized if the path has dot segments, or
-// does not literally start with the prefix.
-func strip(u *url.URL, prefix string) {
-	path := u.EscapedPath()
-	rest, found := strings.CutPrefix(path, prefix)
-	noDots := len(pathRules{slashes: true}.split(u)) == len(routingRules().split(u))
-	if !found || !noDots || rest != "" && rest[0] != '/' {
-		parts := routingRules().split(u)
-		for range segments(prefix) {
-			parts = parts[min(1, len(parts)):]
-		}
-		rest = "/" + strings.Join(parts, "/")
-		if strings.HasSuffix(path, "/") && rest != "/" {
-			rest += "/"
-		}
-	}
-	if rest == "" {
-		rest = "/"
-	}
-	u.Path, u.RawPath = unescape(rest), rest
+// foldCase converts a segment to lower case. It also converts letters such as "ſ", whose upper case
+// is an ASCII letter.
+func foldCase(segment string) string {
+	return strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, segment)
 }

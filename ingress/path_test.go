@@ -25,66 +25,26 @@ func TestPaths(t *testing.T) {
 		plain("part.example", "/deep"),
 	}}
 	table := newTable(config, &table{}, map[backendKey]*backend{})
-	for _, test := range []struct {
-		path, want string // want is the route, followed by the others that must also allow the client
-	}{
-		{"/", "/"},
-		{"/x", "/"},
-		{"/admin", "/admin"},
-		{"/admin/", "/admin"},
-		{"/admins", "/"},
-		{"/%61dmin", "/admin"},
-		{"/admin/open/x", "/admin/open"},
-		// Matrix parameters.
-		{"/admin;x", "/admin"},
-		{"/admin;x=1/open;y/z", "/admin/open"},
-		{"/admin%3Bx", "/admin"},
-		{"/;x/admin", "/admin"},
-		{"/v;1/x", "/v;1"},
-		{"/v;2/x", "/"},
-		{"/admin/open/..;/x", "/admin /admin/open"},
-		// Doubled slashes.
-		{"//admin", "/admin"},
-		{"/admin//open", "/admin/open"},
-		// Encoded slashes.
-		{"/x%2Fadmin", "/"},
-		{"/admin%2Fopen", "/admin/open /"},
-		{"/admin/a%2fb", "/admin"},
-		{`/admin\open`, "/admin/open /"},
-		{"/admin/..%2Fx", "/ /admin"},
-		// Dot segments.
-		{"/x/../admin", "/admin /"},
-		{"/admin/../x", "/ /admin"},
-		{"/admin/%2e%2e/x", "/ /admin"},
-		{"/admin/./open", "/admin/open /admin"},
-		{"/admin/open/../../x", "/ /admin/open"},
-		{"/../../admin", "/admin /"},
-		{"/admin/..", "/ /admin"},
-		{"/admin/...", "/admin"},
-		{"/.well-known/admin", "/"},
-		// Upper and lower case.
-		{"/Admin", "/ /admin"},
-		{"/ADMIN;x/Open", "/ /admin/open"},
-		{"/Mixed", "/Mixed"},
-		{"/mixed", "/ /Mixed"},
-		{"/x;/../ADMIN", "/ /admin"},
+	for want, paths := range map[string][]string{
+		"/": {"/", "/x", "/admins", "/v;2/x", "/x%2Fadmin", "/admin/..%2Fx", "/admin/../x", "/admin/%2e%2e/x", "/admin/open/../../x", "/admin/..", "/.well-known/admin", "/Admin", "/mixed"},
+		"/admin": {
+			"/admin", "/admin/", "/%61dmin", "/admin;x", "/admin%3Bx", "/;x/admin", "/admin/open/..;/x", "//admin", "/admin/a%2fb", "/x/../admin", "/../../admin", "/admin/...",
+		},
+		"/admin/open": {"/admin/open/x", "/admin;x=1/open;y/z", "/admin//open", "/admin%2Fopen", `/admin\open`, "/admin/./open"},
+		"/v;1":        {"/v;1/x"},
+		"/Mixed":      {"/Mixed"},
 	} {
-		m, _ := table.lookup("a.example", parse(t, test.path))
-		got := []string{"none"}
-		if m.route != nil {
-			got[0] = m.route.config.Path
-		}
-		for _, other := range m.others {
-			got = append(got, other.config.Path)
-		}
-		if got := strings.Join(got, " "); got != test.want {
-			t.Errorf("%s leads to %q, want %q", test.path, got, test.want)
+		for _, path := range paths {
+			if m, _ := table.lookup("a.example", parse(t, path)); m.route.config.Path != want {
+				t.Errorf("%s leads to %s, want %s", path, m.route.config.Path, want)
+			}
 		}
 	}
 	// An unrouted path must not become reachable through another route.
 	for path, want := range map[string]bool{
 		"/deep": true, "/deep;jsessionid=1": true, "//deep/a//b": true, "/deep/a%2Fb": true, "/deep/a/../b": true, "/deep/..": false, "/deep/..;/x": false,
 		"/x/../deep": false, "/deep/..%2Fx": false, "/x/..%2Fdeep": false, "/Deep": false, `/deep\..\x`: false,
+		"/%64eep": true, "/deep%2Fx": false, "/deep/%252e%252e/x": false, "/deep/https%3A%2F%2Fa%2Fb%3Fc%3D%2520;d": true,
 	} {
 		if m, _ := table.lookup("part.example", parse(t, path)); (m.route != nil) != want {
 			t.Errorf("%s of a host with /deep alone: %v, want %v", path, m.route != nil, want)
@@ -106,43 +66,104 @@ func TestStrip(t *testing.T) {
 		"/x/../api/y":              "/y",
 		"/api/x/../../api/%22y%22": "/%22y%22",
 		"/api/.well-known/x":       "/.well-known/x",
+		"/api/a/../b/./c":          "/a/../b/./c",
+		"/api//a|b%2f":             "//a|b%2f",
+		`/api\a\b`:                 `/a\b`,
 	} {
-		u := parse(t, path)
-		strip(u, "/api")
-		if got := u.RequestURI(); got != want {
+		if got := strip(path, "/api"); got != want {
 			t.Errorf("%s becomes %s, want %s", path, got, want)
 		}
 	}
 }
 
-// No alternative spelling of a path bypasses its allow list.
+// No spelling of a path bypasses an allow list.
 func TestAllowListCoversAllSpellings(t *testing.T) {
 	w := start(t, nil)
 	web := replica(t, "web", identify("web"))
-	closed := plain("a.example", "/admin", web)
-	closed.Allow = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
-	w.set(Config{Routes: []Route{plain("a.example", "/", web), closed}})
-	for path, status := range map[string]int{
-		"/": 200, "/x;admin": 200, "/admins": 200, "/x/%2e%2e/y": 200,
-		"/admin": 403, "/admin;x": 403, "//admin": 403, "/Admin/x": 403, "/%61dmin": 403, "/admin%2Fx": 403, "/x/..;/admin": 403, "/admin/..%2f": 403,
+	open := func(domain, path string, change ...func(*Route)) Route {
+		r := plain(domain, path, web)
+		for _, c := range change {
+			c(&r)
+		}
+		return r
+	}
+	closed := func(r *Route) { r.Allow = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")} }
+	stripped := func(r *Route) { r.StripPath = true }
+	otherService := func(r *Route) { r.Service = "other" }
+	w.set(Config{Routes: []Route{
+		open("admin", "/"), open("admin", "/admin", closed), open("admin", "/admin/open"), open("admin", "/admin/docs", otherService), open("admin", "/keys", closed),
+		open("public", "/", closed), open("public", "/public"), open("public", "/alias", stripped),
+		open("strip", "/"), open("strip", "/api", stripped, otherService), open("strip", "/api/admin", closed, otherService),
+		open("strip", "/admin", closed), open("strip", "/v1", stripped), open("strip", "/v2", stripped, func(r *Route) { r.Port = 9000 }),
+		open("case", "/"), open("case", "/Admin", closed), open("case", "/admin"), open("case", "/Api/x", closed), open("case", "/api/y"),
+	}})
+	for _, test := range []struct {
+		host   string
+		status int
+		paths  []string
+	}{
+		{"admin", 200, []string{
+			"/", "/x;admin", "/admins", "/x/%2e%2e/y", "/x/admin", "/x/admin/a/../b", "/x%2Fadmin", "/x/y/../admin", "/?/../admin", "/admin/open/a%2Fb;c", "/admin/docs/x",
+			"/" + strings.Repeat("a%2Fb%20", 2000),
+		}},
+		{"admin", 403, []string{
+			"/admin", "/admin/", "//admin", "///admin", "/./admin", "/x/../admin", "/../admin", "/admin/../x", "/admin/..%2f", "/admin/open/../x",
+			// Escapes, single and double.
+			"/%61dmin", "/admin%2f", "/admin%2Fx", "/%2fadmin", "/x/%2e%2e/admin", "/x/.%2E/admin", "/x%2f..%2fadmin", "/%2561dmin", "/%252561dmin", "/%25%36%31dmin",
+			"/x/%252e%252e/admin", "/x/..%252fadmin", "/admin%252fx", "/admin/open/%252e%252e/x",
+			// Parameters.
+			"/admin;a", "/admin%3Ba", "/admin%253Ba", "/;a/admin", "/x/..;/admin", "/x/..;a/admin", "/x/%2e%2e;/admin", "/admin/open;a", "/x/../admin;/../y",
+			// Backslashes.
+			`/admin\x`, `/\admin`, `/x\..\admin`, "/x%5c..%5cadmin", "/x%255c..%255cadmin",
+			// Letter case, including letters that fold to ASCII.
+			"/Admin/x", "/ADMIN", "/%41dmin", "/admin/OPEN", "/adm\u0131n", "/%E2%84%AAey%C5%BF", "/Admin/docs",
+			// Characters that end a path or are trimmed.
+			"/admin#x", "/admin#/../x", "/admin%23x", "/admin%3Fx", "/admin%00x", "/admin%20", "/admin\xa0", "/ad%09min",
+			// The first segment as a host name.
+			"//x/admin", `/\x/admin`,
+			// Paths that reach /admin only if some rewrites are applied and others are not.
+			"/a%2Fb/../admin", `/a\b/../admin`, `/a%2Fb\..\admin`, "/a%5Cb%2F..%2Fadmin", "/x/../admin//../y", "/x;%2Fy/..%2Fadmin", "/x/../admin/..;/y", "/x/../admin/%2e%2e/y",
+			"/x/..;/%2541DMIN;a%5c",
+			// Too many readings to check.
+			"/%" + strings.Repeat("25", 2000) + "61dmin",
+		}},
+		{"public", 200, []string{"/public", "/public/a//b;c", "/public/a/../b", "/alias/x"}},
+		{"public", 403, []string{"/", "/public/../x", "/public/..;/x", "/public/%252e%252e/x", `/public/..\x`, "/public%2Fx", "/public;a", "/%70ublic", "//public/x", "/Public", "/x/../public"}},
+		{"strip", 200, []string{"/api/x", "/api/x/admin", "/api/a/../b", "/v1/x", "/v2/admin"}},
+		{"strip", 403, []string{
+			"/api/admin", "/api//admin", "/api/Admin", "/api;a/admin;b", "/api%2fadmin", "/api/x/..;/admin", "/api/%2561dmin", "/x/../api/admin", "/api/../api/admin",
+			"/api//x/admin", "/api/%252e%252e/%252e%252e/x/%252e%252e/admin", "/api/%252e%252e/ADMIN", `/api\%2561dmin`,
+			"/v1/admin", "/v1//admin", "/v1/x/../%41dmin",
+		}},
+		{"case", 200, []string{"/api/y", "/API/y"}},
+		{"case", 403, []string{"/admin", "/Admin", "/ADMIN", "/api/x", "/aPi/X"}},
 	} {
-		if got := w.get("a.example", path); got.status != status {
-			t.Errorf("%s is answered with %d, want %d", path, got.status, status)
+		for _, path := range test.paths {
+			for version := 1; version <= 2; version++ {
+				r := wireRequest{method: "GET", host: test.host, target: path}
+				if status, err := r.send(w.http, version, nil); status != test.status {
+					t.Errorf("HTTP/%d %s %.80q: status %d, %v; want %d", version, test.host, path, status, err, test.status)
+				}
+			}
 		}
 	}
 }
 
-// The fast path of node.match gives the same result as the general one.
-func TestPathsAgree(t *testing.T) {
-	table := newTable(Config{Routes: []Route{plain("a", "/"), plain("a", "/a"), plain("a", "/a/b"), plain("a", "/B")}}, &table{}, map[backendKey]*backend{})
+// The shortcuts for a plain path give the same results as the general code.
+func TestPlainPaths(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		path := "/" + strings.Join(rapid.SliceOf(rapid.SampledFrom([]string{"a", "b", "B", "A", "a;x", ";", ".x", "/", "c"})).Draw(t, "path"), "/")
-		quick, _ := table.lookup("a", parse(t, path))
-		u := parse(t, path)
-		u.RawPath = u.Path // force the general path
-		thorough, _ := table.lookup("a", u)
-		if quick.route != thorough.route || !slices.Equal(quick.others, thorough.others) {
-			t.Fatalf("%s: %+v, %+v", path, quick, thorough)
+		pieces := []string{"/", "/", "a", "B", ".", "..", ";", "%2F", `\`, "#", "?", " ", "\xa0", "|"}
+		path := "/" + strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 5).Draw(t, "path"), "")
+		if !isPlain(path) {
+			return
+		}
+		for i, rewrite := range urlRewrites {
+			if got := rewrite(path); got != path {
+				t.Fatalf("rewrite %d changes %q to %q", i, path, got)
+			}
+		}
+		if names, _ := normalize(path); !slices.Equal(names, slices.Collect(segments(path))) {
+			t.Fatalf("%q is normalized to %q", path, names)
 		}
 	})
 }

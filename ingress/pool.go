@@ -22,6 +22,7 @@ const (
 type backendKey struct {
 	replica string
 	address netip.AddrPort
+	https   bool
 }
 
 // backend is the runtime state of one port of one replica. All routing tables that contain the
@@ -29,8 +30,14 @@ type backendKey struct {
 type backend struct {
 	replica string
 	address string // host:port
+	https   bool
 	active  atomic.Int64
 	leaving atomic.Bool // Departures is waiting for the count of active requests to reach zero
+
+	connections atomic.Pointer[connectionPools] // nil until the first request, and after disconnect
+	// generation identifies the latest table in which the backend accepts HTTP requests. It is guarded
+	// by Server.mu.
+	generation uint64
 
 	failures     atomic.Int32 // consecutive failures
 	ejectedUntil atomic.Int64 // end of the ejection in Unix nanoseconds; 0 if none
@@ -50,7 +57,7 @@ type pool struct {
 	next       atomic.Uint32
 }
 
-func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address} }
+func (b *Backend) key() backendKey { return backendKey{b.Replica, b.Address, b.HTTPS} }
 
 // newPool returns the backend pool for a route's target. It reuses existing backends from the map
 // known, and adds new backends to that map. The map also receives backends that accept no new
@@ -63,7 +70,7 @@ func newPool(target *Target, known map[backendKey]*backend) *pool {
 		key := config.key()
 		b := known[key]
 		if b == nil {
-			b = &backend{replica: config.Replica, address: config.Address.String()}
+			b = &backend{replica: config.Replica, address: config.Address.String(), https: config.HTTPS}
 			known[key] = b
 		}
 		switch {

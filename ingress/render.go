@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,15 +22,13 @@ type Plan struct {
 	Auto        []string // names with certificates from the public CA, sorted
 	Internal    []string // names with certificates from the internal CA, sorted
 	ACME        ACME
-	// TrustedProxies is copied from Config.
-	TrustedProxies []netip.Prefix
 	// Own is a digest of the user-supplied certificates, or "" if there are none.
 	Own string
 }
 
 // NewPlan returns the Plan for config.
 func NewPlan(config Config) Plan {
-	p := Plan{ACME: config.ACME, TrustedProxies: config.TrustedProxies}
+	p := Plan{ACME: config.ACME}
 	for i := range config.Routes {
 		p.HTTP = true
 		route := &config.Routes[i]
@@ -99,8 +96,7 @@ func (p Plan) Empty() bool { return !p.HTTP && !p.HTTPS && len(p.Streams) == 0 }
 // Extends reports whether p equals q, apart from additional domains in p.Auto. Such domains can be
 // added to a running Caddy without a reload.
 func (p Plan) Extends(q Plan) bool {
-	if p.HTTP != q.HTTP || p.HTTPS != q.HTTPS || p.Own != q.Own || p.ACME != q.ACME || !slices.Equal(p.Streams, q.Streams) || !slices.Equal(p.Internal, q.Internal) ||
-		!slices.Equal(p.TrustedProxies, q.TrustedProxies) {
+	if p.HTTP != q.HTTP || p.HTTPS != q.HTTPS || p.Own != q.Own || p.ACME != q.ACME || !slices.Equal(p.Streams, q.Streams) || !slices.Equal(p.Internal, q.Internal) {
 		return false
 	}
 	if len(missing(q.Auto, p.Auto)) > 0 {
@@ -121,6 +117,9 @@ func (p Plan) certifies(name string) bool {
 	_, internal := slices.BinarySearch(p.Internal, name)
 	return auto || internal
 }
+
+// managed returns the domains with a certificate from the public or the internal CA, sorted.
+func (p Plan) managed() []string { return sorted(slices.Concat(p.Internal, p.Auto)) }
 
 // missing returns the names that are in the first list but not in the second. Both lists must be
 // sorted.
@@ -195,29 +194,26 @@ func renderHTTP(o Options, p Plan) object {
 			"automatic_https":  object{"disable": true},
 			"max_header_bytes": o.MaxHeader,
 			"routes":           []object{{"handle": []object{{"handler": o.Name}}}},
+			"trusted_proxies":  object{"source": o.Name},
+			// Use the rightmost forwarded address that is not a trusted proxy. The client can forge
+			// every address further left.
+			"trusted_proxies_strict": 1,
 		}
 		if o.ReadHeaderTimeout > 0 {
 			s["read_header_timeout"] = o.ReadHeaderTimeout.Nanoseconds()
 		}
-		if len(p.TrustedProxies) > 0 {
-			ranges := make([]string, len(p.TrustedProxies))
-			for i, prefix := range p.TrustedProxies {
-				ranges[i] = prefix.String()
-			}
-			s["trusted_proxies"] = object{"source": "static", "ranges": ranges}
-			// Use the rightmost forwarded address that is not a trusted proxy. The client can forge
-			// every address further left.
-			s["trusted_proxies_strict"] = 1
+		if o.BodyIdleTimeout > 0 {
+			s["read_idle_timeout"] = o.BodyIdleTimeout.Nanoseconds()
 		}
 		return s
 	}
 	servers := object{}
 	if p.HTTP {
-		servers["http"] = server(o.HTTPPort, "h1")
+		servers["http"] = server(o.HTTPPort, "h1", "h2c")
 	}
 	if p.HTTPS {
 		secure := server(o.HTTPSPort, "h1", "h2", "h3")
-		secure["tls_connection_policies"] = []object{{}}
+		secure["tls_connection_policies"] = []object{{"handshake_context": object{"module": o.Name}}}
 		servers["https"] = secure
 	}
 	return object{"http_port": o.HTTPPort, "https_port": o.HTTPSPort, "servers": servers}
@@ -228,7 +224,7 @@ func renderTLS(o Options, p Plan) object {
 	if len(p.Internal) > 0 {
 		policies = append(policies, object{"subjects": p.Internal, "issuers": []object{{"module": "internal"}}})
 	}
-	automate := sorted(slices.Concat(p.Internal, p.Auto))
+	automate := p.managed()
 	// Always add the ACME policy, because names can be added without a reload.
 	policies = append(policies, object{"issuers": []object{renderACME(o, p.ACME)}})
 	certificates := object{}

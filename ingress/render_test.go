@@ -146,7 +146,7 @@ func TestBuild(t *testing.T) {
 			Target: Target{Deployment: "shop", Service: "web", Allow: allow, LocalFirst: true, Backends: []Backend{
 				{Replica: "r1", Address: address, Local: true, Ready: true}, {Replica: "r2", Address: address, Stopping: true},
 			}},
-			Domain: "a.example", Path: "/x", StripPath: true, TLS: desired.TLSSecret, Secret: "cert", Timeout: time.Second, MaxBody: 7,
+			Domain: "a.example", Path: "/x", StripPath: true, Port: 8080, TLS: desired.TLSSecret, Secret: "cert", Timeout: time.Second, MaxBody: 7,
 		}},
 		Streams: []Stream{{Target: Target{Deployment: "shop", Service: "db", Backends: nil}, Listen: 5432, IdleTimeout: time.Minute, ProxyProtocol: true}},
 	}

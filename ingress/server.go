@@ -28,17 +28,17 @@ const settleDelay = 300 * time.Millisecond
 
 // Server is the ingress of one node.
 type Server struct {
-	options      Options
-	observes     bool
-	table        atomic.Pointer[table]
-	transport    *transport
-	sockets      *sockets
-	limits       *limits
-	caddyStorage *caddyStorage
-	retries      *retries
-	draining     atomic.Bool   // close each connection after its next response
-	changed      chan struct{} // capacity 1; wakes Run to apply a new plan or due retries
-	idle         chan struct{} // capacity 1; signals that a departing backend has become idle
+	options          Options
+	observes         bool
+	table            atomic.Pointer[table]
+	sockets          *sockets
+	limits           *limits
+	caddyStorage     *caddyStorage
+	retries          *retries
+	certificateLoads certificateLoads
+	draining         atomic.Bool   // close each connection after its next response
+	changed          chan struct{} // capacity 1; wakes Run to apply a new plan or due retries
+	idle             chan struct{} // capacity 1; signals that a departing backend has become idle
 
 	mu                  sync.Mutex // guards the fields below
 	backends            map[backendKey]*backend
@@ -70,7 +70,7 @@ func New(options Options) (*Server, error) {
 	if s.options.Metrics == nil {
 		s.options.Metrics = discard{}
 	}
-	s.transport = newTransport(s)
+	s.certificateLoads.pending = map[string]certificateLoad{}
 	s.caddyStorage, s.retries = newCaddyStorage(s), newRetries(s)
 	s.table.Store(newTable(Config{}, &table{}, nil))
 	if err := s.register(); err != nil {
@@ -94,6 +94,11 @@ func (s *Server) Set(ctx context.Context, config Config) error {
 	next := newTable(config, s.table.Load(), s.backends)
 	s.table.Store(next)
 	s.configured, s.config, s.plan = true, config, plan
+	for _, b := range s.backends {
+		if b.generation != next.generation {
+			b.disconnect() // the replica may be gone, or may come back in a new container
+		}
+	}
 	if len(s.backends) > 2*s.swept+sweepSlack {
 		s.sweepLocked(next)
 	}
@@ -119,7 +124,7 @@ func (s *Server) sweepLocked(t *table) {
 
 // Run starts Caddy and keeps it in sync with the latest Set until ctx is done.
 func (s *Server) Run(ctx context.Context) error {
-	defer s.transport.close()
+	defer s.disconnectAll()
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
 	retrying.Go(func() { s.retries.run(ctx) })
@@ -155,6 +160,15 @@ func (s *Server) Run(ctx context.Context) error {
 				waiting = !loop.queueStalled()
 			}
 		}
+	}
+}
+
+// disconnectAll closes the idle connections to all replicas.
+func (s *Server) disconnectAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, b := range s.backends {
+		b.disconnect()
 	}
 }
 
@@ -276,6 +290,7 @@ func (a *applier) load(ctx context.Context, plan Plan, certificates []Certificat
 		return err
 	}
 	defer unlock()
+	s.certificateLoads.begin(s.options.Now(), missing(plan.managed(), a.current.managed()))
 	s.sockets.pause()
 	if a.running {
 		wait.Sleep(ctx, settleDelay) // if ctx is done, Run is about to stop Caddy
@@ -319,6 +334,7 @@ func (a *applier) renewalDue() bool {
 // a retry. It does not reload Caddy.
 func (a *applier) manage(plan Plan) error {
 	due := slices.DeleteFunc(a.server.retries.takeReady(), func(name string) bool { return !plan.certifies(name) })
+	a.server.certificateLoads.begin(a.server.options.Now(), missing(plan.Auto, a.current.Auto))
 	if added := append(missing(plan.Auto, a.current.Auto), due...); len(added) > 0 {
 		names := make(map[string]struct{}, len(added))
 		for _, name := range added {

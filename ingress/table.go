@@ -13,6 +13,8 @@ type table struct {
 	hosts     map[string]*node // by domain
 	wildcards map[string]*node // "*.example.com" is stored under "example.com"
 	streams   map[uint16]*stream
+	// generation is one more than in the previous table.
+	generation uint64
 
 	cluster   string
 	addresses []netip.Addr   // addresses of the ingress nodes
@@ -23,7 +25,9 @@ type table struct {
 type node struct {
 	route    *route // nil when no route ends here
 	children map[string]*node
-	folded   map[string]*node // children with upper-case letters, by their lower-case name
+	folded   map[string][]*node // the same children, by foldCase of their name
+	// restricted lists the host's routes that have an allow list. It is set only in the root node.
+	restricted []*route
 }
 
 // route is a Route with its backend pool.
@@ -47,6 +51,7 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 		wildcards: map[string]*node{},
 		streams:   make(map[uint16]*stream, len(config.Streams)),
 		cluster:   config.Cluster, addresses: config.Addresses, proxies: config.TrustedProxies,
+		generation: before.generation + 1,
 	}
 	nodes := make([]node, len(config.Routes)) // one allocation for all hosts
 	for i := range config.Routes {
@@ -54,6 +59,9 @@ func newTable(config Config, before *table, known map[backendKey]*backend) *tabl
 		r := before.exactRoute(wanted.Domain, wanted.Path)
 		if r == nil || !r.config.equal(wanted) {
 			r = &route{config: *wanted, pool: newPool(&wanted.Target, known)}
+		}
+		for _, b := range r.pool.backends {
+			b.generation = t.generation
 		}
 		t.add(r, &nodes[i])
 	}
@@ -116,25 +124,24 @@ func (t *table) add(r *route, spare *node) {
 		n = spare
 		hosts[name] = n
 	}
+	root := n
 	for segment := range segments(r.config.Path) {
 		child := n.children[segment]
 		if child == nil {
 			child = &node{}
 			if n.children == nil {
-				n.children = map[string]*node{}
+				n.children, n.folded = map[string]*node{}, map[string][]*node{}
 			}
 			n.children[segment] = child
-			if lower := strings.ToLower(segment); lower != segment {
-				if n.folded == nil {
-					n.folded = map[string]*node{}
-				}
-				n.folded[lower] = child
-			}
+			n.folded[foldCase(segment)] = append(n.folded[foldCase(segment)], child)
 		}
 		n = child
 	}
 	if n.route == nil {
 		n.route = r
+		if len(r.config.Allow) > 0 {
+			root.restricted = append(root.restricted, r)
+		}
 	}
 }
 
@@ -149,14 +156,14 @@ func (t *table) lookup(host string, u *url.URL) (m match, known bool) {
 	if n == nil {
 		return match{}, false
 	}
-	return n.match(u), true
+	return n.match(rawPath(u)), true
 }
 
 // find returns the route with the longest path that is a prefix of the request's path, or nil.
-func (n *node) find(path iter.Seq[string], anyCase bool) *route {
+func (n *node) find(path iter.Seq[string]) *route {
 	found := n.route
 	for segment := range path {
-		if n = n.child(segment, anyCase); n == nil {
+		if n = n.child(segment); n == nil {
 			break
 		}
 		if n.route != nil {
@@ -168,19 +175,11 @@ func (n *node) find(path iter.Seq[string], anyCase bool) *route {
 
 // child returns the child node for a segment of a request path. If the exact segment has no match,
 // child retries without the segment's matrix parameters (";v=1").
-func (n *node) child(segment string, anyCase bool) *node {
-	for _, name := range [...]string{segment, withoutParameters(segment)} {
-		if anyCase {
-			name = strings.ToLower(name)
-		}
-		if child := n.children[name]; child != nil {
-			return child
-		}
-		if child := n.folded[name]; anyCase && child != nil {
-			return child
-		}
+func (n *node) child(segment string) *node {
+	if child := n.children[segment]; child != nil {
+		return child
 	}
-	return nil
+	return n.children[withoutParameters(segment)]
 }
 
 // hostName normalizes a Host header. It lower-cases the name and removes the port and any trailing

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -15,21 +14,11 @@ import (
 	"github.com/caddyserver/caddy/v2/modules/caddyhttp/reverseproxy"
 )
 
-const (
-	// dialTimeout limits how long a replica may take to accept a connection. It allows for a lost
-	// SYN to be retransmitted.
-	dialTimeout = 2 * time.Second
-	// The transport keeps up to idleConnections idle connections per replica, each for idleTimeout.
-	// These connections need no cleanup when a replica stops: the replica is drained first, and
-	// then closes its connections itself.
-	idleConnections = 64
-	idleTimeout     = 30 * time.Second
-)
-
 // exchange is the state of one proxied request. The handler stores the exchange in the request's
 // Caddy variables, where the callbacks of Caddy's reverse proxy can read it.
 type exchange struct {
 	route   *route
+	path    string // the raw path for the service
 	tried   []*backend
 	first   [1]*backend // initial backing array of the slice tried; most requests need one attempt
 	last    *backend
@@ -108,57 +97,57 @@ func (repeatable) MatchWithError(r *http.Request) (bool, error) {
 	}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return r.Body == nil || r.Body == http.NoBody, nil
+		return !hasBody(r), nil
 	default:
 		return false, nil
 	}
 }
 
-// transport sends requests to replicas. It belongs to the Server rather than to a Caddy
-// configuration, so that connections and counters survive a reload.
-type transport struct {
-	server *Server
-	http1  *http.Transport
-	http2  *http.Transport // h2c, for gRPC
-}
+func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }
 
-func newTransport(s *Server) *transport {
-	dialer := &net.Dialer{Timeout: dialTimeout}
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if address == dashboardAddress.String() {
-			network, address = "unix", s.options.Dashboard
+// transport sends requests to replicas. The connections and counters belong to the backends, so they
+// survive a reload.
+type transport struct{ server *Server }
+
+// prepare completes the request for one attempt, and returns the connection pool to send it through.
+// Caddy's proxy passes the same URL and headers to each attempt.
+func (t *transport) prepare(r *http.Request, x *exchange) *http.Transport {
+	if len(x.tried) == 1 {
+		stripped := ""
+		if x.route.config.StripPath {
+			stripped = x.route.config.Path
 		}
-		conn, err := dialer.DialContext(ctx, network, address)
-		if err != nil {
-			return nil, reverseproxy.NewDialError(err)
+		finishHeaders(r.Header, stripped)
+	}
+	u := *r.URL
+	r.URL = &u
+	u.Scheme = "http"
+	if x.last.https {
+		// Each host name gets its own connections, because a server may refuse a request whose Host
+		// differs from the server name of the handshake.
+		u.Scheme, u.Host = "https", hostName(r.Host)
+	}
+	u.Path, u.RawPath = unescape(x.path), x.path
+	if u.EscapedPath() != x.path {
+		u.Opaque = x.path // prevents net/http from escaping the path
+	}
+	// net/http takes an opaque path that starts with "//" for a URL without its scheme.
+	ambiguous := strings.HasPrefix(u.Opaque, "//")
+	pools := t.server.connectionsTo(x.last)
+	if isGRPC(r) {
+		if ambiguous {
+			u.Opaque = "//" + r.Host + u.Opaque // HTTP/2 removes the scheme and the host again
 		}
-		return conn, nil
+		if hasBody(r) {
+			r.Body = serverBody{r.Body}
+		}
+		return pools.http2
 	}
-	one := &http.Transport{
-		DialContext: dial, DisableCompression: true,
-		MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: idleTimeout,
-		MaxResponseHeaderBytes: 1 << 20,
+	if ambiguous {
+		return pools.singleUse
 	}
-	two := one.Clone()
-	two.Protocols = new(http.Protocols)
-	two.Protocols.SetUnencryptedHTTP2(true)
-	return &transport{server: s, http1: one, http2: two}
+	return pools.http1
 }
-
-func (t *transport) close() {
-	t.http1.CloseIdleConnections()
-	t.http2.CloseIdleConnections()
-}
-
-// responseTimeoutError is returned when a replica does not send its response header within the
-// route's timeout. It reports itself as a timeout, so Caddy responds with 504.
-type responseTimeoutError struct{ limit time.Duration }
-
-func (e responseTimeoutError) Error() string { return "no response within " + e.limit.String() }
-func (responseTimeoutError) Timeout() bool   { return true }
-func (responseTimeoutError) Temporary() bool { return false }
-
-var _ net.Error = responseTimeoutError{}
 
 // RoundTrip implements http.RoundTripper. It counts requests in flight and failures, enforces the
 // route's timeout, and registers upgraded connections as tunnels.
@@ -167,38 +156,30 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if x == nil {
 		return nil, errors.New("request without a route")
 	}
-	// Caddy's proxy leaves the scheme to the transport. The URL is the proxy's copy, so it is safe
-	// to modify.
-	r.URL.Scheme = "http"
-	b, carrier := x.last, t.http1
-	if isGRPC(r) {
-		carrier = t.http2
-		if r.Body != nil && r.Body != http.NoBody {
-			defer func(body io.ReadCloser) { r.Body = body }(r.Body)
-			r.Body = serverBody{r.Body}
-		}
-	}
-	start := t.server.options.Now()
 	// The timeout covers only the response header, but the context must stay alive until the body
 	// is closed. A timer is therefore used instead of a deadline.
-	ctx, cancel := context.WithCancelCause(r.Context())
-	limit := x.route.config.Timeout
-	stop := func() bool { return true }
-	if limit > 0 {
-		timer := time.AfterFunc(limit, func() { cancel(responseTimeoutError{limit}) })
-		stop = timer.Stop
+	ctx, cancel := context.WithCancel(r.Context())
+	attempt := r.WithContext(ctx)
+	b, carrier := x.last, t.prepare(attempt, x)
+	start := t.server.options.Now()
+	var timer *responseTimer
+	if limit := x.route.config.Timeout; limit > 0 {
+		timer = startResponseTimer(attempt, limit, cancel)
 	}
 	b.active.Add(1)
-	release := sync.OnceFunc(func() { t.server.finished(b); cancel(nil) })
-	response, err := carrier.RoundTrip(r.WithContext(ctx))
-	inTime := stop()
+	release := sync.OnceFunc(func() { t.server.finished(b); cancel() })
+	response, err := carrier.RoundTrip(attempt)
 	x.latency = t.server.options.Now().Sub(start)
-	if err == nil && !inTime {
-		response.Body.Close()
-		err = responseTimeoutError{limit}
+	if timer != nil {
+		if expired := timer.stop(); expired != nil {
+			if err == nil {
+				response.Body.Close()
+			}
+			err = expired
+		}
 	}
 	if err != nil {
-		err = t.recordFailure(ctx, x, r, err)
+		t.recordFailure(x, r, err)
 		release()
 		return nil, err
 	}
@@ -213,20 +194,17 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // recordFailure classifies a round-trip error. The error counts as a failure of the replica, unless
 // the client caused the error. If the request must not be retried, recordFailure sets x.final.
-func (t *transport) recordFailure(ctx context.Context, x *exchange, r *http.Request, err error) error {
-	if r.Context().Err() != nil || x.tooLarge.Load() {
+func (t *transport) recordFailure(x *exchange, r *http.Request, err error) {
+	expired, timedOut := errors.AsType[*responseTimeoutError](err)
+	if r.Context().Err() != nil || x.tooLarge.Load() || timedOut && expired.clientStalled {
 		x.final = true // caused by the client
-		return err
+		return
 	}
-	var slow responseTimeoutError
-	if errors.As(context.Cause(ctx), &slow) {
-		x.final, err = true, slow
-	}
+	x.final = timedOut
 	x.route.pool.failed(x.last, t.server.options.Now())
 	t.server.options.Metrics.UpstreamError(x.route.labels(), x.last.replica)
 	t.server.options.Log.Debug("request to a replica failed", "deployment", x.route.config.Deployment,
 		"service", x.route.config.Service, "replica", x.last.replica, "error", err)
-	return err
 }
 
 // serverBody is a request body with a no-op Close. The server closes the real body when the handler
@@ -249,9 +227,14 @@ func (b *responseBody) Close() error {
 }
 
 // isGRPC reports whether a request must be forwarded over HTTP/2. All other requests use HTTP/1.1,
-// because without TLS there is no way to negotiate HTTP/2 with the service.
+// because without TLS there is no way to negotiate HTTP/2 with the service. That includes gRPC-Web
+// (application/grpc-web), which is designed for HTTP/1.1.
 func isGRPC(r *http.Request) bool {
-	return r.ProtoMajor >= 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
+	if r.ProtoMajor < 2 {
+		return false
+	}
+	rest, found := strings.CutPrefix(strings.ToLower(r.Header.Get("Content-Type")), "application/grpc")
+	return found && (rest == "" || strings.ContainsAny(rest[:1], "+; "))
 }
 
 func isWebsocket(response *http.Response) bool {
