@@ -81,11 +81,13 @@ const (
 	NoticeBackup      NoticeKind = "backup"     // a backup failed, is overdue or could not be restored, or a volume was restored
 	// NoticeUpgradeFailed reports a node that cannot run the jacod version set in cluster.yaml.
 	NoticeUpgradeFailed NoticeKind = "upgrade-failed"
+	// NoticeRepository reports that the cluster cannot fetch the fleet repository.
+	NoticeRepository NoticeKind = "repository"
 )
 
 // NoticeKinds returns all kinds, sorted.
 func NoticeKinds() []NoticeKind {
-	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained, NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeUpgradeFailed}
+	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained, NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeRepository, NoticeUpgradeFailed}
 }
 
 const maxChannels = 16

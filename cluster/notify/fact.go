@@ -125,7 +125,7 @@ func channelFacts(in input) []fact {
 		}
 		if d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect {
 			add("policy/"+d.Name, string(d.Sync)+" "+d.Target, notice{
-				Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: d.Target,
+				Kind: desired.NoticeAwaiting, Deployment: d.Name, Revision: d.Target, Command: reapprovalCommand(in.status, d.Name),
 				Text: fmt.Sprintf("deployment %s at %s keeps running, but needs a new approval (%s): %s", d.Name, short(d.Target), d.Sync, d.Reason),
 			})
 		}
@@ -141,6 +141,9 @@ func channelFacts(in input) []fact {
 				Text: fmt.Sprintf("deployment %s at %s is fully deployed and healthy", d.Name, short(d.Target)),
 			}).healthy = true
 		}
+	}
+	if f, found := repositoryFact(in.status); found {
+		facts = append(facts, f)
 	}
 	facts = append(facts, nodeFacts(&in)...)
 	for i := range in.status.Nodes {
@@ -174,6 +177,17 @@ func channelFacts(in input) []fact {
 	}
 	slices.SortFunc(facts, func(a, b fact) int { return strings.Compare(a.subject, b.subject) })
 	return facts
+}
+
+// reapprovalCommand returns the command that approves a deployment's running revision again, or ""
+// if no approval can do that.
+func reapprovalCommand(s *status.Status, deployment string) string {
+	for _, o := range s.Sync.Outdated {
+		if o.Deployment == deployment {
+			return o.Command
+		}
+	}
+	return ""
 }
 
 // nodeFacts returns a fact for each node that is down.

@@ -110,6 +110,9 @@ func Build(in Input) *Status {
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name = meta.ID, meta.Name
 	}
+	if in.View != nil && in.View.Cluster.Upgrade != nil {
+		status.Cluster.Upgrade = in.View.Cluster.Upgrade.Version
+	}
 	for i := range status.Nodes {
 		if status.Nodes[i].State == cluster.NodeReady {
 			status.Cluster.Ready++
@@ -137,7 +140,7 @@ func syncStatus(in Input) Sync {
 			}
 		}
 	}
-	if fetching && s.State != cluster.SyncStalled {
+	if fetching && s.State != cluster.SyncStalled && s.State != cluster.SyncUnreachable {
 		s.State = cluster.SyncFetching
 	}
 	if !head.IsZero() {
@@ -152,7 +155,7 @@ func syncStatus(in Input) Sync {
 		if v.ClusterInvalid != nil {
 			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
 		}
-		s.Outdated = outdatedStatuses(v)
+		s.Outdated, s.Tags = outdatedStatuses(v), tagStatuses(in)
 		for _, p := range v.Pending {
 			s.Pending = append(s.Pending, pendingStatus(p))
 		}

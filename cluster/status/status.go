@@ -40,6 +40,8 @@ type Cluster struct {
 	Voters  int    `json:"voters"`
 	Nodes   int    `json:"nodes"`
 	Ready   int    `json:"ready"`
+	// Upgrade is the jacod version that cluster.yaml requests, or "".
+	Upgrade string `json:"upgrade,omitempty"`
 	// Warnings describe problems that affect the whole cluster, and how to fix them.
 	Warnings []string `json:"warnings"`
 }
@@ -65,6 +67,9 @@ type Sync struct {
 	// Outdated lists the running deployments, and cluster.yaml, if they are PolicyOutdated or
 	// Suspect. Each entry includes the remedy.
 	Outdated []Outdated `json:"outdated,omitempty"`
+	// Tags lists the run and backup tags that are pending, or that finished since the last
+	// accepted commit.
+	Tags []Tag `json:"tags,omitempty"`
 }
 
 // Invalid describes an approved revision whose content is invalid.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -154,6 +155,19 @@ var states = map[string]func(*status.Status){
 	"replicated-data": func(s *status.Status) {
 		shop(s).Services[1].Desired, shop(s).Services[1].Note = 2, "each of the 2 replicas has separate data (volume data), on its own node"
 	},
+	"suspended": func(s *status.Status) { shop(s).Health = status.HealthSuspended },
+	"run-pending": func(s *status.Status) {
+		s.Sync.Tags = []status.Tag{{Tag: "run/shop/report/1", Deployment: "shop", State: status.TagPending, Reason: "the run has not started"}}
+	},
+	"run-failed": func(s *status.Status) {
+		s.Sync.Tags = []status.Tag{{Tag: "run/shop/report/1", Deployment: "shop", State: status.TagFailed, Reason: "the run failed: exited with code 3"}}
+	},
+	"upgrading":     func(s *status.Status) { upgrade(s, liveness.UpgradeStatus{Version: "v1", Done: true}) },
+	"upgrade-trial": func(s *status.Status) { upgrade(s, liveness.UpgradeStatus{Version: "v2", Trial: true}) },
+	"upgrade-failed": func(s *status.Status) {
+		upgrade(s, liveness.UpgradeStatus{Version: "v2", GivenUp: true, Reason: "it crashed"})
+	},
+	"upgraded":           func(s *status.Status) { upgrade(s, liveness.UpgradeStatus{Version: "v2", Done: true}) },
 	"jobs":               withJobs,
 	"backups":            withBackups,
 	"deployment-jobs":    func(s *status.Status) { shop(s).Name = "jobs" },
@@ -166,6 +180,12 @@ var states = map[string]func(*status.Status){
 }
 
 func shop(s *status.Status) *status.Deployment { return &s.Deployments[1] }
+
+// upgrade requests version v2, which node-1 already runs, and sets the progress of node-2.
+func upgrade(s *status.Status, second liveness.UpgradeStatus) {
+	s.Cluster.Upgrade = "v2"
+	s.Nodes[0].Upgrade, s.Nodes[1].Upgrade = &liveness.UpgradeStatus{Version: "v2", Done: true}, &second
+}
 
 func pause(s *status.Status) {
 	progress(s)

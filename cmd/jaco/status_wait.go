@@ -11,17 +11,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // refreshInterval is how often --wait polls for the branch head. Each poll makes the leader contact
 // the git remote.
 const refreshInterval = 2 * time.Second
 
-// errDone stops a status watch once the outcome is known.
-var errDone = errors.New("done")
+// errStopWatch ends a status watch.
+var errStopWatch = errors.New("stop watching")
 
 // waitConverged implements --wait. It makes the leader poll the git remote, then watches the status
-// until the branch head has converged, been refused or failed.
+// until the branch head has converged, been refused or failed, and all requested work has finished.
 func waitConverged(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, flags.timeout, errTimeout)
 	defer cancel()
@@ -33,20 +34,8 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 		}
 		return timeoutError(ctx, err, flags.timeout, why)
 	}
-	var last *status.Status
-	var outcome waitOutcome
-	awaited := awaitedHead{client: client, commit: head}
-	err = client.WatchStatus(ctx, func(st *status.Status) error {
-		last = st
-		if outcome, err = awaited.check(ctx, st, t); err != nil {
-			return err
-		}
-		if outcome.done {
-			return errDone
-		}
-		return nil
-	})
-	if !errors.Is(err, errDone) {
+	last, outcome, err := watchOutcome(ctx, client, head, t)
+	if err != nil {
 		return timeoutError(ctx, err, flags.timeout, outcome.message)
 	}
 	if err := showStatus(last, t, flags.output, out); err != nil && outcome.converged {
@@ -56,6 +45,41 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 		return &exitCodeError{exitNotConverged, errors.New(outcome.message)}
 	}
 	return nil
+}
+
+// watchOutcome watches the status until the wait for a commit is over. It returns the last status
+// and its outcome.
+//
+// During an upgrade it polls instead, and ignores errors. A watch would miss the nodes' progress,
+// which arrives in heartbeats, and would break when the responding node restarts.
+func watchOutcome(ctx context.Context, client *rpc.Client, head string, t target) (last *status.Status, outcome waitOutcome, err error) {
+	awaited := awaitedHead{client: client, commit: head}
+	upgrading := false
+	for {
+		err = client.WatchStatus(ctx, func(st *status.Status) error {
+			last = st
+			upgrading = upgrading || len(upgradingNodes(st)) > 0
+			next, err := awaited.check(ctx, st, t)
+			if err != nil {
+				return err
+			}
+			if outcome = next; outcome.converged {
+				outcome = checkRequests(st, t)
+			}
+			if outcome.done || upgrading {
+				return errStopWatch
+			}
+			return nil
+		})
+		switch {
+		case outcome.done:
+			return last, outcome, nil
+		case !upgrading:
+			return last, outcome, err
+		case !wait.Sleep(ctx, refreshInterval):
+			return last, outcome, ctx.Err()
+		}
+	}
 }
 
 var errTimeout = errors.New("timed out")
@@ -167,7 +191,7 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
 		case pausedService(d) != "":
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: the rollout is paused: %s", d.Name, pausedService(d))}
-		case d.Sync != status.AxisSynced || d.Health != status.HealthHealthy:
+		case d.Sync != status.AxisSynced || d.Health != status.HealthHealthy && d.Health != status.HealthSuspended:
 			pending = append(pending, describeUnconverged(d))
 		}
 	}
@@ -206,8 +230,8 @@ func describeUnconverged(d *status.Deployment) string {
 }
 
 // convergedError implements --exit-code. It returns an error if sync is stalled. Otherwise it
-// checks the accepted commit with checkConvergence, so it returns nil only if --wait would succeed
-// for that commit.
+// checks the accepted commit with checkConvergence, so it returns nil only if that commit has
+// converged.
 func convergedError(st *status.Status, t target) error {
 	if st.Sync.State == cluster.SyncStalled {
 		return &exitCodeError{exitNotConverged, fmt.Errorf("sync is stalled: %s", st.Sync.Reason)}

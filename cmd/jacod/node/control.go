@@ -79,9 +79,14 @@ func (a *controlService) Changed() (state, view <-chan struct{}) {
 	return a.member.state.Changed(), a.member.verifier.Changed()
 }
 
-// Refresh implements rpc.Member.
+// Refresh implements rpc.Member. The status that this node reports afterwards includes the tags
+// that the fetch found.
 func (a *controlService) Refresh(ctx context.Context, revision string) (string, bool, error) {
-	return a.member.refresh(ctx, revision)
+	head, contains, err := a.member.refresh(ctx, revision)
+	if err == nil {
+		a.member.catchUpWithLeader(ctx)
+	}
+	return head, contains, err
 }
 
 // Trace implements rpc.Member. It returns the replica's history from the raft log. If the verifier

@@ -28,3 +28,21 @@ func (m *member) leaderStatus(leader string) *liveness.LeaderStatus {
 	}
 	return status
 }
+
+// catchUpTimeout bounds catchUpWithLeader, so that a node that lags far behind still responds.
+const catchUpTimeout = 5 * time.Second
+
+// catchUpWithLeader waits until this node has applied the entries that the leader has applied now.
+// It returns at once if no leader responds.
+func (m *member) catchUpWithLeader(ctx context.Context) {
+	leader, _ := m.consensus.Leader()
+	status := m.leaderStatus(leader)
+	if status == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if err := m.waitApplied(ctx, status.Index); err != nil {
+		m.logger.Debug("this node lags behind the leader", "error", err)
+	}
+}

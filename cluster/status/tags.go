@@ -1,0 +1,126 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// TagState is the progress of the work that a run or backup tag requested.
+type TagState string
+
+// The states of a tag.
+const (
+	TagPending TagState = "pending" // the run or backup is queued or in progress
+	TagDone    TagState = "done"
+	TagFailed  TagState = "failed" // the tag was refused or expired, or its run failed
+)
+
+// Tag is the outcome of a run or backup tag.
+type Tag struct {
+	Tag        string   `json:"tag"`
+	Deployment string   `json:"deployment"` // "" if the tag does not name a deployment
+	State      TagState `json:"state"`
+	Reason     string   `json:"reason"`
+}
+
+// tagStatuses lists the pending tags, and the finished tags that are still current, newest first. A
+// finished tag is current until the cluster accepts another commit or approval, or records a newer
+// tag for the same job or the same deployment's backups.
+func tagStatuses(in Input) []Tag {
+	if in.View == nil {
+		return nil
+	}
+	type subject struct {
+		deployment, job string
+		backup          bool
+	}
+	var out []Tag
+	seen := map[subject]bool{}
+	var backups map[string][]BackupRequest // by tag; computed only if a backup tag exists
+	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+		tag := Tag{Tag: q.Tag, Deployment: q.Deployment}
+		switch {
+		case q.Refused != "":
+			tag.State, tag.Reason = TagFailed, "the tag was refused: "+q.Refused
+		case q.IsBackup():
+			if backups == nil {
+				backups = backupRequestsByTag(in)
+			}
+			tag.State, tag.Reason = backupTagState(in, &q, backups[q.Tag])
+		default:
+			tag.State, tag.Reason = runTagState(in, &q)
+		}
+		about := subject{q.Deployment, q.Job, q.IsBackup()}
+		if tag.State == TagPending || !seen[about] && q.CreateIndex > in.View.ClaimIndex {
+			out = append(out, tag)
+		}
+		seen[about] = true
+	}
+	return out
+}
+
+// runTagState returns the state of the run that an accepted tag requested.
+func runTagState(in Input, q *cluster.RunRequest) (TagState, string) {
+	if q.Replica == "" {
+		switch {
+		case !runsOnDemand(in, q):
+			return TagFailed, fmt.Sprintf("deployment %s no longer has an on-demand job %s", q.Deployment, q.Job)
+		case q.Waits(in.Now):
+			service, _ := in.Snapshot.Service(q.Deployment, q.Job)
+			return TagPending, cluster.JoinReasons("the run has not started", service.Reason)
+		}
+		return TagFailed, fmt.Sprintf("the run did not start within %s", cluster.RunRequestAge)
+	}
+	r, found := in.Snapshot.Replica(q.Replica)
+	if !found {
+		return TagDone, "the run has ended, and its record was removed"
+	}
+	switch run := runStatus(&r); {
+	case run.Phase == cluster.Complete:
+		return TagDone, ""
+	case r.Phase.Final():
+		return TagFailed, "the run failed: " + cmp.Or(run.Reason, string(run.Phase))
+	default:
+		return TagPending, fmt.Sprintf("the run is %s on node %s", run.Phase, run.Node)
+	}
+}
+
+// runsOnDemand reports whether the job that a tag requests still exists and accepts tags.
+func runsOnDemand(in Input, q *cluster.RunRequest) bool {
+	a := in.View.Deployments[q.Deployment]
+	if recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment); a != nil && a.TakenBack(recorded) {
+		a = a.RollbackTarget(recorded)
+	}
+	if a == nil || a.Desired == nil {
+		return false
+	}
+	spec := a.Desired.Service(q.Job)
+	return spec != nil && spec.OnDemand
+}
+
+func backupRequestsByTag(in Input) map[string][]BackupRequest {
+	byTag := map[string][]BackupRequest{}
+	for _, b := range backupRequestStatuses(in) {
+		byTag[b.Tag] = append(byTag[b.Tag], b)
+	}
+	return byTag
+}
+
+// backupTagState returns the state of the backups that an accepted tag requested. A failed backup
+// is pending for as long as it is retried.
+func backupTagState(in Input, q *cluster.RunRequest, backups []BackupRequest) (TagState, string) {
+	for _, b := range backups {
+		if b.State == BackupRequestDone {
+			continue
+		}
+		reason := cluster.JoinReasons("volume "+b.Volume+" is not backed up", b.Reason)
+		if q.Waits(in.Now) {
+			return TagPending, reason
+		}
+		return TagFailed, reason
+	}
+	return TagDone, ""
+}
