@@ -296,6 +296,7 @@ func (b *builder) deployment() *Deployment {
 		d.Services[i].SpecHash = specHash(d, &d.Services[i].Container)
 	}
 	b.checkFixedAddresses(d)
+	b.reportOtherTemplates()
 	b.addAliases(d) // after hashing, because the mesh's DNS resolves these names and a change needs no new container
 	d.Routes = b.routes(d)
 	b.suggestRoutes(d)
@@ -322,6 +323,8 @@ func (b *builder) service(svc types.ServiceConfig) Service {
 	}
 	b.applyTimeout(&s, svc)
 	b.applyJobDefaults(&s, svc)
+	b.applyTemplates(&s, svc)
+	s.HealthcheckDefaults, s.Relabel = healthcheckDefaults(svc.HealthCheck), b.relabelOptions(svc, s.Container.Mounts)
 	return s
 }
 

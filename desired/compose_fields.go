@@ -144,6 +144,10 @@ func (c *checker) checkEntry(e entry, path, name string) bool {
 		return false
 	case f.verdict == ignored:
 		c.rep.notef(e.line, childName, "ignored: %s", f.note)
+		if childPath == "services.*.deploy.labels" {
+			c.keepServiceLabels(e.value)
+			return true
+		}
 		return childPath == "services.*.build" // kept so that reportFindings can refuse build without image
 	case f.verdict != honoured:
 		c.rep.addf(e.line, childName, "%s", f.refusal())

@@ -107,9 +107,6 @@ func (b *builder) bindMount(m Mount, v types.ServiceVolumeConfig, place []string
 		m.MustExist = !*wish
 	}
 	if bind := v.Bind; bind != nil {
-		if bind.SELinux != "" {
-			b.notef(place, "ignored: z and Z have no effect; if SELinux is enabled, label the path on the node")
-		}
 		if !slices.Contains(propagations, bind.Propagation) {
 			return m, propagationError(bind.Propagation)
 		}

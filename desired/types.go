@@ -97,6 +97,13 @@ type Service struct {
 	// Drain is how long a replica keeps serving after it stops receiving new clients. If it is nil,
 	// the replica serves while clients may have cached its address, up to DefaultDrain.
 	Drain *time.Duration
+	// TemplateLabels are the values of .Service.Labels in templates. The map is nil if the service
+	// uses no templates; see Expand.
+	TemplateLabels map[string]string `json:",omitempty"`
+	// HealthcheckDefaults is read by DeclaredHealthcheck.
+	HealthcheckDefaults HealthcheckDefaults `json:"-"`
+	// Relabel maps the target of a bind mount to its SELinux option, "z" or "Z".
+	Relabel map[string]string `json:",omitempty"`
 }
 
 // Triggered reports whether the service is a job that runs on a schedule or on request, rather than
@@ -447,4 +454,6 @@ type Volume struct {
 	// Failover configures the automatic restore on another node when the volume's node is lost. If
 	// it is nil, the volume's services wait for the lost node to return.
 	Failover *VolumeFailover `json:",omitempty"`
+	// Folder is true if the volume replaces a relative bind mount such as ./data.
+	Folder bool `json:"-"`
 }

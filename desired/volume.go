@@ -25,7 +25,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	var out []Volume
 	for name := range b.folders { // these volumes are implicit, unless the file also declares them
 		if _, declared := b.project.Volumes[name]; !declared {
-			out = append(out, Volume{Name: name})
+			out = append(out, Volume{Name: name, Folder: true})
 		}
 	}
 	for _, name := range sortedKeys(b.project.Volumes) {
@@ -51,6 +51,7 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	place := []string{"volumes", name}
 	b.checkObjectName("volumes", name)
 	v := Volume{Name: name, Labels: b.labels(config.Labels, append(place, "labels"))}
+	_, v.Folder = b.folders[name]
 	b.volumeDriver(&v, config)
 	v.Prune = b.volumeFlag(name, config, "x-jaco-prune")
 	v.Shared = b.volumeFlag(name, config, "x-jaco-shared")
