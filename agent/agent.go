@@ -142,6 +142,13 @@ type Deps struct {
 	// removed.
 	Images engine.Images
 	Pulled PulledImages
+	// Digests and SpecImages make a rollback use the images that ran before. Both must be set, or a
+	// rollback resolves its tags again.
+	Digests    engine.Digests
+	SpecImages SpecImages
+	// HelperAccount, if set, returns the credentials that this machine's credential helpers have for
+	// an image, or nil. They take precedence over the credentials in cluster.yaml.
+	HelperAccount func(ctx context.Context, reference string) (*engine.Account, error)
 	// ReportPrefetch receives the status of image prefetches, to pass on to the leader. It must not
 	// block. If it is nil, no images are prefetched.
 	ReportPrefetch func(*liveness.PrefetchStatus)
@@ -199,8 +206,8 @@ type Config struct {
 	// PullTimeout limits one image pull. The default is 30 min.
 	PullTimeout time.Duration
 	// KeepImages is how long the agent keeps an unneeded image that it pulled. An image is needed
-	// while the current or the previous revision of any deployment uses it. While the disk is full,
-	// unneeded images are removed immediately. The default is 1 h.
+	// while the current, the previous or the last converged revision of any deployment uses it.
+	// While the disk is full, unneeded images are removed immediately. The default is 1 h.
 	KeepImages time.Duration
 	// BackoffMin and BackoffMax bound the exponential backoff after temporary failures, such as a
 	// failed pull or a missing network. The defaults are 1 s and 1 min.
@@ -280,8 +287,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {
 		g.Go(func() error { return l.exec.fence.run(ctx) })
 	}
+	if history := l.exec.history; history != nil {
+		g.Go(func() error { return history.resolve(ctx) })
+		g.Go(func() error { return history.persist(ctx) })
+	}
 	if images := newImageKeeper(a, in.put); images != nil {
-		l.exec.prep.pull = images.pull
+		l.exec.prep.pull, images.history = images.pull, l.exec.history
 		g.Go(func() error { return images.run(ctx) })
 	}
 	if backups := newBackupKeeper(a, l.exec); backups != nil {

@@ -227,11 +227,13 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 	}
 	defer s.use(r.container)()
 	a := action{replica: cluster.Replica{ID: r.container, Deployment: r.name.Deployment, Service: service.Name}, service: service, accepted: r.accepted}
-	img, err := s.prep.image(ctx, ctx, imageKey{service.Container.Image, service.Container.PullPolicy, r.accepted.Revision})
+	key := s.history.imageKey(r.name.Deployment, r.accepted.RevisionOf(service.Name), service)
+	img, err := s.prep.image(ctx, ctx, key)
 	if err != nil {
 		return err
 	}
 	spec := s.spec(r, &a, img)
+	spec.Container.Image = s.prep.containerImage(ctx, key, img)
 	if err := s.checkSources(ctx, spec, desired.BindMount); err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // Copies fetches the contents of volumes from other nodes.
@@ -364,14 +363,10 @@ func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
 			for k := range a.Desired.Services {
 				s := &a.Desired.Services[k]
 				if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.Engine == v.Engine }) {
-					found[imageKeyOf(s, a)] = true
+					found[in.history.imageKey(a.Name, a.RevisionOf(s.Name), s)] = true
 				}
 			}
 		}
 	}
 	return found
-}
-
-func imageKeyOf(s *desired.Service, a *cluster.Accepted) imageKey {
-	return imageKey{s.Container.Image, s.Container.PullPolicy, a.Revision}
 }

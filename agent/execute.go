@@ -27,6 +27,7 @@ type executor struct {
 	traffic Traffic
 	bridges *bridgeAllocator
 	prep    *preparer
+	history *imageHistory
 	secrets *secretKeeper
 	files   *fileKeeper
 	lines   *lineKeeper
@@ -67,6 +68,11 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		saves:   make(chan struct{}, maxConcurrentSaves),
 		log:     a.Log,
 		prep: newPreparer(a.Engine, a.cfg, func(ctx context.Context, reference string) (*engine.Account, error) {
+			if a.HelperAccount != nil {
+				if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
+					return account, err
+				}
+			}
 			return secrets.account(ctx, a.Views, reference)
 		}),
 		starts: make(chan struct{}, a.cfg.Workers),
@@ -76,6 +82,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		reportVolumes: func(ctx context.Context, r *cluster.ReportVolumes) error { return a.Reporter.Volumes(ctx, r) },
 		measuring:     make(chan struct{}, 1),
 	}
+	x.history = newImageHistory(a, x.prep)
 	if a.Archive != nil && a.Data != nil {
 		x.scratch = &scratch{executor: x, archive: a.Archive, data: a.Data, names: map[string]bool{}}
 	}
@@ -130,11 +137,7 @@ func (x *executor) wait() {
 // step, because the next start finds the container by name.
 func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}})
-	key := imageKey{
-		reference: a.service.Container.Image,
-		policy:    a.service.Container.PullPolicy,
-		revision:  a.accepted.Revision,
-	}
+	key := x.history.imageKey(a.replica.Deployment, a.accepted.Revision, a.service)
 	img, err := x.prep.image(ctx, run, key)
 	if err != nil {
 		return x.withError(ctx, d, err)
@@ -143,6 +146,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	unnamed := a.unnamedVolumes(x.cluster, img)
 	volumes := append(volumesOf(x.cluster, a.replica, a.accepted, a.service), unnamed...)
 	spec := containerSpec(x.cluster, a.replica, a.service, a.accepted)
+	spec.Container.Image = x.prep.containerImage(ctx, key, img)
 	mountUnnamed(&spec, unnamed)
 	if a.joins != "" {
 		spec.Labels[engine.LabelJoins] = a.joins

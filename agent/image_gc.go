@@ -45,6 +45,8 @@ type imageKeeper struct {
 	*Agent
 	put    func(message)
 	pulled chan struct{} // signalled after a new image is recorded
+	// history knows the images of earlier revisions whose tags have moved. It may be nil.
+	history *imageHistory
 
 	mu    sync.Mutex // guards the map known, and serializes calls to Pulled.Save
 	known map[string]PulledImage
@@ -235,20 +237,28 @@ func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
 	return later, errors.Join(errs...)
 }
 
-// needed returns the IDs of the images that the current and previous revision of each deployment
-// use.
+// needed returns the IDs of the images that each deployment uses in its current and previous
+// revision, or would use after a rollback.
 func (k *imageKeeper) needed(ctx context.Context, view *cluster.View) (map[string]bool, error) {
 	references, out := map[string]bool{}, map[string]bool{}
-	for _, first := range view.Deployments {
-		for a, n := first, 0; a != nil && n < 2; a, n = a.Previous, n+1 {
-			if a.Desired == nil {
-				continue
-			}
-			for i := range a.Desired.Services {
-				references[a.Desired.Services[i].Container.Image] = true
-			}
+	keep := func(a *cluster.Accepted) {
+		if a == nil || a.Desired == nil {
+			return
+		}
+		for i := range a.Desired.Services {
+			s := &a.Desired.Services[i]
+			pinned := k.history.pinned(a.Name, s)
+			references[s.Container.Image], references[pinned.digest], out[pinned.id] = true, true, true
 		}
 	}
+	for _, a := range view.Deployments {
+		keep(a)
+		keep(a.Previous)
+	}
+	for _, status := range k.State.Read().DeploymentStatuses() {
+		keep(view.Deployments[status.Name].RollbackTarget(status))
+	}
+	delete(references, "")
 	for reference := range references {
 		image, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Image, error) { return k.Engine.Image(ctx, reference) })
 		if err != nil && !errors.Is(err, engine.ErrNotFound) {

@@ -68,7 +68,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 			inForce = in.view.InForce(in.deployments)
 		}
 		if s := nextSpec(inForce, &r); s != nil {
-			wanted[imageKey{s.Container.Image, s.Container.PullPolicy, inForce.Deployments[r.Deployment].RevisionOf(r.Service)}] = false
+			wanted[in.history.imageKey(r.Deployment, inForce.Deployments[r.Deployment].RevisionOf(r.Service), s)] = false
 		}
 	}
 	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
@@ -80,7 +80,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 	for _, service := range in.arriving {
 		if a := inForce.Deployments[service.Deployment]; a != nil && a.Desired != nil {
 			if s := a.Desired.Service(service.Name); s != nil && s.SpecHash == service.Rollout.SpecHash {
-				wanted[imageKey{s.Container.Image, s.Container.PullPolicy, a.RevisionOf(service.Name)}] = true
+				wanted[in.history.imageKey(service.Deployment, a.RevisionOf(service.Name), s)] = true
 			}
 		}
 	}

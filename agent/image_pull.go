@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,6 +65,7 @@ type imageKey struct {
 	reference string
 	policy    desired.PullPolicy
 	revision  signing.Hash
+	pinned    pinnedImage // set for an earlier revision; see imageHistory
 }
 
 // imageJob is one attempt to obtain an image. image and err are valid once done is closed.
@@ -150,6 +152,9 @@ func (p *preparer) forgetOldLocked() {
 
 // fetch looks up or pulls an image, according to its pull policy.
 func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error) {
+	if key.pinned != (pinnedImage{}) {
+		return p.fetchPinned(ctx, key)
+	}
 	if key.policy != desired.PullAlways {
 		img, err := p.lookup(ctx, key.reference)
 		if err == nil || !errors.Is(err, engine.ErrNotFound) {
@@ -176,6 +181,38 @@ func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error
 		return engine.Image{}, fmt.Errorf("pull %s: %w", key.reference, err)
 	}
 	return p.lookup(ctx, key.reference)
+}
+
+// fetchPinned looks up or pulls the image that an earlier revision ran. It falls back to the tag
+// only if that image is gone and did not come from a registry.
+func (p *preparer) fetchPinned(ctx context.Context, key imageKey) (engine.Image, error) {
+	pinned := key.pinned
+	if pinned.id != "" {
+		if img, err := p.lookup(ctx, pinned.id); !errors.Is(err, engine.ErrNotFound) {
+			img.Digest = cmp.Or(pinned.digest, img.Digest) // an image may lose its digest along with its tag
+			return img, err
+		}
+	}
+	if pinned.digest == "" || key.policy == desired.PullNever {
+		return p.fetch(ctx, imageKey{reference: key.reference, policy: key.policy})
+	}
+	img, err := p.fetch(ctx, imageKey{reference: pinned.digest, policy: desired.PullMissing})
+	if _, gone := errors.AsType[*unknownImageError](err); gone {
+		err = fmt.Errorf("cannot get the image of %s that this revision ran; push that image again, or commit an image that works: %w", key.reference, err)
+	}
+	return img, err
+}
+
+// containerImage returns the name with which to create a container from the image of a key. That is
+// the spec's own reference, unless the key is pinned and the tag points to another image.
+func (p *preparer) containerImage(ctx context.Context, key imageKey, img engine.Image) string {
+	if key.pinned == (pinnedImage{}) {
+		return key.reference
+	}
+	if tagged, err := p.lookup(ctx, key.reference); err == nil && tagged.ID == img.ID {
+		return key.reference
+	}
+	return img.ID
 }
 
 func (p *preparer) lookup(ctx context.Context, reference string) (engine.Image, error) {

@@ -92,6 +92,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	if in.clean() {
 		l.clean.Store(in.index)
 	}
+	l.exec.history.observe(in)
 	l.updatePrefetches(ctx, in)
 	p := diff(in)
 	assigned := make(map[string]bool, len(in.assigned))
@@ -133,6 +134,7 @@ func (l *loop) gatherInput(now time.Time) *input {
 		measureAt:     l.disk.sizes.due,
 		unnamed:       l.disk.unnamed,
 		lastConverged: l.lastConverged,
+		history:       l.exec.history,
 		memory:        l.memory,
 	}
 	snapshot := l.State.Read()

@@ -21,6 +21,7 @@ type input struct {
 	view          *cluster.View
 	deployments   []cluster.DeploymentStatus
 	lastConverged convergedClaims
+	history       *imageHistory     // only for prefetching
 	assigned      []cluster.Replica // this node's assignments
 	arriving      []cluster.Service // services with a replica that is moving here
 	// peers holds the cluster-wide assignments of each deployment that has a new assignment on this

@@ -253,9 +253,16 @@ func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCo
 		})
 	}
 	had := cluster.VolumesOf(base.Desired, old)
-	return old.Container.Image != spec.Container.Image || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
+	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
 		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.Engine == u.Engine })
 	})
+}
+
+// mayChangeImage reports whether the update from one spec to another may start a different image.
+// An update that always pulls its tag may do so without naming another image.
+func mayChangeImage(from, to *desired.Service) bool {
+	pulls := to.Container.PullPolicy == desired.PullAlways && !strings.Contains(to.Container.Image, "@")
+	return from.Container.Image != to.Container.Image || pulls && from.SpecHash != to.SpecHash
 }
 
 // writtenVolumes lists the named volumes that a service mounts for writing.

@@ -127,19 +127,48 @@ func repository(reference string) string {
 
 // Pull implements engine.Engine.
 func (e *Engine) Pull(ctx context.Context, reference string, account *engine.Account) error {
-	var options client.ImagePullOptions
-	if account != nil {
-		encoded, err := json.Marshal(registry.AuthConfig{Username: account.Username, Password: account.Password})
-		if err != nil {
-			return fmt.Errorf("encode the account of %s", account.Username)
-		}
-		options.RegistryAuth = base64.URLEncoding.EncodeToString(encoded)
+	auth, err := encodeAccount(account)
+	if err != nil {
+		return err
 	}
-	res, err := e.api.ImagePull(ctx, reference, options)
+	res, err := e.api.ImagePull(ctx, reference, client.ImagePullOptions{RegistryAuth: auth})
 	if err != nil {
 		return translate(err)
 	}
 	return translate(res.Wait(ctx))
+}
+
+// RemoteDigest implements engine.Digests.
+func (e *Engine) RemoteDigest(ctx context.Context, reference string, account *engine.Account) (string, error) {
+	auth, err := encodeAccount(account)
+	if err != nil {
+		return "", err
+	}
+	res, err := e.api.DistributionInspect(ctx, reference, client.DistributionInspectOptions{EncodedRegistryAuth: auth})
+	if err != nil {
+		return "", translate(err)
+	}
+	if err := res.Descriptor.Digest.Validate(); err != nil {
+		return "", fmt.Errorf("look up %s: %w", reference, err)
+	}
+	return repository(reference) + "@" + res.Descriptor.Digest.String(), nil
+}
+
+// encodeAccount returns the value of the engine's registry authentication header, or "" for a nil
+// account.
+func encodeAccount(account *engine.Account) (string, error) {
+	if account == nil {
+		return "", nil
+	}
+	auth := registry.AuthConfig{Username: account.Username, Password: account.Password}
+	if account.Username == engine.TokenUsername {
+		auth = registry.AuthConfig{IdentityToken: account.Password}
+	}
+	encoded, err := json.Marshal(auth)
+	if err != nil {
+		return "", fmt.Errorf("encode the account of %s", account.Username)
+	}
+	return base64.URLEncoding.EncodeToString(encoded), nil
 }
 
 // Start implements engine.Engine.

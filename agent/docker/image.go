@@ -22,7 +22,10 @@ const (
 	containerdRoot    = "/var/lib/containerd"
 )
 
-var _ engine.Images = (*Engine)(nil)
+var (
+	_ engine.Images  = (*Engine)(nil)
+	_ engine.Digests = (*Engine)(nil)
+)
 
 // Images implements engine.Images.
 func (e *Engine) Images(ctx context.Context) ([]engine.StoredImage, error) {

@@ -17,6 +17,16 @@ type Images interface {
 	Disk(ctx context.Context) (Disk, error)
 }
 
+// TokenUsername is the Account.Username with which Docker marks the password as an identity token.
+const TokenUsername = "<token>"
+
+// Digests looks up images in their registries.
+type Digests interface {
+	// RemoteDigest returns the image that a tag points to, as "repository@sha256:…", without pulling
+	// it. If the account is nil, the lookup is anonymous.
+	RemoteDigest(ctx context.Context, reference string, account *Account) (string, error)
+}
+
 // StoredImage is an image in the engine's local store.
 type StoredImage struct {
 	ID   string

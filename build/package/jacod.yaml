@@ -1,6 +1,6 @@
 # Settings for this machine. Cluster-wide settings are in cluster.yaml in the fleet repository.
-# The commented values are the defaults, except for the examples in name, advertise_address
-# and webhook. Both services read this file, so after a change run:
+# The commented values are the defaults, except for the examples in name, advertise_address,
+# webhook and credential_helpers. Both services read this file, so after a change run:
 # systemctl restart jacod-edge jacod
 
 # name: node-1                    # default: the host name up to the first dot
@@ -15,6 +15,9 @@
 # webhook:
 #   listen: ":9000"               # extra listener for an external git host
 #   secret_file: /etc/jaco/webhook.secret
+
+# credential_helpers:             # registry host: NAME of the program docker-credential-NAME
+#   123456789012.dkr.ecr.eu-west-1.amazonaws.com: ecr-login
 
 # wireguard:
 #   mode: auto                    # auto | kernel | userspace

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
@@ -52,7 +51,7 @@ func NewRegistry() (Registry, error) {
 		ResponseHeaderTimeout: defaultTimeout,
 		ForceAttemptHTTP2:     true,
 	}
-	puller, err := remote.NewPuller(remote.WithTransport(boundedTransport{direct}), remote.WithAuthFromKeychain(authn.DefaultKeychain), remote.WithUserAgent("jaco"))
+	puller, err := remote.NewPuller(remote.WithTransport(boundedTransport{direct}), remote.WithAuthFromKeychain(dockerKeychain{}), remote.WithUserAgent("jaco"))
 	if err != nil {
 		return nil, fmt.Errorf("create registry client: %w", err)
 	}
@@ -108,7 +107,7 @@ func (r *remoteRegistry) Digest(ctx context.Context, image, tag string) (string,
 // explain converts a registry error to a message with advice.
 func (r *remoteRegistry) explain(ctx context.Context, repository name.Repository, err error) error {
 	host := repository.RegistryStr()
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library does not always wrap the context's error
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, errHelperTimeout) { // the library does not always wrap the context's error
 		return fmt.Errorf("%s does not answer within %s", host, r.timeout)
 	}
 	answer, ok := errors.AsType[*transport.Error](err)

@@ -55,6 +55,9 @@ type Config struct {
 	Raft        Raft              `yaml:"raft"`
 
 	IngressLimits IngressLimits `yaml:"ingress_limits"`
+	// CredentialHelpers maps registry hosts to the names of Docker credential helpers. The name
+	// ecr-login selects the program docker-credential-ecr-login. Default none.
+	CredentialHelpers map[string]string `yaml:"credential_helpers"`
 
 	// Version is the version of the running binary. It is not read from the file.
 	Version string `yaml:"-"`
@@ -282,6 +285,9 @@ func (c Config) Validate() error {
 		if !filepath.IsAbs(path) {
 			return fmt.Errorf("secret_files.%s: %q is not an absolute path", name, path)
 		}
+	}
+	if err := validateCredentialHelpers(c.CredentialHelpers); err != nil {
+		return err
 	}
 	if err := c.SavedLogs.validate(); err != nil {
 		return err

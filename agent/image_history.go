@@ -1,0 +1,226 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// A tag may point to a new image by the time a revision is rolled back. Each node therefore records
+// the image of every spec, and starts the replicas of an earlier revision from that image. A record
+// comes from the node's own containers or from the registry. It never comes from the raft log,
+// because the leader could then choose the image (G1).
+
+// SpecImage is the image that a service's tag pointed to while one of the service's specs was
+// current.
+type SpecImage struct {
+	Deployment string `json:"deployment"`
+	Service    string `json:"service"`
+	SpecHash   string `json:"spec_hash"`
+	Reference  string `json:"reference"`        // the image as the spec names it
+	ID         string `json:"id,omitempty"`     // "" if this node did not have the image
+	Digest     string `json:"digest,omitempty"` // "repository@sha256:…", or "" if it is not known
+	// StartedAt is the start time of the container that ran the image successfully. It is zero if
+	// no such container has run on this node.
+	StartedAt time.Time `json:"started_at,omitzero"`
+	// WritesVolume is true if that container had a writable volume.
+	WritesVolume bool `json:"writes_volume,omitempty"`
+}
+
+// SpecImages persists the images of specs across restarts.
+type SpecImages interface {
+	Load() ([]SpecImage, error)
+	Save([]SpecImage) error
+}
+
+// specKey identifies one spec of a service.
+type specKey struct{ deployment, service, hash string }
+
+func (i *SpecImage) key() specKey { return specKey{i.Deployment, i.Service, i.SpecHash} }
+
+// pinnedImage is the image to run in place of a tag. The zero value selects the tag.
+type pinnedImage struct{ id, digest string }
+
+// imageHistory records the image of each spec that names its image by tag. A nil *imageHistory
+// records nothing.
+type imageHistory struct {
+	*Agent
+	prep    *preparer
+	unsaved chan struct{} // signalled when the records change
+	stale   chan struct{} // signalled when the revisions or their outcomes change
+
+	// The last view and statuses that observe received. Only the loop uses them.
+	lastView     *cluster.View
+	lastStatuses []cluster.DeploymentStatus
+	// lookedUp holds the last attempt to resolve each spec's tag. Only resolveAll uses it.
+	lookedUp map[specKey]lookupAttempt
+
+	mu      sync.Mutex // guards the field below
+	records map[specKey]SpecImage
+}
+
+// newImageHistory returns nil if Deps.Digests or Deps.SpecImages is nil.
+func newImageHistory(a *Agent, prep *preparer) *imageHistory {
+	if a.Digests == nil || a.SpecImages == nil {
+		return nil
+	}
+	h := &imageHistory{Agent: a, prep: prep, unsaved: make(chan struct{}, 1), stale: make(chan struct{}, 1), records: map[specKey]SpecImage{}}
+	list, err := a.SpecImages.Load()
+	if err != nil {
+		a.Log.Error("cannot load the images of earlier revisions; a rollback may run a newer image under the same tag", "error", err)
+	}
+	for _, image := range list {
+		h.records[image.key()] = image
+	}
+	return h
+}
+
+// imageKey returns the key of the image for a spec in one revision of a deployment. The newest
+// revision follows its pull policy, and earlier revisions use their recorded image.
+func (h *imageHistory) imageKey(deployment string, revision signing.Hash, s *desired.Service) imageKey {
+	key := imageKey{reference: s.Container.Image, policy: s.Container.PullPolicy, revision: revision}
+	if h == nil {
+		return key
+	}
+	if view := h.Views.View(); view != nil && view.Deployments[deployment] != nil && view.Deployments[deployment].Revision != revision {
+		key.pinned = h.pinned(deployment, s)
+	}
+	return key
+}
+
+// pinned returns the recorded image of a spec, or the zero value.
+func (h *imageHistory) pinned(deployment string, s *desired.Service) pinnedImage {
+	if h == nil {
+		return pinnedImage{}
+	}
+	image, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
+	return pinnedImage{image.ID, image.Digest}
+}
+
+func (h *imageHistory) record(key specKey) (SpecImage, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	image, found := h.records[key]
+	return image, found
+}
+
+// observe records the images of the containers that run successfully. The loop calls it in every
+// pass.
+func (h *imageHistory) observe(in *input) {
+	if h == nil || in.view == nil {
+		return
+	}
+	sameOutcome := func(a, b cluster.DeploymentStatus) bool {
+		return a.Converged == b.Converged && a.TakenBack == b.TakenBack
+	}
+	if in.view != h.lastView || !slices.EqualFunc(in.deployments, h.lastStatuses, sameOutcome) {
+		h.lastView, h.lastStatuses = in.view, in.deployments
+		wait.Wake(h.stale)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id := range in.containers {
+		c := in.containers[id]
+		key := specKey{c.Labels[engine.LabelDeployment], c.Labels[engine.LabelService], c.Labels[engine.LabelSpec]}
+		old := h.records[key]
+		if c.ImageID == "" || !c.StartedAt.After(old.StartedAt) || c.ImageID == old.ID && !old.StartedAt.IsZero() {
+			continue
+		}
+		if s, _ := in.view.Spec(key.deployment, key.service, key.hash); s != nil && !hasDigest(s.Container.Image) && in.runsSuccessfully(&c, s) {
+			h.recordContainerLocked(key, s, &c)
+		}
+	}
+}
+
+// runsSuccessfully reports whether a container is healthy, has stayed up without a healthcheck, or
+// has completed its job.
+func (in *input) runsSuccessfully(c *engine.Container, s *desired.Service) bool {
+	switch {
+	case s.Job:
+		return c.Status == engine.StatusExited && c.ExitCode == 0
+	case c.Status != engine.StatusRunning:
+		return false
+	case c.Health == engine.HealthNone:
+		return in.now.Sub(c.StartedAt) >= s.Update.Monitor
+	}
+	return c.Health == engine.HealthHealthy || in.memory[c.Labels[engine.LabelReplica]].passed == c.ID
+}
+
+// recordContainerLocked records the image of a spec's container. If a service writes to a volume,
+// its other specs with the same tag get that image too, because an older image may be unable to
+// read the data.
+func (h *imageHistory) recordContainerLocked(key specKey, s *desired.Service, c *engine.Container) {
+	writes := !s.Job && slices.ContainsFunc(c.Mounts, func(m engine.Mount) bool { return m.Writable && m.Volume != "" })
+	image := SpecImage{
+		Deployment: key.deployment, Service: key.service, SpecHash: key.hash, Reference: s.Container.Image,
+		ID: c.ImageID, StartedAt: c.StartedAt, WritesVolume: writes,
+	}
+	h.records[key] = image
+	for other, old := range h.records {
+		if writes && other.deployment == key.deployment && other.service == key.service && old.Reference == image.Reference && old.StartedAt.Before(image.StartedAt) {
+			image.SpecHash = other.hash
+			h.records[other] = image
+		}
+	}
+	wait.Wake(h.unsaved)
+}
+
+// persist saves the records after each change, until ctx ends.
+func (h *imageHistory) persist(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-h.unsaved:
+		}
+		h.addDigests(ctx)
+		if err := h.SpecImages.Save(h.sorted()); err != nil {
+			h.Log.Warn("cannot save the images of earlier revisions", "error", err)
+		}
+	}
+}
+
+// addDigests looks up the registry digests of the images that were recorded from containers, so
+// that an image can be pulled again after it was removed.
+func (h *imageHistory) addDigests(ctx context.Context) {
+	for _, image := range h.sorted() {
+		if image.ID == "" || image.Digest != "" {
+			continue
+		}
+		local, err := h.prep.lookup(ctx, image.Reference) // the tag selects the right repository if the image is in several
+		if err != nil || local.ID != image.ID {
+			local, err = h.prep.lookup(ctx, image.ID)
+		}
+		if err != nil || !hasDigest(local.Digest) {
+			continue
+		}
+		h.mu.Lock()
+		if now, found := h.records[image.key()]; found && now.ID == image.ID {
+			now.Digest = local.Digest
+			h.records[image.key()] = now
+		}
+		h.mu.Unlock()
+	}
+}
+
+// sorted returns the records in a stable order.
+func (h *imageHistory) sorted() []SpecImage {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.SortedFunc(maps.Values(h.records), func(a, b SpecImage) int {
+		return cmp.Or(cmp.Compare(a.Deployment, b.Deployment), cmp.Compare(a.Service, b.Service), cmp.Compare(a.SpecHash, b.SpecHash))
+	})
+}
+
+// hasDigest reports whether an image reference includes a digest.
+func hasDigest(reference string) bool { return strings.Contains(reference, "@") }
