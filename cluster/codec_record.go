@@ -138,11 +138,17 @@ func (w *encoder) restarts(v Restarts) *jacov1.Restarts {
 	if v == (Restarts{}) {
 		return nil
 	}
-	return &jacov1.Restarts{Count: int64(v.Count), Since: w.time(v.Since), Reason: w.text(v.Reason), ExitCode: int64(v.ExitCode)}
+	return &jacov1.Restarts{
+		Count: int64(v.Count), Since: w.time(v.Since), Reason: w.text(v.Reason), ExitCode: int64(v.ExitCode), OomKills: int64(v.OOMKills),
+		Crashes: int64(v.Streak.Crashes), FirstCrash: w.time(v.Streak.First), LastCrash: w.time(v.Streak.Last),
+	}
 }
 
 func (r *decoder) restarts(m *jacov1.Restarts) Restarts {
-	return Restarts{Count: int(m.GetCount()), Since: r.time(m.GetSince()), Reason: m.GetReason(), ExitCode: int(m.GetExitCode())}
+	return Restarts{
+		Count: int(m.GetCount()), Since: r.time(m.GetSince()), Reason: m.GetReason(), ExitCode: int(m.GetExitCode()), OOMKills: int(m.GetOomKills()),
+		Streak: CrashStreak{Crashes: int(m.GetCrashes()), First: r.time(m.GetFirstCrash()), Last: r.time(m.GetLastCrash())},
+	}
 }
 
 func (w *encoder) service(v Service) *jacov1.Service {

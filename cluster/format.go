@@ -167,6 +167,8 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ApplyPlan) format() uint32 {
 	switch {
+	case c.hasCrashCounts():
+		return FormatServing
 	case c.hasTypedReasons():
 		return FormatTypedReasons
 	case c.hasRollbackData(), slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }):

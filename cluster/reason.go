@@ -23,6 +23,7 @@ const (
 	ServiceVolumeStuck       ServiceReason = "volume-stuck"       // something blocks the move of a volume
 	ServiceRunFailed         ServiceReason = "run-failed"         // the job's last run failed
 	ServiceRunSkipped        ServiceReason = "run-skipped"        // a run was due while the previous run was in progress
+	ServiceCrashLoop         ServiceReason = "crash-loop"         // the replicas of a slot keep crashing; from FormatServing on
 	ServiceOther             ServiceReason = "other"              // any reason that code does not act on
 )
 
@@ -36,6 +37,12 @@ const (
 	// ReplicaClockSkew means that the node rejected the replica while it was refusing the newest
 	// claim because of the claim's timestamp. See View.Untimely.
 	ReplicaClockSkew ReplicaReason = "clock-skew"
+	// ReplicaOutOfMemory means that the kernel killed the container because it ran out of memory. It
+	// is written from FormatServing on.
+	ReplicaOutOfMemory ReplicaReason = "out-of-memory"
+	// ReplicaShutdown means that a shutdown of Docker or the machine stopped the container. It is
+	// written from FormatServing on.
+	ReplicaShutdown ReplicaReason = "shutdown"
 	// ReplicaOther is any reason that code does not act on.
 	ReplicaOther ReplicaReason = "other"
 )
@@ -83,7 +90,8 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 	switch {
 	case format < FormatTypedReasons:
 		p.Reason, p.ReasonCode = legacyReplicaReason(p.ReasonCode, p.Reason), ""
-	case p.Reason != "" && p.ReasonCode == "":
+	case p.Reason != "" && p.ReasonCode == "",
+		format < FormatServing && (p.ReasonCode == ReplicaOutOfMemory || p.ReasonCode == ReplicaShutdown):
 		p.ReasonCode = ReplicaOther
 	}
 	return p

@@ -54,6 +54,7 @@ func validReplicaID(id string) bool {
 }
 
 // createReplica records a new assignment. The fields that the node reports start empty.
+// TestPlanKeepsEveryField fails if any other field is not copied.
 func (t *tx) createReplica(r Replica) error {
 	switch {
 	case !validReplicaID(r.ID):
@@ -84,10 +85,14 @@ func (t *tx) createReplica(r Replica) error {
 	if err := t.beginRun(&r); err != nil {
 		return err
 	}
+	if t.needFormat(FormatServing) != nil {
+		// Earlier versions drop this field, and every version must compute the same state.
+		r.Restarts = Restarts{}
+	}
 	t.changed = true
 	return replicas().put(t.Txn, Replica{
 		ID: r.ID, Deployment: r.Deployment, Service: r.Service, Slot: r.Slot, Serial: r.Serial,
-		Node: r.Node, Revision: r.Revision, SpecHash: r.SpecHash, Attempt: r.Attempt,
+		Node: r.Node, Revision: r.Revision, SpecHash: r.SpecHash, Attempt: r.Attempt, Restarts: r.Restarts,
 		Phase: Assigned, CreatedAt: t.now, CreateIndex: t.index, ModifyIndex: t.index, Due: r.Due, Request: r.Request,
 	})
 }

@@ -1,15 +1,63 @@
 package cluster
 
-import "time"
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// crashLoopCrashes is the number of consecutive crashes that make a crash loop.
+	crashLoopCrashes = 3
+	// A crash loop ends when a replica has stayed up for recoveryIntervals times the mean interval
+	// between the crashes, but at least for minRecoveryDelay and at most for maxRecoveryDelay.
+	recoveryIntervals = 4
+	minRecoveryDelay  = time.Minute
+	maxRecoveryDelay  = 10 * time.Minute
+)
 
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited on
-// their own or were lost with their node. It is stored from FormatJobs on.
+// their own or were lost with their node. It is stored from FormatServing on.
 type Restarts struct {
 	Count int
 	Since time.Time // when the first of those replicas ended
 	// Reason and ExitCode describe how the last of those replicas ended.
 	Reason   string
 	ExitCode int
+	OOMKills int // how many of those replicas ran out of memory
+	Streak   CrashStreak
+}
+
+// CrashStreak describes the crashes in a slot since a replica last stayed up for RecoveryDelay.
+type CrashStreak struct {
+	Crashes     int
+	First, Last time.Time // when the first and the last crash were recorded
+}
+
+// IsLoop reports whether the streak is long enough to be a crash loop.
+func (s CrashStreak) IsLoop() bool { return s.Crashes >= crashLoopCrashes }
+
+// Interval returns the mean time between the crashes, or 0 before the second crash.
+func (s CrashStreak) Interval() time.Duration {
+	if s.Crashes < 2 {
+		return 0
+	}
+	return max(s.Last.Sub(s.First), 0) / time.Duration(s.Crashes-1)
+}
+
+// RecoveryDelay returns how long a replica must stay up to end the streak. The longest delay applies
+// until the streak is a loop, so that slow loops are detected too.
+func (s CrashStreak) RecoveryDelay() time.Duration {
+	if !s.IsLoop() {
+		return maxRecoveryDelay
+	}
+	return min(max(recoveryIntervals*s.Interval(), minRecoveryDelay), maxRecoveryDelay)
+}
+
+// Crashed reports whether the replica's container ran and then exited on its own, with any exit
+// code. A manual stop or a shutdown of the node is not a crash. The caller must rule out that the
+// replica has Completed.
+func (r *Replica) Crashed() bool {
+	return r.Phase == Failed && !r.Stop && !r.Drift && r.Code() != ReplicaShutdown && (!r.StartedAt.IsZero() || r.ExitCode != 0)
 }
 
 // RestartsAfter returns the restart history for the replacement of a replica that has ended.
@@ -20,5 +68,23 @@ func RestartsAfter(ended *Replica) Restarts {
 	}
 	r.Count++
 	r.Reason, r.ExitCode = ended.Reason, ended.ExitCode
+	if ended.Code() == ReplicaOutOfMemory {
+		r.OOMKills++
+	}
+	if !ended.HealthyAt.IsZero() && ended.FinishedAt.Sub(ended.HealthyAt) >= r.Streak.RecoveryDelay() {
+		r.Streak = CrashStreak{}
+	}
+	if ended.Crashed() {
+		if r.Streak.Crashes == 0 {
+			r.Streak.First = ended.FinishedAt
+		}
+		r.Streak.Crashes++
+		r.Streak.Last = ended.FinishedAt
+	}
 	return r
+}
+
+// hasCrashCounts reports whether the plan sets a field of Restarts that needs FormatServing.
+func (c *ApplyPlan) hasCrashCounts() bool {
+	return slices.ContainsFunc(c.Create, func(r Replica) bool { return r.Restarts.OOMKills != 0 || r.Restarts.Streak != CrashStreak{} })
 }

@@ -222,7 +222,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		Due:        v.due,
 		Request:    v.request,
 	}
-	if v.isRestart && p.in.Format >= cluster.FormatJobs {
+	if v.isRestart && p.in.Format >= cluster.FormatServing {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
 	s.recordRerun(r.Serial)

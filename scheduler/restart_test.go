@@ -146,7 +146,9 @@ func TestRestartHistory(t *testing.T) {
 		m.report(m.get(t, "shop", "web", 1), cluster.Failed, fmt.Sprintf("exit status %d", exit), exit)
 		m.settled(t)
 	}
-	if got, want := m.get(t, "shop", "web", 1).Restarts, (cluster.Restarts{Count: 3, Since: first, Reason: "exit status 2", ExitCode: 2}); got != want {
+	last := first.Add(2 * time.Hour)
+	want := cluster.Restarts{Count: 3, Since: first, Reason: "exit status 2", ExitCode: 2, Streak: cluster.CrashStreak{Crashes: 1, First: last, Last: last}}
+	if got := m.get(t, "shop", "web", 1).Restarts; got != want {
 		t.Errorf("after three exits: %+v, want %+v", got, want)
 	}
 	m.powerOff(m.get(t, "shop", "web", 1).Node)
@@ -164,7 +166,7 @@ func TestRestartHistory(t *testing.T) {
 // TestRestartHistoryWaits checks that the history is not written before the log format supports it.
 func TestRestartHistoryWaits(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatJobs - 1
+	m.volumes.format = cluster.FormatServing - 1
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.now = m.now.Add(time.Hour)

@@ -4875,7 +4875,7 @@ type Replica struct {
 	Due *timestamppb.Timestamp `protobuf:"bytes,26,opt,name=due,proto3" json:"due,omitempty"`
 	// From format 5 on: the id of the RunRequest of a requested run.
 	Request []byte `protobuf:"bytes,27,opt,name=request,proto3" json:"request,omitempty"`
-	// From format 5 on.
+	// In plans from format 5 on, but kept in the state only from format 12 on.
 	Restarts *Restarts `protobuf:"bytes,28,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// From format 11 on: the machine-readable form of reason.
 	ReasonCode    string `protobuf:"bytes,29,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
@@ -5119,11 +5119,17 @@ func (x *Replica) GetReasonCode() string {
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited or
 // were lost with their node.
 type Restarts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Count         int64                  `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	ExitCode      int64                  `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Count    int64                  `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Since    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	Reason   string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	ExitCode int64                  `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// From format 12 on: how many of the replicas ran out of memory.
+	OomKills int64 `protobuf:"varint,5,opt,name=oom_kills,json=oomKills,proto3" json:"oom_kills,omitempty"`
+	// From format 12 on: the crashes since a replica last stayed up.
+	Crashes       int64                  `protobuf:"varint,6,opt,name=crashes,proto3" json:"crashes,omitempty"`
+	FirstCrash    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=first_crash,json=firstCrash,proto3" json:"first_crash,omitempty"`
+	LastCrash     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_crash,json=lastCrash,proto3" json:"last_crash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5184,6 +5190,34 @@ func (x *Restarts) GetExitCode() int64 {
 		return x.ExitCode
 	}
 	return 0
+}
+
+func (x *Restarts) GetOomKills() int64 {
+	if x != nil {
+		return x.OomKills
+	}
+	return 0
+}
+
+func (x *Restarts) GetCrashes() int64 {
+	if x != nil {
+		return x.Crashes
+	}
+	return 0
+}
+
+func (x *Restarts) GetFirstCrash() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstCrash
+	}
+	return nil
+}
+
+func (x *Restarts) GetLastCrash() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastCrash
+	}
+	return nil
 }
 
 // RunRequest is a signed tag that requests a job run or a backup.
@@ -8044,12 +8078,18 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\arequest\x18\x1b \x01(\fR\arequest\x12-\n" +
 	"\brestarts\x18\x1c \x01(\v2\x11.jaco.v1.RestartsR\brestarts\x12\x1f\n" +
 	"\vreason_code\x18\x1d \x01(\tR\n" +
-	"reasonCode\"\x87\x01\n" +
+	"reasonCode\"\xb6\x02\n" +
 	"\bRestarts\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1b\n" +
-	"\texit_code\x18\x04 \x01(\x03R\bexitCode\"\x9a\x03\n" +
+	"\texit_code\x18\x04 \x01(\x03R\bexitCode\x12\x1b\n" +
+	"\toom_kills\x18\x05 \x01(\x03R\boomKills\x12\x18\n" +
+	"\acrashes\x18\x06 \x01(\x03R\acrashes\x12;\n" +
+	"\vfirst_crash\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"firstCrash\x129\n" +
+	"\n" +
+	"last_crash\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tlastCrash\"\x9a\x03\n" +
 	"\n" +
 	"RunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
@@ -8531,48 +8571,50 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	85,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	57,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
 	85,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	85,  // 102: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	85,  // 103: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	60,  // 104: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	85,  // 105: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	85,  // 106: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	62,  // 107: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	85,  // 108: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	85,  // 109: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	85,  // 110: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	85,  // 111: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	85,  // 112: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	64,  // 113: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	63,  // 114: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	85,  // 115: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	85,  // 116: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	85,  // 117: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	67,  // 118: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	85,  // 119: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	66,  // 120: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	85,  // 121: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	85,  // 122: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	68,  // 123: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	85,  // 124: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	71,  // 125: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 126: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 127: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	85,  // 128: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	75,  // 129: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	76,  // 130: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	85,  // 131: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	79,  // 132: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	85,  // 133: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	85,  // 134: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	85,  // 135: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	85,  // 136: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	85,  // 137: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	85,  // 138: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	139, // [139:139] is the sub-list for method output_type
-	139, // [139:139] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	85,  // 102: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	85,  // 103: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	85,  // 104: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	85,  // 105: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	60,  // 106: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	85,  // 107: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	85,  // 108: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	62,  // 109: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	85,  // 110: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	85,  // 111: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	85,  // 112: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	85,  // 113: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	85,  // 114: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	64,  // 115: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	63,  // 116: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	85,  // 117: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	85,  // 118: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	85,  // 119: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	67,  // 120: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	85,  // 121: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	66,  // 122: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	85,  // 123: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	85,  // 124: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	68,  // 125: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	85,  // 126: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	71,  // 127: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 128: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 129: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	85,  // 130: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	75,  // 131: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	76,  // 132: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	85,  // 133: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	79,  // 134: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	85,  // 135: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	85,  // 136: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	85,  // 137: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	85,  // 138: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	85,  // 139: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	85,  // 140: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	141, // [141:141] is the sub-list for method output_type
+	141, // [141:141] is the sub-list for method input_type
+	141, // [141:141] is the sub-list for extension type_name
+	141, // [141:141] is the sub-list for extension extendee
+	0,   // [0:141] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
