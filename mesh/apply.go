@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -199,6 +200,7 @@ func (f *hostSync) apply(ctx context.Context, plan Plan) error {
 		return errors.Join(append(errs, err)...)
 	}
 	f.present = rules.Bridges
+	f.deps.Vacant.Set(vacantBridges(plan.Firewall))
 	bridges := plan.Bridge
 	if bridges.MTU = cmp.Or(bridges.MTU, f.currentMTU()); bridges.MTU == 0 {
 		return errors.Join(errs...) // the MTU is unknown because WireGuard failed
@@ -232,6 +234,15 @@ func retired(present []firewall.Bridge, plan *Plan) []firewall.Bridge {
 		}
 		b.Members = []netip.Prefix{b.Subnet}
 		out = append(out, b)
+	}
+	return out
+}
+
+// vacantBridges converts the bridges in config for the package vacant.
+func vacantBridges(config firewall.Config) []vacant.Bridge {
+	out := make([]vacant.Bridge, len(config.Bridges))
+	for i, b := range config.Bridges {
+		out[i] = vacant.Bridge{Name: b.Name, Subnet: b.Subnet, Gateway: b.Gateway}
 	}
 	return out
 }

@@ -66,9 +66,13 @@ func (m *Mesh) probeDownNodes(ctx context.Context) {
 	}
 }
 
-// local returns the local settings together with the latest probe results.
+// local returns the local settings together with the values that change while the mesh runs.
 func (m *Mesh) local() Local {
 	local := m.config.Local
 	local.Silent = m.downNodes.Load().silent
+	local.Released = m.journal.releasedSubnets()
+	if ports := m.routePorts.Load(); ports != nil {
+		local.RoutePorts = *ports
+	}
 	return local
 }

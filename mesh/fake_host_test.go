@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -51,6 +52,9 @@ type fakeHost struct {
 	block                         chan struct{}         // if not nil, Bridges.Set blocks until it is closed
 	memories                      []Memory
 	hold                          map[uint64]chan struct{} // blocks the nth call to Firewall.Set
+
+	rules  firewall.Config // as last passed to Firewall.Set
+	vacant []vacant.Bridge // as last passed to Vacant.Set
 }
 
 func newFakeHost() *fakeHost {
@@ -135,11 +139,18 @@ func (f fakeWireGuard) Watch(ctx context.Context, changed func()) error {
 	return f.watch(ctx, "wireguard", changed)
 }
 
+type fakeVacant struct{ *fakeHost }
+
+func (f fakeVacant) Set(bridges []vacant.Bridge) { f.set(func(h *fakeHost) { h.vacant = bridges }) }
+
+func (fakeVacant) Run(context.Context) {}
+
 type fakeFirewall struct{ *fakeHost }
 
 func (f fakeFirewall) Set(_ context.Context, c firewall.Config) (firewall.Result, error) {
 	f.mu.Lock()
 	f.generation++
+	f.rules = c
 	if hold := f.hold[f.generation]; hold != nil {
 		f.mu.Unlock()
 		<-hold
@@ -283,7 +294,7 @@ func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 		host := newFakeHost()
 		tr := &trial{fakeHost: host, t: t}
 		tr.mesh = New(Deps{
-			WireGuard: fakeWireGuard{host}, Firewall: fakeFirewall{host}, Bridges: fakeBridges{host}, DNS: fakeDNS{host}, Prober: fakeProber{host}, Containers: fakeContainers{host},
+			WireGuard: fakeWireGuard{host}, Firewall: fakeFirewall{host}, Bridges: fakeBridges{host}, DNS: fakeDNS{host}, Vacant: fakeVacant{host}, Prober: fakeProber{host}, Containers: fakeContainers{host},
 			Keep: func(m Memory) error {
 				host.set(func(h *fakeHost) { h.memories = append(h.memories, m) })
 				return nil

@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,8 @@ type Memory struct {
 	Events []edgestate.Event `json:"events,omitempty"`
 	// Generation counts the changes to the firewall table.
 	Generation uint64 `json:"generation"`
+	// Released lists the subnets that this node's networks no longer have, oldest first.
+	Released []netip.Prefix `json:"released,omitempty"`
 }
 
 const (
@@ -52,10 +55,11 @@ type journal struct {
 	notify func()
 	wakeup chan struct{}
 
-	mu                 sync.Mutex // guards the fields below
-	memory             Memory     // as last stored; only journal.run changes it
-	acked              uint64     // highest event number that jacod has acknowledged
-	firewallGeneration uint64     // current generation of the firewall
+	mu                 sync.Mutex     // guards the fields below
+	memory             Memory         // as last stored; only journal.run changes it
+	acked              uint64         // highest event number that jacod has acknowledged
+	firewallGeneration uint64         // current generation of the firewall
+	released           []netip.Prefix // current value of Memory.Released
 	// unrepaired holds drift that was detected but not yet repaired successfully.
 	unrepaired map[cluster.EventType][]string
 	queue      []repair
@@ -74,7 +78,8 @@ func newJournal(deps Deps, memory Memory, notify func()) *journal {
 	}
 	return &journal{
 		deps: deps, notify: notify, wakeup: make(chan struct{}, 1),
-		memory: memory, firewallGeneration: memory.Generation, unrepaired: map[cluster.EventType][]string{},
+		memory: memory, firewallGeneration: memory.Generation, released: memory.Released,
+		unrepaired: map[cluster.EventType][]string{},
 	}
 }
 
@@ -175,11 +180,11 @@ func (j *journal) run(ctx context.Context) {
 // limit still holds back some events.
 func (j *journal) write(pacer *pacer, last bool) (held bool) {
 	j.mu.Lock()
-	stored, acked, level, queue := j.memory, j.acked, j.firewallGeneration, j.queue
+	stored, acked, level, released, queue := j.memory, j.acked, j.firewallGeneration, j.released, j.queue
 	j.queue = nil
 	j.mu.Unlock()
 
-	memory := Memory{Next: stored.Next, Generation: level}
+	memory := Memory{Next: stored.Next, Generation: level, Released: released}
 	if acked < memory.Next {
 		memory.Events = eventsAfter(stored.Events, acked)
 	} else {
@@ -196,7 +201,8 @@ func (j *journal) write(pacer *pacer, last bool) (held bool) {
 		memory.Next++
 	}
 	memory.Events = truncateEvents(memory.Events)
-	if memory.Next == stored.Next && memory.Generation == stored.Generation && len(memory.Events) == len(stored.Events) {
+	if memory.Next == stored.Next && memory.Generation == stored.Generation && len(memory.Events) == len(stored.Events) &&
+		slices.Equal(released, stored.Released) {
 		return pacer.hasHeld()
 	}
 	// Store the events before publishing them, so that no number is reused after a restart.

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -66,12 +67,20 @@ type DNS interface {
 
 var _ DNS = (*dns.Server)(nil)
 
+// Vacant routes the bridge addresses that no container has, so that the firewall can reject packets
+// to them.
+type Vacant interface {
+	Set(bridges []vacant.Bridge)
+	Run(ctx context.Context)
+}
+
 // Deps holds the dependencies of a Mesh.
 type Deps struct {
 	WireGuard WireGuard
 	Firewall  Firewall
 	Bridges   Bridges
 	DNS       DNS
+	Vacant    Vacant
 	Prober    Prober
 	// Containers is optional. If it is nil, no probes are sent from inside containers.
 	Containers Containers
@@ -129,6 +138,7 @@ type Mesh struct {
 	targets       atomic.Pointer[[]wireguard.Target]
 	newDown       chan struct{} // wakes probeLoop when the set of Down nodes changes
 	downNodes     atomic.Pointer[downNodes]
+	routePorts    atomic.Pointer[firewall.Ports] // nil before the first SetRoutePorts
 	reportChanged wait.Signal
 
 	mu     sync.Mutex // guards status
@@ -156,8 +166,16 @@ func New(deps Deps, config Config) *Mesh {
 // only the last is applied. The caller must not modify state afterwards.
 func (m *Mesh) Update(state *edgestate.State) {
 	m.journal.acknowledge(state.EventsSeen)
+	m.journal.recordReleased(m.state.Load(), state)
 	m.state.Store(state)
 	wait.Wake(m.newDNSState)
+	wait.Wake(m.newState)
+}
+
+// SetRoutePorts sets the ports on which the ingress listens, and returns immediately. Containers may
+// connect to these ports of the node. The caller must not modify ports afterwards.
+func (m *Mesh) SetRoutePorts(ports firewall.Ports) {
+	m.routePorts.Store(&ports)
 	wait.Wake(m.newState)
 }
 
@@ -179,7 +197,7 @@ func (m *Mesh) Changed() <-chan struct{} { return m.reportChanged.Changed() }
 func (m *Mesh) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return m.deps.DNS.Run(ctx) })
-	parts := []func(context.Context){m.journal.run, m.syncDNS, m.syncHost, m.probeLoop}
+	parts := []func(context.Context){m.journal.run, m.syncDNS, m.syncHost, m.probeLoop, m.deps.Vacant.Run}
 	parts = append(parts, m.wireguard.repairLoop(m), m.firewall.repairLoop(m), m.bridges.repairLoop(m))
 	for _, part := range parts {
 		group.Go(func() error {

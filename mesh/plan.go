@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -58,6 +59,10 @@ type Local struct {
 	Upstreams []netip.AddrPort
 	// Silent lists the Down nodes that also did not reply to probes over the mesh.
 	Silent []wireguard.Target
+	// Released lists the subnets that this node's networks no longer have.
+	Released []netip.Prefix
+	// RoutePorts are the ports on which this node's ingress listens.
+	RoutePorts firewall.Ports
 }
 
 // Plan is the desired network configuration of a node.
@@ -107,7 +112,7 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 			Interface: local.Interface, Mode: local.Mode, PrivateKey: local.Key, Port: local.Port,
 			Address: self.Address, MTU: local.MTU, Pool: state.Pool,
 		},
-		Firewall: firewall.Config{Mesh: local.Interface, MeshAddress: self.Address, Pool: state.Pool},
+		Firewall: firewall.Config{Mesh: local.Interface, MeshAddress: self.Address, Pool: state.Pool, Vacant: vacant.Interface},
 		Bridge:   bridge.Config{Cluster: state.Cluster, Mesh: local.Interface, MTU: local.MTU},
 	}
 	for _, n := range byName(state.Nodes) {
@@ -135,6 +140,8 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	plan.Firewall.Published = publishedInside(state)
 	plan.Firewall.HostGateway = localAddresses(state, func(s *edgestate.Service, _ string) bool { return s.HostGateway })
 	plan.Firewall.Down = sortedPrefixes(plan.Firewall.Down)
+	plan.Firewall.Released = validReleased(local.Released, state.Pool)
+	plan.Firewall.RoutePorts = local.RoutePorts
 	return plan, nil
 }
 

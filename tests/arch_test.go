@@ -60,7 +60,7 @@ var heavy = map[string][]string{
 	"github.com/google/nftables":             {"mesh/firewall"},
 	"golang.zx2c4.com/wireguard":             {"mesh/wireguard"},
 	"github.com/miekg/dns":                   {"mesh/dns"},
-	"github.com/vishvananda/netlink":         {"mesh/wireguard", "mesh/bridge", "mesh/firewall", "mesh", "cmd/jacod/edge", "cmd/jacod/host"},
+	"github.com/vishvananda/netlink":         {"mesh/wireguard", "mesh/bridge", "mesh/firewall", "mesh/vacant", "mesh", "cmd/jacod/edge", "cmd/jacod/host"},
 	"github.com/caddyserver/certmagic":       {"ingress", "ingress/storage"},
 	"github.com/caddyserver/caddy":           {"ingress"},
 	"github.com/mholt/caddy-l4":              {"ingress"},

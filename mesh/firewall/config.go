@@ -32,7 +32,19 @@ type Config struct {
 	Published []netip.Addr
 	// HostGateway are the addresses of containers that may reach services on the host.
 	HostGateway []netip.Addr
+	// RoutePorts are the ports of this node's ingress. Containers on non-internal networks may
+	// reach them on the host's addresses outside the pool.
+	RoutePorts Ports
+	// Vacant is the name of the interface to which the node routes the addresses that no container
+	// has. Packets to these addresses that would otherwise be allowed are rejected.
+	Vacant string
+	// Released lists subnets that a network on this node no longer has. Packets from containers to
+	// these subnets are rejected where they would otherwise be dropped.
+	Released []netip.Prefix
 }
+
+// Ports lists port numbers by protocol.
+type Ports struct{ TCP, UDP []uint16 }
 
 // Bridge is one bridge of a network on this node.
 type Bridge struct {
@@ -65,8 +77,10 @@ const maxInterface = 15
 func (c *Config) Validate() error {
 	var errs []error
 	addError := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !isInterface(c.Mesh) {
-		addError("%q is not a valid interface name", c.Mesh)
+	for _, name := range []string{c.Mesh, c.Vacant} {
+		if !isInterface(name) {
+			addError("%q is not a valid interface name", name)
+		}
 	}
 	if !c.Pool.IsValid() || !c.Pool.Addr().Is4() || c.Pool.Bits() == 0 {
 		return errors.Join(append(errs, fmt.Errorf("the pool %s is not an IPv4 prefix", c.Pool))...)
@@ -94,7 +108,12 @@ func (c *Config) Validate() error {
 			addError("the block %s of an unreachable node contains this node's address", block)
 		}
 	}
-	names := map[string]bool{c.Mesh: true, loopback: true}
+	for _, subnet := range c.Released {
+		if !within(subnet, c.Pool) || subnet.Bits() > PieceBits {
+			addError("the released subnet %s is not in the pool %s, or is smaller than a /%d", subnet, c.Pool, PieceBits)
+		}
+	}
+	names := map[string]bool{c.Mesh: true, c.Vacant: true, loopback: true}
 	for i := range c.Bridges {
 		b := &c.Bridges[i]
 		if !isInterface(b.Name) || names[b.Name] {

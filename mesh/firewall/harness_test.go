@@ -162,7 +162,7 @@ func prefixes(list ...string) []netip.Prefix {
 func sample() Config {
 	a := prefixes("10.64.0.16/28", "10.64.0.32/28", "10.64.16.16/28")
 	return Config{
-		Mesh: "jaco0", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10"),
+		Mesh: "jaco0", Vacant: "jaco-vacant", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10"),
 		Peers:   []netip.Addr{addr("10.64.16.1"), addr("10.64.32.1"), addr("10.64.48.1")},
 		Ingress: []netip.Addr{addr("10.64.32.1")},
 		Bridges: []Bridge{

@@ -203,8 +203,13 @@ func kernelSet(s *set, number int) *nftables.Set {
 	k := &nftables.Set{Table: kernelTable(), ID: uint32(number + 1), Name: s.name}
 	types := make([]nftables.SetDatatype, len(s.fields))
 	for i, f := range s.fields {
-		if types[i] = nftables.TypeIFName; f.name == ipv4Address().name {
+		switch f {
+		case ipv4Address():
 			types[i] = nftables.TypeIPAddr
+		case portNumber():
+			types[i] = nftables.TypeInetService
+		default:
+			types[i] = nftables.TypeIFName
 		}
 	}
 	if k.KeyType = types[0]; len(types) > 1 {

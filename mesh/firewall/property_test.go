@@ -16,7 +16,7 @@ func bridgeName(i int) string { return fmt.Sprintf("jb%05d", i) }
 // drawConfig generates a random configuration. Each network draws its members from its own part of
 // the pool.
 func drawConfig(t *rapid.T, label string) Config {
-	c := Config{Mesh: rapid.SampledFrom([]string{"jaco0", "wg1"}).Draw(t, label+" mesh"), MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
+	c := Config{Mesh: rapid.SampledFrom([]string{"jaco0", "wg1"}).Draw(t, label+" mesh"), Vacant: "jaco-vacant", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
 	peers := rapid.SliceOfNDistinct(rapid.IntRange(1, 40), 0, 8, rapid.ID[int]).Draw(t, label+" peers")
 	for _, p := range peers {
 		a := netip.AddrFrom4([4]byte{10, 65, byte(p), 1})

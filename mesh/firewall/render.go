@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"encoding/binary"
 	"net/netip"
 
 	"github.com/google/nftables/expr"
@@ -30,6 +31,11 @@ const (
 	setPublished = "published"
 	// setHostGateway holds the addresses of containers that may reach the host.
 	setHostGateway = "host_gateway"
+	// setRoutesTCP and setRoutesUDP hold the ports on which this node's ingress listens.
+	setRoutesTCP = "routes_tcp"
+	setRoutesUDP = "routes_udp"
+	// setReleased holds each /28 of the subnets that this node's networks no longer have.
+	setReleased = "released"
 )
 
 // Names of the chains.
@@ -42,6 +48,7 @@ const (
 	chainForwardDown      = "forward_down"
 	chainForwardMesh      = "forward_mesh"
 	chainForwardOutside   = "forward_outside"
+	chainForwardVacant    = "forward_vacant"
 	chainInput            = "input"
 	chainInputBridge      = "input_bridge"
 	chainInputMesh        = "input_mesh"
@@ -59,6 +66,7 @@ func Render(c Config) Table {
 	t := Table{sets: renderSets(&c)}
 	t.chains = append(t.chains, renderPrerouting(&c)...)
 	t.chains = append(t.chains, renderForward(&c)...)
+	t.chains = append(t.chains, renderForwardVacant(&c))
 	t.chains = append(t.chains, renderInput(&c)...)
 	t.chains = append(t.chains, renderOutput(&c)...)
 	t.chains = append(t.chains, renderPostrouting(&c)...)
@@ -67,7 +75,7 @@ func Render(c Config) Table {
 }
 
 func renderSets(c *Config) []set {
-	var bridges, internal, gateways, local, own, members, down []element
+	var bridges, internal, gateways, local, own, members, down, released []element
 	for i := range c.Bridges {
 		b := &c.Bridges[i]
 		bridges = append(bridges, element{key: nameKey(b.Name)})
@@ -84,6 +92,9 @@ func renderSets(c *Config) []set {
 	for _, block := range c.Down {
 		down = appendParts(down, "", block, BlockBits)
 	}
+	for _, subnet := range c.Released {
+		released = appendPieces(released, "", subnet)
+	}
 	name, pair, address := []field{ifname()}, []field{ifname(), ipv4Address()}, []field{ipv4Address()}
 	return []set{
 		newSet(setBridges, name, bridges),
@@ -97,7 +108,18 @@ func renderSets(c *Config) []set {
 		newSet(setDown, address, down).withPrefixBits(BlockBits),
 		newSet(setPublished, address, addressElements(c.Published)),
 		newSet(setHostGateway, address, addressElements(c.HostGateway)),
+		newSet(setRoutesTCP, []field{portNumber()}, portElements(c.RoutePorts.TCP)),
+		newSet(setRoutesUDP, []field{portNumber()}, portElements(c.RoutePorts.UDP)),
+		newSet(setReleased, address, released).ofPieces(),
 	}
+}
+
+func portElements(ports []uint16) []element {
+	out := make([]element, len(ports))
+	for i, port := range ports {
+		out[i] = element{key: string(binary.BigEndian.AppendUint16(nil, port))}
+	}
+	return out
 }
 
 func addressElements(addresses []netip.Addr) []element {
@@ -170,12 +192,14 @@ func renderForward(c *Config) []chain {
 		// reply to ingress nodes. Containers on a non-internal network may also reach the outside
 		// and the published ports of other networks. ICMP errors about other containers'
 		// connections are dropped. If a container is on both an internal and a non-internal
-		// network, its published ports work on both networks.
+		// network, its published ports work on both networks. Packets to a released subnet on
+		// another node are rejected, because the sender has probably cached an old address.
 		plainChain(chainForwardBridge,
 			when().interfaceIs(out(), c.Mesh).blockIn(destination(), setDown).continueIn(chainForwardDown),
 			when().interfaceIs(out(), c.Mesh).piecePairIn(in(), destination(), setMembers).accept(),
 			when().piecePairIn(in(), destination(), setMembers).piecePairIn(out(), source(), setMembers).accept(),
 			when().interfaceIs(out(), c.Mesh).addressIn(destination(), setIngress).reply().accept(),
+			when().interfaceIs(out(), c.Mesh).pieceIn(destination(), setReleased).continueIn(chainRefuse),
 			when().interfaceIs(out(), c.Mesh).drop(),
 			when().ipv6().drop(),
 			when().addressIn(source(), setPublished).translated().reply().accept(),
@@ -193,6 +217,7 @@ func renderForward(c *Config) []chain {
 		plainChain(chainForwardDown,
 			when().piecePairIn(in(), destination(), setMembers).continueIn(chainRefuse),
 			when().addressIn(destination(), setIngress).reply().continueIn(chainRefuse),
+			when().pieceIn(destination(), setReleased).continueIn(chainRefuse),
 			when().drop(),
 		),
 		// Traffic from other nodes. Containers may reach their own network, which is checked here
@@ -217,10 +242,23 @@ func renderForward(c *Config) []chain {
 	}
 }
 
+// renderForwardVacant returns the chain that rejects packets to addresses that no container has.
+// A local sender must be on the address's network, and other nodes check their own senders. The
+// remaining packets are dropped by renderForward. The chain runs before iptables, whose FORWARD
+// policy may drop the packets.
+func renderForwardVacant(c *Config) chain {
+	return baseChain(chainForwardVacant, "filter", hook{"forward", unix.NF_INET_FORWARD}, priority{"filter - 10", -10},
+		when().interfaceNot(out(), c.Vacant).accept(),
+		when().piecePairIn(in(), destination(), setMembers).continueIn(chainRefuse),
+		when().interfaceIs(in(), c.Mesh).continueIn(chainRefuse),
+	)
+}
+
 // renderInput returns the chains that protect the host. Containers may query DNS on their gateway
-// and ping it. Containers in Config.HostGateway may also reach the host's services. Other nodes may
-// ping this node. Replies are accepted only for connections that renderOutput allows. Traffic from
-// other interfaces is not filtered.
+// and ping it. Containers on non-internal networks may reach the ingress, and containers in
+// Config.HostGateway may reach all of the host's services. Other nodes may ping this node. Replies
+// are accepted only for connections that renderOutput allows. Traffic from other interfaces is not
+// filtered.
 func renderInput(c *Config) []chain {
 	self := netip.PrefixFrom(c.MeshAddress, 32)
 	return []chain{
@@ -235,6 +273,8 @@ func renderInput(c *Config) []chain {
 			when().piecePairIn(in(), destination(), setMembers).reply().accept(),
 			when().addressNot(destination(), c.Pool).reply().accept(),
 			when().addressIn(source(), setHostGateway).addressNot(destination(), c.Pool).accept(),
+			when().interfaceNotIn(in(), setInternal).addressNot(destination(), c.Pool).portIn("tcp", unix.IPPROTO_TCP, setRoutesTCP).accept(),
+			when().interfaceNotIn(in(), setInternal).addressNot(destination(), c.Pool).portIn("udp", unix.IPPROTO_UDP, setRoutesUDP).accept(),
 			when().drop(),
 		),
 		plainChain(chainInputMesh,
@@ -252,7 +292,8 @@ func renderInput(c *Config) []chain {
 // Packets for the pool must not leave by another interface, because they would be in plaintext.
 //
 // The rejections from renderRefuse also pass through these chains. Their source may be an
-// unreachable ingress node, and their destination a container on any network.
+// unreachable ingress node, a released subnet or a vacant address, and their destination a
+// container on any network.
 //
 // "nft flush ruleset" can turn off connection tracking. If a container opens a connection during
 // that time, conntrack later treats the host's next packet as the start of the connection. New TCP
@@ -262,16 +303,19 @@ func renderOutput(c *Config) []chain {
 		baseChain(chainOutput, "filter", hook{"output", unix.NF_INET_LOCAL_OUT}, priority{"filter", 0},
 			when().interfaceIn(out(), setBridges).continueIn(chainOutputBridge),
 			when().interfaceIs(out(), c.Mesh).continueIn(chainOutputMesh),
+			when().interfaceIs(out(), c.Vacant).continueIn(chainRefuse),
 			when().interfaceNot(out(), loopback).addressIs(destination(), c.Pool).drop(),
 		),
 		plainChain(chainOutputBridge,
 			when().newWithoutSYN().drop(),
 			when().piecePairIn(out(), source(), setMembers).accept(),
 			when().blockIn(source(), setDown).state("related", expr.CtStateBitRELATED).accept(),
+			when().pieceIn(source(), setReleased).state("related", expr.CtStateBitRELATED).accept(),
 			when().addressIs(source(), c.Pool).drop(),
 		),
 		plainChain(chainOutputMesh,
 			when().newWithoutSYN().drop(),
+			when().pieceIn(source(), setOwn).state("related", expr.CtStateBitRELATED).accept(),
 			when().addressNot(source(), netip.PrefixFrom(c.MeshAddress, 32)).drop(),
 			when().icmp().accept(),
 			when().addressIn(source(), setIngress).blockIn(destination(), setDown).continueIn(chainRefuse),
@@ -305,8 +349,8 @@ func renderPostrouting(c *Config) []chain {
 	}
 }
 
-// renderRefuse returns the chain that rejects traffic on behalf of an unreachable node. A TCP reset
-// ends a connection immediately, whether it is connecting, waiting for an acknowledgement or
-// sending keepalives. The kernel silently drops packets that must not be answered, namely resets
-// and ICMP errors.
+// renderRefuse returns the chain that rejects traffic on behalf of an unreachable node or a removed
+// container. A TCP reset ends a connection immediately, whether it is connecting, waiting for an
+// acknowledgement or sending keepalives. The kernel silently drops packets that must not be
+// answered, namely resets and ICMP errors.
 func renderRefuse() chain { return plainChain(chainRefuse, when().reset(), when().reject()) }

@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 // configs returns the configurations of the golden files.
 func configs() map[string]Config {
-	empty := Config{Mesh: "jaco0", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
+	empty := Config{Mesh: "jaco0", Vacant: "jaco-vacant", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10")}
 	ingress := sample()
 	ingress.Ingress = append(ingress.Ingress, ingress.MeshAddress)
 	odd := empty
@@ -189,7 +189,7 @@ func TestValidate(t *testing.T) {
 // others.
 func manyNetworks(n int) Config {
 	c := Config{
-		Mesh: "jaco0", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10"),
+		Mesh: "jaco0", Vacant: "jaco-vacant", MeshAddress: addr("10.64.0.1"), Pool: prefix("10.64.0.0/10"),
 		Peers: []netip.Addr{addr("10.72.0.1"), addr("10.80.0.1")}, Ingress: []netip.Addr{addr("10.72.0.1")},
 	}
 	for i := range n {

@@ -218,6 +218,12 @@ func (b *builder) port(name string, protocol byte, number uint16) *builder {
 		load(expr.PayloadBaseTransportHeader, 2, 2, register1), equal(expr.CmpOpEq, binary.BigEndian.AppendUint16(nil, number)...))
 }
 
+// portIn matches the TCP or UDP destination ports in a set.
+func (b *builder) portIn(name string, protocol byte, set string) *builder {
+	b.needTransport(protocol)
+	return b.add(name+" dport @"+set, load(expr.PayloadBaseTransportHeader, 2, 2, register1), lookup(set, false))
+}
+
 // echoRequest matches a ping (ICMP type 8 in RFC 792). It must follow a match of an IPv4 address.
 func (b *builder) echoRequest() *builder {
 	b.needTransport(unix.IPPROTO_ICMP)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/google/nftables/expr"
@@ -35,10 +36,11 @@ type field struct {
 	magic uint32 // nft's number for the data type; the kernel ignores it
 }
 
-// ifname and ipv4Address return the two field types. Their numbers come from enum datatypes in
-// nft's include/datatype.h.
+// ifname, ipv4Address and portNumber return the field types. Their numbers come from enum datatypes
+// in nft's include/datatype.h.
 func ifname() field      { return field{name: "ifname", bytes: 16, magic: 41} }
 func ipv4Address() field { return field{name: "ipv4_addr", bytes: 4, magic: 7} }
+func portNumber() field  { return field{name: "inet_service", bytes: 2, magic: 13} }
 
 // element is an element of a set. Its fields are strings so that elements are comparable.
 type element struct {
@@ -127,8 +129,11 @@ func (s *set) print(e element) string {
 }
 
 func (f field) print(key string) string {
-	if f.name == ipv4Address().name {
+	switch f {
+	case ipv4Address():
 		return address(key).String()
+	case portNumber():
+		return strconv.Itoa(int(binary.BigEndian.Uint16([]byte(key))))
 	}
 	return fmt.Sprintf("%q", strings.TrimRight(key, "\x00"))
 }

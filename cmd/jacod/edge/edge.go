@@ -152,6 +152,7 @@ func (e *process) serve(ending context.Context, listener net.Listener, socket st
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return e.mesh.Run(ctx) })
 	group.Go(func() error { return rpc.ServeEdge(ctx, listener, e, e.link, e.logger) })
+	group.Go(func() error { return e.openRoutePorts(ctx) })
 	group.Go(func() error { return e.store.run(ctx) })
 	group.Go(func() error { return e.certificates.Run(ctx) })
 	group.Go(func() error {

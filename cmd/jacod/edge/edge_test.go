@@ -29,6 +29,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -92,6 +93,11 @@ func (d fakeDNS) Status() dns.Status {
 
 func (fakeDNS) Named(netip.Addr) time.Time { return time.Time{} }
 
+type fakeVacant struct{}
+
+func (fakeVacant) Set([]vacant.Bridge) {}
+func (fakeVacant) Run(context.Context) {}
+
 type fakeProber struct{}
 
 func (fakeProber) Probe(context.Context, []wireguard.Target, int) ([]mesh.Probe, error) {
@@ -126,7 +132,7 @@ func newTestEdge(t *testing.T, directory string, at testIngress) *process {
 	check(t, err)
 	e.mesh = mesh.New(mesh.Deps{
 		WireGuard: fakeWireGuard{host}, Firewall: fakeFirewall{host}, Bridges: fakeBridges{host},
-		DNS: fakeDNS{host}, Prober: fakeProber{}, Keep: store.saveMemory, Clock: time.Now, Logger: logger,
+		DNS: fakeDNS{host}, Vacant: fakeVacant{}, Prober: fakeProber{}, Keep: store.saveMemory, Clock: time.Now, Logger: logger,
 	}, mesh.Config{
 		Local:     mesh.Local{Interface: "jaco0", Key: wireguard.Key{1}, Port: 51820},
 		PublicKey: wireguard.Key{2}, Mode: wireguard.Userspace, Version: "v", PID: os.Getpid(), Memory: store.memory(),

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
 	"github.com/jaco-sh/jaco/mesh/firewall"
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -26,6 +27,7 @@ type facilities struct {
 	firewall  hostFirewall
 	bridges   networks
 	dns       *dns.Server
+	vacant    *vacant.Router
 }
 
 // hostFirewall is a mesh.Firewall that can also be removed.
@@ -61,12 +63,13 @@ func newFacilities(config config.Config, logger *slog.Logger) (*facilities, erro
 		firewall:  firewall.New(firewall.Options{Logger: logger.With("component", "firewall")}),
 		bridges:   bridges,
 		dns:       dns.New(dns.Options{Logger: logger.With("component", "dns")}),
+		vacant:    vacant.New(logger.With("component", "vacant")),
 	}, nil
 }
 
 func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
-		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns,
+		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
 		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
 	}
 }

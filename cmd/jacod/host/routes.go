@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/jaco-sh/jaco/mesh/vacant"
 	"github.com/jaco-sh/jaco/mesh/wireguard"
 )
 
@@ -84,7 +85,7 @@ func conflict(r *netlink.Route, pool netip.Prefix, names map[int]string) string 
 		}
 		how = "(reject route)"
 	case unix.RTN_UNICAST:
-		if strings.HasPrefix(names[r.LinkIndex], bridgePrefix) {
+		if strings.HasPrefix(names[r.LinkIndex], bridgePrefix) || names[r.LinkIndex] == vacant.Interface {
 			return ""
 		}
 	}
