@@ -119,6 +119,7 @@ func (w *encoder) replica(v Replica) *jacov1.Replica {
 		ExitCode: int64(v.ExitCode), Drift: v.Drift, StartedAt: w.time(v.StartedAt), HealthyAt: w.time(v.HealthyAt),
 		FinishedAt: w.time(v.FinishedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Addresses: string(v.Addresses), StopIndex: v.StopIndex, Due: w.time(v.Due), Request: w.digest(v.Request), Restarts: w.restarts(v.Restarts),
+		Ports: w.ports(v.Ports), PortsAt: w.time(v.PortsAt),
 	}
 }
 
@@ -131,6 +132,7 @@ func (r *decoder) replica(m *jacov1.Replica) Replica {
 		ExitCode: int(m.GetExitCode()), Drift: m.GetDrift(), StartedAt: r.time(m.GetStartedAt()), HealthyAt: r.time(m.GetHealthyAt()),
 		FinishedAt: r.time(m.GetFinishedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(), Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
+		Ports: r.ports(m.GetPorts()), PortsAt: r.time(m.GetPortsAt()),
 	}
 }
 

@@ -281,6 +281,8 @@ type ReplicaReport struct {
 	// Drift reports that the replica ended through no fault of its own. Examples are a manual
 	// docker stop, and a node that stops its volume writers after losing contact with the cluster.
 	Drift bool
+	// Ports replaces the recorded state of the routed ports if Ports.Reported is set.
+	Ports PortState
 }
 
 // EventType is the stable name of a kind of Event.

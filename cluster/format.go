@@ -155,6 +155,9 @@ func FormatOf(c Command) uint32 {
 		}
 		return FormatVolumes
 	case *ReportReplicas:
+		if c.hasPorts() {
+			return FormatServing
+		}
 		if c.hasTypedReasons() {
 			return FormatTypedReasons
 		}
@@ -167,7 +170,7 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ApplyPlan) format() uint32 {
 	switch {
-	case c.hasCrashCounts():
+	case c.hasPorts(), c.hasCrashCounts():
 		return FormatServing
 	case c.hasTypedReasons():
 		return FormatTypedReasons

@@ -24,6 +24,7 @@ const (
 	ServiceRunFailed         ServiceReason = "run-failed"         // the job's last run failed
 	ServiceRunSkipped        ServiceReason = "run-skipped"        // a run was due while the previous run was in progress
 	ServiceCrashLoop         ServiceReason = "crash-loop"         // the replicas of a slot keep crashing; from FormatServing on
+	ServicePortClosed        ServiceReason = "port-closed"        // a routed port refuses connections; from FormatServing on
 	ServiceOther             ServiceReason = "other"              // any reason that code does not act on
 )
 

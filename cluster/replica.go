@@ -172,6 +172,11 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 			return err
 		}
 	}
+	if c.hasPorts() {
+		if err := t.needFormat(FormatServing); err != nil {
+			return err
+		}
+	}
 	for _, report := range c.Reports {
 		old := replicas().get(t.Txn, report.ID)
 		if old == nil {
@@ -206,6 +211,9 @@ func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	r.Phase, r.Reason, r.ReasonCode = said.Phase, said.Reason, said.ReasonCode
 	r.ExitCode, r.StartedAt, r.Drift = said.ExitCode, said.StartedAt, said.Drift
 	r.ContainerID, r.ImageDigest, r.Address, r.Addresses = said.ContainerID, said.ImageDigest, said.Address, said.Addresses
+	if p.Ports.Reported && p.Ports != r.Ports {
+		r.Ports, r.PortsAt = p.Ports, now
+	}
 	healthy := r.Phase == Healthy || r.Phase == Running && said.NoHealthcheck
 	if healthy && r.HealthyAt.IsZero() {
 		r.HealthyAt = now
@@ -236,6 +244,9 @@ func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
 	p.ExitCode = cmp.Or(p.ExitCode, earlier.ExitCode)
 	if p.StartedAt.IsZero() {
 		p.StartedAt = earlier.StartedAt
+	}
+	if !p.Ports.Reported {
+		p.Ports = earlier.Ports
 	}
 	p.NoHealthcheck = p.NoHealthcheck || earlier.NoHealthcheck
 	p.Drift = p.Drift || earlier.Drift

@@ -85,6 +85,8 @@ type NodeCause string
 // The values of NodeCause. They are stored in the log and must not change.
 const (
 	NodeStopping    NodeCause = "stopping"    // NotReady: jacod announced that it is stopping
+	NodeShutdown    NodeCause = "shutdown"    // NotReady: the machine is shutting down, and jacod stops its containers
+	NodeNoEngine    NodeCause = "no-engine"   // NotReady: Docker Engine is not responding
 	NodeSilent      NodeCause = "silent"      // Suspect: its heartbeats stopped, and no other node is known to reach it
 	NodeUnreachable NodeCause = "unreachable" // Down: no node that was asked reaches it
 )
@@ -183,6 +185,10 @@ const (
 // version can read.
 const Complete Phase = "Complete"
 
+// Unknown is the phase that status shows for a running replica while its node has an outage
+// (Node.Outage). It is never stored.
+const Unknown Phase = "Unknown"
+
 // Final reports whether no phase follows p.
 func (p Phase) Final() bool {
 	switch p {
@@ -239,6 +245,9 @@ type Replica struct {
 	StartedAt  time.Time
 	HealthyAt  time.Time // when it first became Healthy, or Running without a healthcheck
 	FinishedAt time.Time // time of the log entry that recorded the final phase
+	// Ports is the state of the routed ports, and PortsAt is when it last changed.
+	Ports   PortState
+	PortsAt time.Time
 
 	CreateIndex uint64
 	ModifyIndex uint64

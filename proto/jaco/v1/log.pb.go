@@ -4878,7 +4878,11 @@ type Replica struct {
 	// In plans from format 5 on, but kept in the state only from format 12 on.
 	Restarts *Restarts `protobuf:"bytes,28,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// From format 11 on: the machine-readable form of reason.
-	ReasonCode    string `protobuf:"bytes,29,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	ReasonCode string `protobuf:"bytes,29,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	// From format 12 on.
+	Ports *PortState `protobuf:"bytes,30,opt,name=ports,proto3" json:"ports,omitempty"`
+	// From format 12 on: when ports last changed.
+	PortsAt       *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=ports_at,json=portsAt,proto3" json:"ports_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5116,6 +5120,108 @@ func (x *Replica) GetReasonCode() string {
 	return ""
 }
 
+func (x *Replica) GetPorts() *PortState {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *Replica) GetPortsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PortsAt
+	}
+	return nil
+}
+
+// PortState is the state of a replica's routed ports. Each string is a list such as "80,443".
+type PortState struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Reported bool                   `protobuf:"varint,1,opt,name=reported,proto3" json:"reported,omitempty"`
+	Open     string                 `protobuf:"bytes,2,opt,name=open,proto3" json:"open,omitempty"`
+	Closed   string                 `protobuf:"bytes,3,opt,name=closed,proto3" json:"closed,omitempty"`
+	// The closed ports that were open earlier.
+	Dropped string `protobuf:"bytes,4,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// The closed ports on which the container listens only on a loopback address.
+	Loopback string `protobuf:"bytes,5,opt,name=loopback,proto3" json:"loopback,omitempty"`
+	// The other ports on which the container listens.
+	Other         string `protobuf:"bytes,6,opt,name=other,proto3" json:"other,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortState) Reset() {
+	*x = PortState{}
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortState) ProtoMessage() {}
+
+func (x *PortState) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortState.ProtoReflect.Descriptor instead.
+func (*PortState) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *PortState) GetReported() bool {
+	if x != nil {
+		return x.Reported
+	}
+	return false
+}
+
+func (x *PortState) GetOpen() string {
+	if x != nil {
+		return x.Open
+	}
+	return ""
+}
+
+func (x *PortState) GetClosed() string {
+	if x != nil {
+		return x.Closed
+	}
+	return ""
+}
+
+func (x *PortState) GetDropped() string {
+	if x != nil {
+		return x.Dropped
+	}
+	return ""
+}
+
+func (x *PortState) GetLoopback() string {
+	if x != nil {
+		return x.Loopback
+	}
+	return ""
+}
+
+func (x *PortState) GetOther() string {
+	if x != nil {
+		return x.Other
+	}
+	return ""
+}
+
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited or
 // were lost with their node.
 type Restarts struct {
@@ -5136,7 +5242,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5148,7 +5254,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5161,7 +5267,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5248,7 +5354,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5260,7 +5366,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5273,7 +5379,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -5379,7 +5485,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5391,7 +5497,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5404,7 +5510,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -5443,7 +5549,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5455,7 +5561,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5468,7 +5574,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -5547,7 +5653,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5665,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5678,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -5635,7 +5741,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5647,7 +5753,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5660,7 +5766,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -5825,7 +5931,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +5943,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +5956,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -5907,7 +6013,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +6025,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6038,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6016,7 +6122,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6028,7 +6134,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6041,7 +6147,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Service) GetDeployment() string {
@@ -6138,7 +6244,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6256,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6269,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -6197,7 +6303,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6315,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6328,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Rollout) GetState() string {
@@ -6295,7 +6401,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6307,7 +6413,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6320,7 +6426,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SlotMove) GetState() string {
@@ -6375,7 +6481,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6493,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6506,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6437,7 +6543,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6449,7 +6555,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6568,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -6539,7 +6645,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6551,7 +6657,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6564,7 +6670,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *KeptService) GetService() string {
@@ -6599,7 +6705,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6611,7 +6717,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6624,7 +6730,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -6663,14 +6769,16 @@ type ReplicaReport struct {
 	Drift         bool                   `protobuf:"varint,10,opt,name=drift,proto3" json:"drift,omitempty"`
 	Addresses     string                 `protobuf:"bytes,11,opt,name=addresses,proto3" json:"addresses,omitempty"`
 	// From format 11 on: the machine-readable form of reason.
-	ReasonCode    string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	ReasonCode string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	// From format 12 on. If absent, the recorded state is unchanged.
+	Ports         *PortState `protobuf:"bytes,13,opt,name=ports,proto3" json:"ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6682,7 +6790,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6695,7 +6803,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -6782,6 +6890,13 @@ func (x *ReplicaReport) GetReasonCode() string {
 	return ""
 }
 
+func (x *ReplicaReport) GetPorts() *PortState {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
 type Event struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Type       string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
@@ -6802,7 +6917,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6814,7 +6929,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6827,7 +6942,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Event) GetType() string {
@@ -6913,7 +7028,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6925,7 +7040,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6938,7 +7053,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -6974,7 +7089,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6986,7 +7101,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6999,7 +7114,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7035,7 +7150,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7047,7 +7162,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7060,7 +7175,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SealedItem) GetName() string {
@@ -7110,7 +7225,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7237,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7250,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7218,7 +7333,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7230,7 +7345,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7243,7 +7358,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -7302,7 +7417,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7429,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7442,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7385,7 +7500,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7397,7 +7512,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7410,7 +7525,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7439,7 +7554,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7566,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7579,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7501,7 +7616,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7513,7 +7628,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7526,7 +7641,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7570,7 +7685,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7582,7 +7697,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7595,7 +7710,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8039,7 +8154,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
-	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xd4\a\n" +
+	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xb5\b\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -8078,7 +8193,16 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\arequest\x18\x1b \x01(\fR\arequest\x12-\n" +
 	"\brestarts\x18\x1c \x01(\v2\x11.jaco.v1.RestartsR\brestarts\x12\x1f\n" +
 	"\vreason_code\x18\x1d \x01(\tR\n" +
-	"reasonCode\"\xb6\x02\n" +
+	"reasonCode\x12(\n" +
+	"\x05ports\x18\x1e \x01(\v2\x12.jaco.v1.PortStateR\x05ports\x125\n" +
+	"\bports_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\aportsAt\"\x9f\x01\n" +
+	"\tPortState\x12\x1a\n" +
+	"\breported\x18\x01 \x01(\bR\breported\x12\x12\n" +
+	"\x04open\x18\x02 \x01(\tR\x04open\x12\x16\n" +
+	"\x06closed\x18\x03 \x01(\tR\x06closed\x12\x18\n" +
+	"\adropped\x18\x04 \x01(\tR\adropped\x12\x1a\n" +
+	"\bloopback\x18\x05 \x01(\tR\bloopback\x12\x14\n" +
+	"\x05other\x18\x06 \x01(\tR\x05other\"\xb6\x02\n" +
 	"\bRestarts\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
@@ -8237,7 +8361,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vExpectation\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.jaco.v1.ExpectKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\x91\x03\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xbb\x03\n" +
 	"\rReplicaReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x0e.jaco.v1.PhaseR\x05phase\x12\x16\n" +
@@ -8253,7 +8377,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\bR\x05drift\x12\x1c\n" +
 	"\taddresses\x18\v \x01(\tR\taddresses\x12\x1f\n" +
 	"\vreason_code\x18\f \x01(\tR\n" +
-	"reasonCode\"\xb8\x02\n" +
+	"reasonCode\x12(\n" +
+	"\x05ports\x18\r \x01(\v2\x12.jaco.v1.PortStateR\x05ports\"\xb8\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1e\n" +
@@ -8379,7 +8504,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -8438,38 +8563,39 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*Refusal)(nil),               // 54: jaco.v1.Refusal
 	(*Sync)(nil),                  // 55: jaco.v1.Sync
 	(*Replica)(nil),               // 56: jaco.v1.Replica
-	(*Restarts)(nil),              // 57: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 58: jaco.v1.RunRequest
-	(*ReportBackupResult)(nil),    // 59: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 60: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 61: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 62: jaco.v1.Backup
-	(*BackupWarning)(nil),         // 63: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 64: jaco.v1.BackupEntry
-	(*Service)(nil),               // 65: jaco.v1.Service
-	(*DataBranch)(nil),            // 66: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 67: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 68: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 69: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 70: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 71: jaco.v1.KeptService
-	(*Expectation)(nil),           // 72: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 73: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 74: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 75: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 76: jaco.v1.Notification
-	(*SealedItem)(nil),            // 77: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 78: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 79: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 80: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 81: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 82: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 83: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 84: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 85: google.protobuf.Timestamp
+	(*PortState)(nil),             // 57: jaco.v1.PortState
+	(*Restarts)(nil),              // 58: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 59: jaco.v1.RunRequest
+	(*ReportBackupResult)(nil),    // 60: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 61: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 62: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 63: jaco.v1.Backup
+	(*BackupWarning)(nil),         // 64: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 65: jaco.v1.BackupEntry
+	(*Service)(nil),               // 66: jaco.v1.Service
+	(*DataBranch)(nil),            // 67: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 68: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 69: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 70: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 71: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 72: jaco.v1.KeptService
+	(*Expectation)(nil),           // 73: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 74: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 75: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 76: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 77: jaco.v1.Notification
+	(*SealedItem)(nil),            // 78: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 79: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 80: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 81: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 82: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 83: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 84: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 85: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 86: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	85,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	86,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -8491,10 +8617,10 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	14,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	12,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	13,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	61,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	62,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	16,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	17,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	59,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	60,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
 	42,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
 	43,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
 	44,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
@@ -8507,114 +8633,117 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	77,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	58,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	78,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	59,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	85,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	85,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	86,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	86,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	78,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	79,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	79,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	80,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	53,  // 53: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	72,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	73,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	56,  // 55: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	65,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	69,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	70,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	66,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	70,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	71,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	29,  // 59: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	49,  // 60: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	30,  // 61: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	73,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	74,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	77,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	74,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	75,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	78,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	85,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	86,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
 	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	77,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	78,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	77,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	85,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	85,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	85,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	85,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	85,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	85,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	85,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	85,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	85,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	85,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	85,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	85,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	85,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	78,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	86,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	86,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	86,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	86,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	86,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	86,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	86,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	86,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	86,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	86,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	86,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	86,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	86,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	85,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	86,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	85,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	85,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	85,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	85,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	57,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	85,  // 101: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	85,  // 102: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	85,  // 103: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	85,  // 104: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	85,  // 105: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	60,  // 106: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	85,  // 107: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	85,  // 108: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	62,  // 109: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	85,  // 110: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	85,  // 111: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	85,  // 112: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	85,  // 113: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	85,  // 114: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	64,  // 115: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	63,  // 116: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	85,  // 117: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	85,  // 118: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	85,  // 119: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	67,  // 120: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	85,  // 121: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	66,  // 122: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	85,  // 123: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	85,  // 124: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	68,  // 125: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	85,  // 126: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	71,  // 127: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 128: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 129: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	85,  // 130: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	75,  // 131: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	76,  // 132: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	85,  // 133: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	79,  // 134: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	85,  // 135: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	85,  // 136: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	85,  // 137: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	85,  // 138: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	85,  // 139: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	85,  // 140: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	141, // [141:141] is the sub-list for method output_type
-	141, // [141:141] is the sub-list for method input_type
-	141, // [141:141] is the sub-list for extension type_name
-	141, // [141:141] is the sub-list for extension extendee
-	0,   // [0:141] is the sub-list for field type_name
+	86,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	86,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	86,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	86,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	58,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	57,  // 101: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	86,  // 102: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	86,  // 103: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	86,  // 104: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	86,  // 105: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	86,  // 106: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	86,  // 107: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 108: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	86,  // 109: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	86,  // 110: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	63,  // 111: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	86,  // 112: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	86,  // 113: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	86,  // 114: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	86,  // 115: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	86,  // 116: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	65,  // 117: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	64,  // 118: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	86,  // 119: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	86,  // 120: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	86,  // 121: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	68,  // 122: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	86,  // 123: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	67,  // 124: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	86,  // 125: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	86,  // 126: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	69,  // 127: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	86,  // 128: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	72,  // 129: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 130: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 131: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	86,  // 132: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	57,  // 133: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	76,  // 134: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	77,  // 135: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	86,  // 136: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	80,  // 137: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	86,  // 138: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	86,  // 139: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	86,  // 140: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	86,  // 141: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	86,  // 142: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	86,  // 143: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	144, // [144:144] is the sub-list for method output_type
+	144, // [144:144] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8661,7 +8790,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   82,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
