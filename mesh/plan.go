@@ -247,7 +247,7 @@ func addService(config *dns.Config, s *edgestate.Service, node string, down map[
 		addresses := e.Addresses.All()
 		local := e.Node == node
 		service.Endpoints = append(service.Endpoints, dns.Endpoint{
-			Slot: e.Slot, Addresses: addresses, Ready: e.Ready, Running: e.Ready || !e.Stopping && !down[e.Node], Local: local,
+			Slot: e.Slot, Names: e.Names, Addresses: addresses, Ready: e.Ready, Running: e.Ready || !e.Stopping && !down[e.Node], Local: local,
 		})
 		if !local {
 			continue

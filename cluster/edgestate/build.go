@@ -237,6 +237,7 @@ func (b *builder) endpoints(deployment string, found map[string]*Service) {
 		}
 		s.Endpoints = append(s.Endpoints, Endpoint{
 			Replica: r.ID, Slot: r.Slot, Node: r.Node, Addresses: b.addressesOf(&r), Ready: b.ready(&r), Stopping: r.Ending(),
+			Names: b.namesOf(&r),
 		})
 	}
 	for _, s := range found {
@@ -244,6 +245,16 @@ func (b *builder) endpoints(deployment string, found map[string]*Service) {
 			return cmp.Or(cmp.Compare(x.Slot, y.Slot), strings.Compare(x.Replica, y.Replica))
 		})
 	}
+}
+
+// namesOf returns the value of Endpoint.Names. The architecture of other nodes is unknown, so a host
+// name that contains it does not resolve.
+func (b *builder) namesOf(r *cluster.Replica) []string {
+	spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
+	if spec == nil {
+		return nil
+	}
+	return spec.TaskNames(desired.Task{Deployment: r.Deployment, ID: r.ID, Slot: r.Slot, Node: r.Node, Architecture: "unknown"})
 }
 
 // addressesOf returns a replica's addresses in this node's networks. It omits addresses outside the

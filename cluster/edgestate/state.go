@@ -104,4 +104,6 @@ type Endpoint struct {
 	Ready bool `json:"ready"`
 	// Stopping is set if the replica is about to stop. Clients may still have its address.
 	Stopping bool `json:"stopping,omitempty"`
+	// Names are the DNS names that the replica has through templates; see desired.Service.TaskNames.
+	Names []string `json:"names,omitempty"`
 }

@@ -111,6 +111,10 @@ func (s *Server) answerLocally(reply *dns.Msg, c *client, name string, source ne
 	if isPort = isPort && !f.known && !f.ambiguous; isPort {
 		f = c.lookup(service)
 	}
+	choose := s.choose
+	if f.all {
+		choose = s.chooseAll
+	}
 	switch {
 	case f.ambiguous:
 		reply.Rcode = dns.RcodeServerFailure // makes the client retry
@@ -118,9 +122,9 @@ func (s *Server) answerLocally(reply *dns.Msg, c *client, name string, source ne
 		return false
 	case f.group == nil:
 	case isPort && q.Qtype == dns.TypeSRV:
-		s.addServices(reply, s.choose(f.group, source), port)
+		s.addServices(reply, choose(f.group, source), port)
 	case !isPort && q.Qtype == dns.TypeA:
-		s.addAddresses(reply, s.choose(f.group, source))
+		s.addAddresses(reply, choose(f.group, source))
 	}
 	reply.Authoritative = !f.ambiguous
 	return true

@@ -21,6 +21,9 @@
 //	<slot>.<service>               one slot of a service
 //	<service>.<deployment>         a service of any deployment on one of the client's networks
 //	<slot>.<service>.<deployment>  one slot of such a service
+//	<deployment>_<service>         the same as <service>.<deployment>, as in a Swarm stack
+//	tasks.<service>                all replicas of a service, as in Swarm
+//	<replica name>                 one of Endpoint.Names, in the client's deployment
 //	_<port>._tcp.<any of these>    SRV records for the slots, with that port; _udp works too
 package dns
 
@@ -84,6 +87,7 @@ type Attachment struct {
 // Endpoint is one replica.
 type Endpoint struct {
 	Slot      int
+	Names     []string              // further names of this replica, within its deployment
 	Addresses map[string]netip.Addr // by network
 	Ready     bool                  // the replica accepts traffic
 	Running   bool                  // the container is running and not stopping; implied by Ready

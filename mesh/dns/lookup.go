@@ -13,6 +13,7 @@ type found struct {
 	// known yet.
 	ambiguous bool
 	group     *group // nil if there are no endpoints
+	all       bool   // the answer lists all endpoints; see chooseAll
 }
 
 // lookup resolves a name, which must be in lower case and have no trailing dot. Names in the
@@ -28,6 +29,12 @@ func (c *client) lookup(name string) found {
 			return f.only(slot)
 		}
 	}
+	if f := c.replica(name); f.known {
+		return f
+	}
+	if f := c.tasks(name); f.known || f.ambiguous {
+		return f
+	}
 	if f := c.qualified(name); f.known {
 		return f
 	}
@@ -36,7 +43,21 @@ func (c *client) lookup(name string) found {
 			return f.only(slot)
 		}
 	}
-	return c.first(func(n *network) *group { return n.aliases[key{"", name}] })
+	if isSlot {
+		if f := c.stackService(rest); f.known {
+			return f.only(slot)
+		}
+	}
+	// A service of the client's deployment precedes an alias, and an alias precedes a service of
+	// another deployment.
+	stack := c.stackService(name)
+	if stack.known && strings.HasPrefix(name, c.deployment+"_") {
+		return stack
+	}
+	if f := c.first(func(n *network) *group { return n.aliases[key{"", name}] }); f.known {
+		return f
+	}
+	return stack
 }
 
 // service looks up a service or an alias in the client's own deployment.
@@ -174,6 +195,7 @@ func (c *client) mayBecomeKnown(name string) bool {
 	if _, rest, ok := cutSlot(name); ok {
 		name = rest
 	}
+	name = strings.TrimPrefix(name, tasksPrefix)
 	i := strings.LastIndexByte(name, '.')
 	return i < 0 || c.networks[0].deployments[name[i+1:]]
 }

@@ -34,6 +34,7 @@ type network struct {
 	internal bool
 	services map[key]*group
 	aliases  map[key]*group // a key with an empty deployment combines all deployments
+	replicas map[key]*group // by Endpoint.Names
 	// byName indexes services by name only, for clients whose deployment is unknown.
 	byName      map[string]*candidates
 	deployments map[string]bool
@@ -99,7 +100,7 @@ func (t *table) network(name string) *network {
 	n := t.networks[name]
 	if n == nil {
 		n = &network{
-			services: map[key]*group{}, aliases: map[key]*group{}, byName: map[string]*candidates{},
+			services: map[key]*group{}, aliases: map[key]*group{}, replicas: map[key]*group{}, byName: map[string]*candidates{},
 			deployments: map[string]bool{}, owners: map[netip.Addr]string{},
 		}
 		t.networks[name] = n
@@ -139,6 +140,7 @@ func (t *table) addService(s *Service, marking *marker) {
 			n.services[key{deployment, service}] = g
 		}
 		g.add(all)
+		n.addReplicaNames(s, at.Network, all)
 		switch other := n.byName[service]; {
 		case other == nil:
 			n.byName[service] = &candidates{group: g}
