@@ -71,6 +71,7 @@ need_test() {
   need shellcheck shellcheck
   need nginx nginx-light
   need rclone rclone
+  need busybox busybox
   # The tests use only the PostgreSQL server's files, which are not on the PATH.
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
 }
