@@ -161,7 +161,7 @@ func serviceNetworkFields() []field {
 		{path: s + ".ports", verdict: honoured, note: "published on each replica's node, so a fixed host port limits the service to one replica per node; ranges are expanded"},
 		{path: s + ".ports.[]", verdict: honoured, check: checkPort},
 		{path: s + ".ports.[].target", verdict: honoured},
-		{path: s + ".ports.[].published", verdict: honoured, note: "a single port, chosen by Docker if omitted; 53, 7000/tcp, 7080/tcp and 51820/udp are reserved"},
+		{path: s + ".ports.[].published", verdict: honoured, note: "a single port, chosen by Docker if omitted; 7000/tcp and 7080/tcp are reserved, and 53 needs a host address"},
 		{path: s + ".ports.[].host_ip", verdict: honoured},
 		{path: s + ".ports.[].protocol", verdict: honoured, note: "`tcp`, `udp`"},
 		{path: s + ".ports.[].mode", verdict: honoured, note: "`host` and `ingress` are equivalent, as in docker compose"},

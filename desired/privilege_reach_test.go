@@ -72,7 +72,7 @@ var attempts = map[string][][2]string{
 	"services.*.gpus.[].options":              {{"gpus: [{count: 1, options: {a: b}}]", "devices"}},
 	"volumes.*.driver_opts":                   {{"volumes: ['v:/v']\nvolumes: {v: {driver_opts: {type: none, o: bind, device: /etc}}}", "bind:/etc"}, {"volumes: ['v:/v']\nvolumes: {v: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ':/x'}}}", "volume-driver:local"}},
 	"configs.*.file":                          {{"configs: [c]\nconfigs: {c: {file: ../blog/jaco.yaml}}", "outside of the deployment's folder"}, {"configs: [c]\nconfigs: {c: {file: /etc/shadow}}", "outside of the deployment's folder"}},
-	"services.*.ports.[].published":           ports("53:53", "53:53/udp", "192.0.2.1:53:5353", "7000:80", "7080:80", "51820:1/udp", "50-54:50-54", "{target: 1, published: '7000'}"),
+	"services.*.ports.[].published":           ports("53:53", "53:53/udp", "0.0.0.0:53:5353", "[::]:53:53", "[::ffff:0.0.0.0]:53:53", "7000:80", "7080:80", "50-54:50-54", "{target: 1, published: '7000'}"),
 	"services.*.logging.driver":               {{"logging: {driver: awslogs}", "logging:awslogs"}, {"logging: {driver: gcplogs}", "logging:gcplogs"}, {"logging: {driver: fluentd}", "logging:fluentd"}},
 	"services.*.logging.options.*":            addresses(),
 	"networks.*.driver":                       {{"networks: [n]\nnetworks: {n: {driver: host}}", "is not bridge"}, {"networks: [n]\nnetworks: {n: {driver: macvlan}}", "is not bridge"}},
@@ -159,7 +159,7 @@ func TestInReach(t *testing.T) {
 		"logging: {driver: syslog}", "logging: {driver: journald, options: {tag: '/x'}}", "logging: {driver: gelf, options: {gelf-address: 'udp://logs.example.com:12201'}}",
 		"logging: {driver: fluentd, options: {fluentd-address: 'fluentd.example.com:24224', tag: a/b}}", "logging: {options: {max-size: 1m}}",
 		"logging: {driver: splunk, options: {splunk-url: 'https://192.0.2.7:8088', splunk-token: x}}",
-		"ports: ['5353:53/udp', '7000:1/udp', '8053:53', '51820:1']",
+		"ports: ['5353:53/udp', '7000:1/udp', '8053:53', '51820:1']", "ports: ['192.0.2.1:53:53', '192.0.2.1:53:53/udp', '51820:1/udp']",
 	} {
 		if _, err := compose("services:\n  web:\n    image: web:1\n    " + lines + "\n"); err != nil {
 			t.Errorf("%s: %v", lines, err)

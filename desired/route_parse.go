@@ -30,8 +30,6 @@ func reservedPortOwner(port int) string {
 		return "jacod"
 	case 7080:
 		return "jacod's HTTP server"
-	case 51820:
-		return "WireGuard"
 	}
 	return ""
 }

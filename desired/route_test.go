@@ -138,7 +138,7 @@ func wrongRoutes() []string {
 		out = append(out, "- {domain: a.example.com, path: "+path+end)
 	}
 	for _, listen := range []string{
-		`5432`, `5432/udp`, `5432/sctp`, `"5432"`, `0/tcp`, `65536/tcp`, `05432/tcp`, `-1/tcp`, `80/tcp`, `443/tcp`, `7000/tcp`, `7080/tcp`, `51820/tcp`, `6432/tcp`, `[5432/tcp]`,
+		`5432`, `5432/udp`, `5432/sctp`, `"5432"`, `0/tcp`, `65536/tcp`, `05432/tcp`, `-1/tcp`, `80/tcp`, `443/tcp`, `7000/tcp`, `7080/tcp`, `6432/tcp`, `[5432/tcp]`,
 	} {
 		out = append(out, "- {listen: "+listen+end)
 	}

@@ -40,26 +40,44 @@ func (b *builder) ports(svc types.ServiceConfig) []Port {
 	})
 	for _, port := range out {
 		b.publish(port, svc.Name)
-		if holder := nodePortOwner(port.Host, port.Protocol); holder != "" {
-			b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on every node; publish another port", port.Host, port.Protocol, holder), place...)
-		}
+		b.checkNodePort(port, place)
 	}
 	return out
 }
 
-// nodePortOwner names the JACO component that uses a host port, or returns "" if the port is free
-// to publish. A published port captures traffic to all of the node's addresses, including the DNS
-// address that containers use.
+// The ports of the cluster's DNS server, and of WireGuard unless jacod.yaml sets another.
+const (
+	dnsPort              = 53
+	defaultWireGuardPort = 51820
+)
+
+// checkNodePort refuses a published port that JACO itself uses on every node. The DNS server
+// listens only on the gateways of the networks, so its port is free on the node's other addresses.
+// Each node chooses its WireGuard port, so the scheduler checks that port.
+func (b *builder) checkNodePort(port Port, place []string) {
+	switch holder := nodePortOwner(port.Host, port.Protocol); {
+	case port.Host == dnsPort && anyAddress(port.HostIP):
+		b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on some addresses of every node; publish it on one address of the node, as in \"192.168.1.10:%d:%d/%s\"",
+			port.Host, port.Protocol, holder, port.Host, port.Container, port.Protocol), place...)
+	case port.Host == dnsPort:
+	case holder != "":
+		b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on every node; publish another port", port.Host, port.Protocol, holder), place...)
+	case port.Host == defaultWireGuardPort && port.Protocol == "udp":
+		b.notef(place, "JACO's WireGuard uses port %d/udp by default, so the service runs only on nodes that have moved it: "+
+			"set wireguard.port in the node's jacod.yaml, open that port to the other nodes, and restart jacod-edge", port.Host)
+	}
+}
+
+// nodePortOwner names the JACO component that uses a port on every node, or returns "" if there is
+// none.
 func nodePortOwner(port uint16, protocol string) string {
 	switch {
-	case port == 53:
+	case port == dnsPort:
 		return "the cluster's DNS server"
 	case port == 7000 && protocol == "tcp":
 		return "jacod"
 	case port == 7080 && protocol == "tcp":
 		return "jacod's HTTP server"
-	case port == 51820 && protocol == "udp":
-		return "WireGuard"
 	}
 	return ""
 }
@@ -87,7 +105,7 @@ func sameAddress(a, b string) bool {
 
 func anyAddress(ip string) bool {
 	addr, err := netip.ParseAddr(ip)
-	return ip == "" || err == nil && addr.IsUnspecified()
+	return ip == "" || err == nil && addr.Unmap().WithZone("").IsUnspecified()
 }
 
 func readPort(p types.ServicePortConfig) (Port, error) {

@@ -35,6 +35,8 @@ const (
 	refusedRevision
 	refusedMesh
 	refusedAddresses
+	refusedWireGuardPort
+	refusedDNSAddress
 	refusedPort
 	refusedMax
 )
@@ -71,6 +73,9 @@ func (p *pass) filterNode(q *request, i int) refusal {
 		return refusal{kind: refusedRevision}
 	}
 	if r := meshRefusal(q, n); r.kind != fits {
+		return r
+	}
+	if r := meshPortRefusal(q, n); r.kind != fits {
 		return r
 	}
 	if r := portRefusal(q, n); r.kind != fits {
@@ -208,6 +213,8 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 		return is + " not in the mesh yet"
 	case refusedAddresses:
 		return has + " no free network address"
+	case refusedWireGuardPort, refusedDNSAddress:
+		return has + " " + describeMeshPort(r.kind, spec.Container.Ports[r.at])
 	case refusedPort:
 		port := spec.Container.Ports[r.at]
 		return fmt.Sprintf("%s host port %d/%s in use", has, port.Host, port.Protocol)
