@@ -122,6 +122,9 @@ type Accepted struct {
 	// accepted. The agent checks its Docker requests against this list. A later trust.yaml does not
 	// change the list.
 	Privileges []string
+	// Allowed lists the privileges that the current trust policy grants to the deployment. It is
+	// used only for advice, and is set only on the newest revision.
+	Allowed []string
 	// HostRoots maps the sources of bind mounts to the directories that must confine them.
 	HostRoots map[string]string
 	// NoReturn explains why a rollback to this earlier revision is not allowed: the current trust

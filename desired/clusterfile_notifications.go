@@ -117,7 +117,7 @@ func readStatuses(v *value, name string, rep *report) *CommitStatuses {
 		"repository": func(e entry, name string) { s.Repository = readForgePath(e.value, name, rep) },
 		"token":      func(e entry, name string) { s.Token = readSecret(e.value, name, rep) },
 		"link":       func(e entry, name string) { s.Link, _ = rep.text(e.value, name) },
-		"insecure":   func(e entry, name string) { s.Insecure = rep.truth(e.value, name) },
+		"insecure":   func(e entry, name string) { s.Insecure = rep.boolean(e.value, name) },
 	})
 	if !ok {
 		return nil
@@ -170,7 +170,7 @@ func readChannel(of entry, name string, rep *report) Channel {
 		"url_secret": func(e entry, name string) { c.URLSecret = readSecret(e.value, name, rep) },
 		"secret":     func(e entry, name string) { c.Secret = readSecret(e.value, name, rep) },
 		"events":     func(e entry, name string) { c.Events = readKinds(e.value, name, rep) },
-		"insecure":   func(e entry, name string) { c.Insecure = rep.truth(e.value, name) },
+		"insecure":   func(e entry, name string) { c.Insecure = rep.boolean(e.value, name) },
 	})
 	if !ok {
 		return c
@@ -243,15 +243,6 @@ func (r *report) required(v *value, name string, keys ...string) {
 			r.addf(v.line, join(name, key), "must be set")
 		}
 	}
-}
-
-// truth reads a boolean.
-func (r *report) truth(v *value, name string) bool {
-	b, ok := v.scalar.(bool)
-	if v.shape != scalar || !ok {
-		r.addf(v.line, name, "must be true or false")
-	}
-	return b
 }
 
 // endpoint validates the URL in the given field of the mapping v, if that field is set. The

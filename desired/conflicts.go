@@ -277,6 +277,7 @@ func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deploymen
 func (c *conflictResolver) conflictsOf(name string) Problems {
 	own := c.next[name]
 	told := map[string]bool{} // domains already reported as part of a route conflict
+	var unshared []unsharedDomain
 	rep := newReport("deployments/" + name)
 	c.checkPortConflicts(name, rep)
 	c.checkClusterDomains(name, rep)
@@ -290,7 +291,12 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 			if other == name || !holds || isNew && !c.winsOver(other, name, what) {
 				continue
 			}
-			message := c.conflictMessage(what, own[what], name, other, at)
+			if privilege := privilegeDomain + what.name; what.kind == resourceDomain && !c.allows(name, privilege) && !c.allows(other, privilege) {
+				unshared = append(unshared, unsharedDomain{own[what], privilege, fmt.Sprintf(
+					"refused: the domain %s belongs to deployment %s%s, and sharing it needs the privilege %s", quoted(what.name), other, at, privilege)})
+				continue
+			}
+			message := conflictMessage(what, own[what], other, at)
 			if message == "" {
 				continue
 			}
@@ -300,9 +306,33 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 			rep.forFile(own[what].file).addf(own[what].line, own[what].field, "%s", message)
 		}
 	}
+	c.reportUnshared(name, unshared, rep)
 	var problems Problems
 	_ = errors.As(rep.err(), &problems) // the error is always of this type
 	return problems
+}
+
+// unsharedDomain is another deployment's domain that a new revision uses without the privilege.
+type unsharedDomain struct {
+	at                 declaration
+	privilege, message string
+}
+
+// reportUnshared adds a problem for each domain. The first problem has the `allow` entry for all of
+// the domains.
+func (c *conflictResolver) reportUnshared(name string, domains []unsharedDomain, rep *report) {
+	if len(domains) == 0 {
+		return
+	}
+	var privileges []string
+	for _, d := range domains {
+		privileges = append(privileges, d.privilege)
+	}
+	first := domains[0]
+	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(name, c.privileges(name), privileges...), "%s", first.message)
+	for _, d := range domains[1:] {
+		rep.forFile(d.at.file).addf(d.at.line, d.at.field, "%s, which the same `allow` entry grants", d.message)
+	}
 }
 
 // checkClusterDomains reports new routes on a domain that cluster.yaml reserves.
@@ -339,18 +369,13 @@ func compareResources(a, b resource) int {
 
 // conflictMessage explains why a deployment cannot have a resource that another deployment (holder)
 // owns. It returns "" if the two deployments may share the resource.
-func (c *conflictResolver) conflictMessage(what resource, own declaration, name, holder string, at declaration) string {
+func conflictMessage(what resource, own declaration, holder string, at declaration) string {
 	switch what.kind {
 	case resourceRoute:
 		return fmt.Sprintf("refused: the route of %s belongs to deployment %s%s; choose another route, or remove it from that deployment first",
 			quoted(what.name), holder, at)
 	case resourceDomain:
-		privilege := privilegeDomain + what.name
-		switch {
-		case !c.allows(name, privilege) && !c.allows(holder, privilege):
-			return fmt.Sprintf("refused: the domain %s belongs to deployment %s%s, and sharing it needs the privilege %s; a root signer can grant it with this `allow` entry in trust.yaml: %s",
-				quoted(what.name), holder, at, privilege, allowEntry(name, append(slices.Clone(c.privileges(name)), privilege)))
-		case own.tls != at.tls:
+		if own.tls != at.tls {
 			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting", quoted(what.name), at.tls, holder, at)
 		}
 		return ""

@@ -76,7 +76,7 @@ func TestRouteConflicts(t *testing.T) {
 			"another path of a domain", setOf(routed("b", root)), setOf(routed("a", root+"/api")), nil, map[string][]string{"a": {"devices"}},
 			map[string]string{"a": `deployments/a/jaco.yaml:3: routes: refused: the domain "shop.example.com" belongs to deployment b (deployments/b/jaco.yaml:3), ` +
 				`and sharing it needs the privilege domain:shop.example.com; a root signer can grant it with this ` +
-				"`allow` entry in trust.yaml: - {deployment: a, privileges: [\"domain:shop.example.com\", devices]}"},
+				"`allow` entry in trust.yaml, in place of any existing entry for the deployment: - {deployment: a, privileges: [\"domain:shop.example.com\", devices]}"},
 		},
 		{"the owner has the privilege", setOf(routed("b", root)), setOf(routed("a", root+"/api")), nil, share, nil},
 		{"the newcomer has the privilege", setOf(routed("a", root)), setOf(routed("b", root+"/api")), nil, share, nil},

@@ -120,8 +120,7 @@ func (d *Deployment) gate(o Options, rep *report) {
 		case said:
 			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s, which the same `allow` entry grants", n.Why, n.Privilege)
 		default:
-			rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s and needs the privilege %s; a root signer can grant it with this `allow` entry in trust.yaml: %s",
-				n.Why, n.Privilege, d.allowEntry(o))
+			rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, d.grantAdvice(o.Privileges), "refused: %s and needs the privilege %s", n.Why, n.Privilege)
 			said = true
 		}
 	}
@@ -138,41 +137,8 @@ func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 		}
 		who = ": " + missing
 	}
-	rep.forFile(n.File).addf(n.Line, n.Field, "refused: %s, which needs approval from signers who may also approve that deployment%s; "+
-		"or a root signer can grant it with this `allow` entry in trust.yaml: %s", n.Why, who, d.allowEntry(o))
-}
-
-// allowEntry returns the `allow` entry for trust.yaml that grants everything the deployment needs.
-// It includes the privileges already granted, because a deployment can have only one entry.
-func (d *Deployment) allowEntry(o Options) string {
-	privileges := slices.Clone(o.Privileges)
-	for _, n := range d.Needs {
-		if n.Privilege != unpinnedImage && n.Privilege != forbidden {
-			privileges = append(privileges, n.Privilege)
-		}
-	}
-	return allowEntry(d.Name, privileges)
-}
-
-// allowEntry formats an `allow` entry for trust.yaml.
-func allowEntry(deployment string, privileges []string) string {
-	words := make([]string, len(privileges))
-	for i, privilege := range privileges {
-		words[i] = yamlWord(privilege)
-	}
-	slices.Sort(words)
-	return "- {deployment: " + deployment + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
-}
-
-// yamlWord quotes text unless it is safe as a plain scalar in a YAML flow sequence.
-func yamlWord(text string) string {
-	for i := range len(text) {
-		c := text[i]
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' && c != '-' {
-			return strconv.Quote(text)
-		}
-	}
-	return text
+	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, "or "+d.grantAdvice(o.Privileges),
+		"refused: %s, which needs approval from signers who may also approve that deployment%s", n.Why, who)
 }
 
 // need records that a field of the compose file needs a privilege.

@@ -65,23 +65,24 @@ type report struct {
 	file             string // path inside the repository
 	problems         *Problems
 	notes            *[]Note
-	sources          *[]source       // the compose files, indexed by the upper bits of a line number
-	jobs             map[string]bool // names of the services that were written as jobs
-	plaintextSecrets bool            // expect plaintext secrets, because the file is not from a repository
+	sources          *[]source          // the compose files, indexed by the upper bits of a line number
+	jobs             map[string]bool    // names of the services that were written as jobs
+	hints            map[string]Problem // by file; added to the problems if the file has any
+	plaintextSecrets bool               // expect plaintext secrets, because the file is not from a repository
 }
 
 func newReport(file string) *report {
-	return &report{file: file, problems: &Problems{}, notes: &[]Note{}, sources: &[]source{}, jobs: map[string]bool{}}
+	return &report{file: file, problems: &Problems{}, notes: &[]Note{}, sources: &[]source{}, jobs: map[string]bool{}, hints: map[string]Problem{}}
 }
 
 // forFile returns a report for another file that shares r's lists.
 func (r *report) forFile(file string) *report {
-	return &report{file: file, problems: r.problems, notes: r.notes, sources: r.sources, jobs: r.jobs}
+	return &report{file: file, problems: r.problems, notes: r.notes, sources: r.sources, jobs: r.jobs, hints: r.hints}
 }
 
 // withLists returns a report for the same file that collects into the given lists.
 func (r *report) withLists(problems *Problems, notes *[]Note) *report {
-	return &report{file: r.file, problems: problems, notes: notes, sources: r.sources, jobs: r.jobs}
+	return &report{file: r.file, problems: problems, notes: notes, sources: r.sources, jobs: r.jobs, hints: r.hints}
 }
 
 func (r *report) addf(line int, field, format string, args ...any) {
@@ -91,7 +92,7 @@ func (r *report) addf(line int, field, format string, args ...any) {
 
 func (r *report) notef(line int, field, format string, args ...any) {
 	file, line := r.splitLine(line)
-	*r.notes = append(*r.notes, Note{sanitize(file), line, sanitize(r.originalField(field)), sanitize(fmt.Sprintf(format, args...))})
+	*r.notes = append(*r.notes, Note{File: sanitize(file), Line: line, Field: sanitize(r.originalField(field)), Message: sanitize(fmt.Sprintf(format, args...))})
 }
 
 func (r *report) failed() bool { return len(*r.problems) > 0 }
@@ -102,6 +103,11 @@ func (r *report) err() error {
 		return nil
 	}
 	ps := slices.Clone(*r.problems)
+	for file, hint := range r.hints {
+		if slices.ContainsFunc(*r.problems, func(p Problem) bool { return p.File == file }) {
+			ps = append(ps, hint)
+		}
+	}
 	slices.SortFunc(ps, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line),
 			cmp.Compare(a.Field, b.Field), cmp.Compare(a.Message, b.Message))

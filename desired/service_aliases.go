@@ -141,8 +141,9 @@ const hostGateway = "host-gateway"
 
 // noteHostGateway warns that connecting to the node needs a privilege.
 func (b *builder) noteHostGateway(svc types.ServiceConfig, name string) {
-	b.notef([]string{"services", svc.Name, "extra_hosts", name}, "%s is the node itself, and connections to it time out unless a root signer allows them with this `allow` entry in trust.yaml: %s",
-		quoted(name), allowEntry(b.name, []string{PrivilegeHostGateway}))
+	b.notef([]string{"services", svc.Name, "extra_hosts", name}, "%s is the node itself, and connections to it time out without the privilege %s",
+		quoted(name), PrivilegeHostGateway)
+	(*b.rep.notes)[len(*b.rep.notes)-1].Privilege = PrivilegeHostGateway
 }
 
 // WantsNode reports whether extra_hosts maps a name to the container's node.

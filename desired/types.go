@@ -41,6 +41,9 @@ type Note struct {
 	Line    int    // 1-based; 0 if the note concerns the whole file
 	Field   string // "services.web.tty"
 	Message string
+	// Privilege is set if the note applies only while that privilege is not granted. See
+	// Deployment.Notes.
+	Privilege string `json:",omitempty"`
 }
 
 // Mode selects how a service's replica count is determined.

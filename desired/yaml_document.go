@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // shape is the kind of a YAML value: scalar, list or mapping.
@@ -158,10 +160,16 @@ func parse(data []byte, rep *report, overrides bool) *value {
 		rep.addf(line, "", "%s", saveAsUTF8)
 		return nil
 	}
+	if hint, found := yamlhint.Space(data); found {
+		rep.hints[sanitize(rep.file)] = Problem{File: sanitize(rep.file), Line: hint.Line, Message: hint.Message}
+	}
 	node, err := decodeNode(data)
 	if err != nil {
 		line, message := yamlError(err)
-		rep.addf(line, "", "%s%s", message, tabHint(data, line))
+		if hint, found := yamlhint.Tab(data, line); found {
+			message += "; " + hint.Message
+		}
+		rep.addf(line, "", "%s", message)
 		return nil
 	}
 	if node == nil {
@@ -205,18 +213,6 @@ func notUTF8(data []byte) int {
 		}
 	}
 	return line
-}
-
-// tabHint returns a hint to append to a syntax error if the line is indented with a tab.
-func tabHint(data []byte, line int) string {
-	n := 0
-	for text := range bytes.Lines(data) {
-		n++
-		if indent := text[:len(text)-len(bytes.TrimLeft(text, " \t"))]; n == line && bytes.ContainsRune(indent, '\t') {
-			return "; the line is indented with a tab, but YAML requires spaces"
-		}
-	}
-	return ""
 }
 
 // errSecondDocument is the error for a file with several YAML documents. compose-go would merge

@@ -1,6 +1,10 @@
 package desired
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
+)
 
 // The helpers in this file read values of the closed schemas, such as jaco.yaml and cluster.yaml.
 // Each adds a problem to the report if the value is invalid.
@@ -51,7 +55,7 @@ func (r *report) texts(v *value, name string) bool {
 func (r *report) integer(v *value, name string, least, most int) (int, bool) {
 	n, ok := v.scalar.(int)
 	if v.shape != scalar || !ok || n < least || n > most {
-		r.addf(v.line, name, "must be a whole number from %d to %d", least, most)
+		r.addf(v.line, name, "must be a whole number from %d to %d%s", least, most, v.quotesHint())
 		return 0, false
 	}
 	return n, true
@@ -61,7 +65,13 @@ func (r *report) integer(v *value, name string, least, most int) (int, bool) {
 func (r *report) boolean(v *value, name string) bool {
 	b, ok := v.scalar.(bool)
 	if v.shape != scalar || !ok {
-		r.addf(v.line, name, "must be true or false")
+		r.addf(v.line, name, "must be true or false%s", v.quotesHint())
 	}
 	return b
+}
+
+// quotesHint returns a hint to append to a message if v is a number or a boolean in quotes.
+func (v *value) quotesHint() string {
+	text, _ := v.scalar.(string)
+	return yamlhint.Quotes(text)
 }

@@ -42,6 +42,8 @@ type Requirement struct {
 	Eligible []string // signers who can approve now; sorted
 	Have     []string // signers who have already approved this exact content; sorted
 	Paths    []string // the paths that need the approvals; sorted
+	// NoRule is set if no rule of the trust policy matches the paths, so that no signer is eligible.
+	NoRule bool
 }
 
 // Met reports whether enough signers have approved.
@@ -224,7 +226,10 @@ func (r *reviewer) require(byRule map[*rule]*Requirement, path string, have []Ap
 	decides := r.trust.rule(path)
 	need := byRule[decides]
 	if need == nil {
-		byRule[decides] = &Requirement{Need: r.trust.needed(path), Eligible: r.trust.approvers(path, r.now), Have: names, Paths: []string{path}}
+		byRule[decides] = &Requirement{
+			Need: r.trust.needed(path), Eligible: r.trust.approvers(path, r.now), Have: names, Paths: []string{path},
+			NoRule: decides == nil && !defaultsToRoot(path),
+		}
 		return
 	}
 	need.Paths = append(need.Paths, path)

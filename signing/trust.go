@@ -237,6 +237,14 @@ func (t *Trust) rule(path string) *rule {
 	return nil
 }
 
+// HasDeploymentRule reports whether any rule applies to paths below deployments/. Without such a
+// rule, no deployment can be approved.
+func (t *Trust) HasDeploymentRule() bool {
+	return slices.ContainsFunc(t.rules, func(r rule) bool {
+		return slices.ContainsFunc(r.patterns, func(p pattern) bool { return !p.literal || p.segments[0] == deployDir })
+	})
+}
+
 // mayApprove reports whether a signer's approval of the path counts.
 func (t *Trust) mayApprove(path, signer string) bool {
 	r := t.rule(path)

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"path"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // Limits of a trust policy.
@@ -28,6 +31,16 @@ const (
 // "trust.yaml:LINE: …". The callback "file" receives the repository path of a key file, and must
 // return that file's content from the same commit.
 func ParseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, error) {
+	trust, err := parseTrust(data, file)
+	if err != nil {
+		if hint, found := yamlhint.Space(data); found {
+			return nil, fmt.Errorf("%w; %s", err, hint.Message)
+		}
+	}
+	return trust, err
+}
+
+func parseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, error) {
 	root, err := readYAML(data)
 	if err != nil {
 		return nil, err

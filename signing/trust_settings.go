@@ -200,7 +200,7 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 			clip([]byte(deployment)))
 	}
 	if _, twice := r.trust.privileges[deployment]; twice {
-		return trustError(f["deployment"].Line, "allow: duplicate deployment %q", deployment)
+		return trustError(f["deployment"].Line, "allow: duplicate deployment %q; list all its privileges in one entry", deployment)
 	}
 	privileges, err := texts(f["privileges"], "allow: privileges")
 	if err != nil {

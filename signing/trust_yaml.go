@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // Limits of a trust.yaml, far above normal use.
@@ -45,13 +47,13 @@ func readYAML(data []byte) (*yaml.Node, error) {
 	case errors.Is(err, io.EOF):
 		return nil, trustError(1, "empty file")
 	case err != nil:
-		return nil, syntaxError(err)
+		return nil, syntaxError(err, data)
 	}
 	switch err := decoder.Decode(&second); {
 	case err == nil:
 		return nil, trustError(second.Line, "the file must contain only one YAML document")
 	case !errors.Is(err, io.EOF):
-		return nil, syntaxError(err)
+		return nil, syntaxError(err, data)
 	}
 	if document.Kind != yaml.DocumentNode || len(document.Content) != 1 {
 		return nil, trustError(1, "empty file")
@@ -61,12 +63,15 @@ func readYAML(data []byte) (*yaml.Node, error) {
 }
 
 // syntaxError converts an error of the YAML library to the FILE:LINE format.
-func syntaxError(err error) error {
+func syntaxError(err error, data []byte) error {
 	match := yamlLine.FindStringSubmatch(err.Error())
 	if match == nil {
 		return trustError(1, "%w", err)
 	}
 	line, _ := strconv.Atoi(match[1]) // 0 if the error has no line number
+	if hint, found := yamlhint.Tab(data, line); found {
+		return trustError(hint.Line, "%s; %s", match[2], hint.Message)
+	}
 	return trustError(max(line, 1), "%s", match[2])
 }
 
@@ -175,7 +180,7 @@ func texts(n *yaml.Node, what string) ([]string, error) {
 func number(n *yaml.Node, what string) (int, error) {
 	value, err := strconv.ParseInt(n.Value, 10, 32)
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!int" || err != nil || value < 1 || n.Value[0] == '+' || n.Value[0] == '0' {
-		return 0, trustError(n.Line, "%s: expected a positive integer, got %s", what, kindName(n))
+		return 0, trustError(n.Line, "%s: expected a positive integer, got %s%s", what, kindName(n), quotesHint(n))
 	}
 	return int(value), nil
 }
@@ -183,7 +188,7 @@ func number(n *yaml.Node, what string) (int, error) {
 // flag returns a boolean.
 func flag(n *yaml.Node, what string) (bool, error) {
 	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || (n.Value != "true" && n.Value != "false") {
-		return false, trustError(n.Line, "%s: expected true or false, got %s", what, kindName(n))
+		return false, trustError(n.Line, "%s: expected true or false, got %s%s", what, kindName(n), quotesHint(n))
 	}
 	return n.Value == "true", nil
 }
@@ -221,6 +226,14 @@ func instant(n *yaml.Node, what string) (when time.Time, isDate bool, err error)
 	}
 	return time.Time{}, false, trustError(n.Line,
 		"%s: expected a date (2027-12-31) or a time (2027-12-31T18:00:00Z), got %s", what, kindName(n))
+}
+
+// quotesHint returns a hint to append to an error if the node is a number or a boolean in quotes.
+func quotesHint(n *yaml.Node) string {
+	if n.Tag != "!!str" {
+		return ""
+	}
+	return yamlhint.Quotes(n.Value)
 }
 
 // kindName describes a value for an error message.

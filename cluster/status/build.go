@@ -251,7 +251,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica) Deploym
 			for i := range running.Desired.Services {
 				services[running.Desired.Services[i].Name] = &running.Desired.Services[i]
 			}
-			for _, n := range running.Desired.Ignored {
+			for _, n := range running.Desired.Notes(accepted.Allowed) {
 				state.Ignored = append(state.Ignored, IgnoredField{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
 			}
 		}

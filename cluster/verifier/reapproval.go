@@ -96,6 +96,9 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 		v.config.Logger.Warn("cannot list the units that need a new approval", "error", err)
 		return
 	}
+	for name, a := range view.Deployments {
+		a.Allowed = trust.Privileges(name)
+	}
 	guarded := options.Guards(trust)
 	view.SectionsUnguarded = !guarded && trust.RuleExceedsRoot()
 	reapprovals := map[string]signing.Reapproval{}

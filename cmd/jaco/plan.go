@@ -22,12 +22,14 @@ func newPlan(global *globalFlags, flags *statusFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan [DIR]",
 		Short: "Preview what a commit of the working tree would change",
-		Long: `Compare the files in DIR (default: the current directory), committed or not,
-with the accepted commit. Show who must approve, what would change, and what
-would be refused. The exit code is 4 if anything would be refused.
+		Long: `Compare the files of the fleet repository, committed or not, with the accepted
+commit. Show who must approve, what would change, and what would be refused.
+The exit code is 4 if anything would be refused, or could never run.
+
+DIR is any directory in the repository. The default is the current directory.
 
 With --offline, no cluster is needed. The files are checked against the
-trust.yaml at git HEAD, or against the one in DIR if DIR is not in a repository.`,
+trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.`,
 		Args: usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkOutput(flags.output); err != nil {
@@ -36,6 +38,10 @@ trust.yaml at git HEAD, or against the one in DIR if DIR is not in a repository.
 			dir := "."
 			if len(args) > 0 {
 				dir = args[0]
+			}
+			dir, err := fleetRoot(dir)
+			if err != nil {
+				return err
 			}
 			files, err := readTree(dir)
 			if err != nil {
@@ -97,50 +103,46 @@ func planOnline(ctx context.Context, global *globalFlags, files []preview.File) 
 	return plan, err
 }
 
-// planOffline computes a plan without a cluster. It uses the trust policy of HEAD. If the directory
-// has no git commit, it uses the trust policy among the given files.
+// planOffline computes a plan without a cluster. It uses the trust policy of HEAD. If there is no
+// commit with a valid trust policy, it uses the trust policy among the given files.
 func planOffline(ctx context.Context, dir string, files []preview.File) (plan *preview.Plan, err error) {
 	tree, err := preview.NewTree(files)
 	if err != nil {
 		return nil, err
 	}
 	in := preview.Input{Tree: tree, Now: time.Now()}
-	var note string
 	head, err := openHead(ctx, dir)
-	switch {
-	case errors.Is(err, errNoHead):
-		note = "there is no git commit to compare with, so all files count as new and the trust.yaml in this directory applies"
-		if in.Trust, err = signing.LoadTreeTrust(tree, tree.Root); err != nil {
-			return nil, err
-		}
-	case err != nil:
-		return nil, err
-	default:
-		defer func() { err = errors.Join(err, head.Close()) }()
-		in.Accepted, in.Against, in.Base = head, head.commit, head.tree
-		if in.Trust, err = signing.LoadTreeTrust(head, head.tree); err != nil {
-			return nil, fmt.Errorf("HEAD: %w", err)
-		}
-		if in.Units, err = signing.UnitsOfTree(head, head.tree); err != nil {
-			return nil, fmt.Errorf("read the HEAD commit: %w", err)
-		}
+	if errors.Is(err, errNoHead) {
+		return planFirstCommit(ctx, in, "there is no git commit to compare with")
 	}
-	plan, err = preview.Compute(ctx, in)
-	if err == nil && note != "" {
-		plan.Warnings = append(plan.Warnings, note)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, head.Close()) }()
+	if in.Trust, err = signing.LoadTreeTrust(head, head.tree); err != nil {
+		return planFirstCommit(ctx, in, "the HEAD commit has no valid trust.yaml")
+	}
+	in.Accepted, in.Against, in.Base = head, head.commit, head.tree
+	if in.Units, err = signing.UnitsOfTree(head, head.tree); err != nil {
+		return nil, fmt.Errorf("read the HEAD commit: %w", err)
+	}
+	return preview.Compute(ctx, in)
+}
+
+// planFirstCommit computes an offline plan in which all files are new, under the working tree's
+// trust policy. The parameter why explains the lack of a commit to compare with.
+func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *preview.Plan, err error) {
+	if in.Trust, err = signing.LoadTreeTrust(in.Tree, in.Tree.Root); err != nil {
+		return nil, &exitCodeError{exitVerification, err}
+	}
+	if plan, err = preview.Compute(ctx, in); err == nil {
+		plan.Warnings = append(plan.Warnings, why+", so all files count as new and the trust.yaml in this directory applies")
 	}
 	return plan, err
 }
 
 // readTree reads the files in dir that affect a cluster.
 func readTree(dir string) ([]preview.File, error) {
-	info, err := os.Stat(dir)
-	if err == nil && !info.IsDir() {
-		err = errors.New("not a directory")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("plan %s: %w", dir, err)
-	}
 	t := treeReader{dir: dir}
 	for _, top := range []string{"cluster.yaml", "deployments", "keys", "trust.yaml"} {
 		err := filepath.WalkDir(filepath.Join(dir, top), t.visit)
@@ -149,7 +151,7 @@ func readTree(dir string) ([]preview.File, error) {
 		}
 	}
 	if len(t.files) == 0 {
-		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir), "Pass the root directory of the fleet repository.")
+		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir), "Run the command in the fleet repository, or pass its path.")
 	}
 	return t.files, nil
 }

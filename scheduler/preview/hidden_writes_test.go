@@ -302,7 +302,7 @@ func TestPlanOfRenameWhileHeld(t *testing.T) {
 	h.backUp(cluster.VerifiedChecked)
 	h.apply(database(1, "x-jaco-restore: latest"))
 	h.apply(database(1, ""))
-	p := offline(t, h.tree, fileTree(t, "trust.yaml", trust1, "deployments/store/compose.yaml", database(1, "")), func(in *Input) {
+	p := offline(t, h.tree, fileTree(t, "trust.yaml", trust1, "deployments/blog/compose.yaml", database(1, "")), func(in *Input) {
 		state := h.world.input(h.view)
 		in.State, in.Now = &state, state.Now
 	})

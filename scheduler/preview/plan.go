@@ -40,7 +40,7 @@ type Refusal struct {
 	File    string `json:"file"`
 	Line    int    `json:"line"` // 0 for the whole file
 	Field   string `json:"field"`
-	Reason  string `json:"reason"` // the refusal reason of a commit, or "invalid"
+	Reason  string `json:"reason"` // the refusal reason of a commit, "invalid", "no-signers" or "wrong-recipient"
 	Message string `json:"message"`
 }
 

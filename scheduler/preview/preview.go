@@ -34,12 +34,15 @@ type Input struct {
 	State       *scheduler.Input
 	// Stalled is the reason why the cluster has stopped following the branch, or "".
 	Stalled string
+	// Key returns the decryption key of a deployment or of cluster.yaml. It is nil for an offline
+	// preview.
+	Key func(ctx context.Context, unit string) (Key, error)
 }
 
 // Compute returns the preview. If ctx is done during the simulation, it returns early with a plan
 // that is not Settled.
 func Compute(ctx context.Context, in Input) (*Plan, error) {
-	p := &planner{Input: in, source: layers{in.Tree}, plan: &Plan{
+	p := &planner{Input: in, source: layers{in.Tree}, neverApproved: map[string]bool{}, plan: &Plan{
 		Cluster: in.ClusterName, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
 		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{}, Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
 		Settled: true,
@@ -57,9 +60,14 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	if p.plan.RefusedWhole {
 		return p.plan, nil
 	}
+	if err := p.checkRules(); err != nil {
+		return nil, err
+	}
 	if err := p.compile(); err != nil {
 		return nil, err
 	}
+	p.checkUnchanged()
+	p.checkSecrets(ctx)
 	p.checkConflicts()
 	p.warnPolicyEffects()
 	p.leftVolumes()
@@ -80,6 +88,10 @@ type planner struct {
 	settings  *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
 	renaming  cluster.Renaming
 	left      []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
+
+	neverApproved     map[string]bool          // units that no set of signatures can approve
+	clusterValues     []desired.EncryptedValue // the encrypted values of a changed cluster.yaml
+	usersOfRecipients map[string][]string      // cache for recipientUsers
 }
 
 // review adds to the plan the changed units (deployments, cluster.yaml and the trust policy) and
@@ -202,16 +214,48 @@ func (p *planner) compile() error {
 				return err
 			}
 		case !tree.IsZero():
-			d, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, desired.Options{
-				Privileges: p.policy.Privileges(name), ImagesPinned: p.policy.ImagesPinned,
-				TakeOver: func(desired.Need) string { return "" }, // checkTakeOvers checks this later
-			})
-			if !p.refuseIfInvalid(name, err) {
+			d, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, policyOptions(p.policy, name))
+			if !p.refuseIfInvalid(name, err) && !p.neverApproved[name] {
 				p.next[name] = d
 			}
 		}
 	}
 	return nil
+}
+
+// policyOptions returns the options that a trust policy sets for a deployment. They allow the use of
+// other deployments' volumes, which checkTakeOvers checks separately.
+func policyOptions(trust *signing.Trust, name string) desired.Options {
+	return desired.Options{
+		Privileges: trust.Privileges(name), ImagesPinned: trust.ImagesPinned,
+		TakeOver: func(desired.Need) string { return "" },
+	}
+}
+
+// checkUnchanged refuses the committed files that are invalid, in an offline plan. Being in
+// the HEAD commit does not mean that a cluster has accepted them.
+func (p *planner) checkUnchanged() {
+	if p.State != nil {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Units)) {
+		tree := p.Units[name].Tree
+		if _, changed := p.changed[name]; changed || tree.IsZero() {
+			continue
+		}
+		if name == signing.ClusterUnit {
+			if data, err := signing.ReadObject(p.source, tree, signing.BlobObject); err == nil {
+				_, err = desired.ParseCluster(data)
+				p.refuseIfInvalid(name, err)
+			}
+			continue
+		}
+		if d := p.old[name]; d != nil && (d.Gate(policyOptions(p.Trust, name)) == nil || d.Gate(policyOptions(p.policy, name)) == nil) {
+			continue
+		}
+		_, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, policyOptions(p.policy, name))
+		p.refuseIfInvalid(name, err)
+	}
 }
 
 // retried returns the unchanged deployments whose approved content was refused earlier and may be
@@ -268,7 +312,7 @@ func (p *planner) readCluster(blob signing.Hash) error {
 		p.settings = nil
 		return nil
 	}
-	p.settings = settings
+	p.settings, p.clusterValues = settings, desired.EncryptedValues(data)
 	return nil
 }
 
@@ -315,10 +359,7 @@ func (p *planner) warnPolicyEffects() {
 // objections returns the objections of a trust policy to a deployment's accepted revision, or "".
 func (p *planner) objections(trust *signing.Trust, name string) string {
 	standing := trust.Judge(name, p.Units[name])
-	err := p.old[name].Gate(desired.Options{
-		Privileges: trust.Privileges(name), ImagesPinned: trust.ImagesPinned,
-		TakeOver: func(desired.Need) string { return "" }, // the deployment has already taken the volume over
-	})
+	err := p.old[name].Gate(policyOptions(trust, name))
 	if err == nil {
 		return standing.Reason
 	}
@@ -385,7 +426,7 @@ func (p *planner) addDeployments() {
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields)})
 		}
 		if after != nil {
-			for _, n := range after.Ignored {
+			for _, n := range after.Notes(p.policy.Privileges(name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
 			}
 		}

@@ -324,6 +324,11 @@ func trustLines(trust *signing.Trust) []string {
 		}
 		lines = append(lines, fmt.Sprintf("  %s: %s", signer.Name, strings.Join(keys, ", ")))
 	}
+	if !trust.HasDeploymentRule() {
+		lines = append(lines,
+			fmt.Sprintf("Warning: trust.yaml has no rule for deployments/, so no deployment can be approved. Set `version: %d`, and add:", trust.Version+1),
+			"  rules:", `    - {paths: ["deployments/**"], approvals: 1}`)
+	}
 	return lines
 }
 

@@ -36,6 +36,7 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 	if err != nil {
 		return nil, err
 	}
+	in.Key = a.planKey
 	var tree []preview.File
 	for _, f := range files {
 		tree = append(tree, preview.File{Path: f.Path, Mode: preview.Mode(f.Mode), Data: f.Data})
@@ -52,6 +53,25 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 		return nil, fmt.Errorf("encode plan: %w", err)
 	}
 	return data, nil
+}
+
+// planKey describes the decryption key of a unit. A node that is not a voter knows only the current
+// recipient.
+func (a *controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
+	private, err := a.member.deriveUnitKey(unit)
+	if err != nil {
+		recipient, err := a.Recipient(ctx, unit)
+		meta := a.member.state.Read().Meta()
+		return preview.Key{Recipient: recipient, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
+	}
+	key := preview.Key{Recipient: private.Recipient(), Opens: func(armored string) bool {
+		_, err := private.Open(armored)
+		return err == nil
+	}}
+	for _, earlier := range private.Earlier() {
+		key.Earlier = append(key.Earlier, earlier.Recipient())
+	}
+	return key, nil
 }
 
 // planInput collects this node's view and state for a plan preview.

@@ -1,0 +1,71 @@
+// Package yamlhint names the causes of YAML errors that are hard to see in an editor: tabs,
+// non-breaking spaces, and quotes around a number.
+package yamlhint
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Hint is a likely cause of an error.
+type Hint struct {
+	Line    int // 1-based
+	Message string
+}
+
+// Tab looks for a line that is indented with a tab, to explain a syntax error on the given line.
+// Earlier tabs are skipped, because the parser accepted them, for example in a block of text.
+func Tab(data []byte, errorLine int) (Hint, bool) {
+	n := 0
+	for line := range bytes.Lines(data) {
+		n++
+		indent := line[:len(line)-len(bytes.TrimLeft(line, " \t-"))]
+		if n >= errorLine && bytes.ContainsRune(indent, '\t') {
+			return Hint{n, fmt.Sprintf("line %d is indented with a tab, but YAML requires spaces", n)}, true
+		}
+	}
+	return Hint{}, false
+}
+
+// Space looks for a non-breaking or other special space in a place where YAML expects a plain
+// space: at either end of a line, or next to punctuation. YAML treats such a character as text.
+func Space(data []byte) (Hint, bool) {
+	n := 0
+	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+		n++
+		if strings.HasPrefix(strings.TrimLeft(line, " \t"), "#") {
+			continue
+		}
+		line, _, _ = strings.Cut(line, " # ")
+		for i, r := range line {
+			if isSpecialSpace(r) && separates(line[:i], line[i+utf8.RuneLen(r):]) {
+				return Hint{n, fmt.Sprintf("line %d has a non-breaking or invisible space (%U), which YAML reads as text; replace it with a plain space", n, r)}, true
+			}
+		}
+	}
+	return Hint{}, false
+}
+
+func isSpecialSpace(r rune) bool {
+	return r != ' ' && unicode.Is(unicode.Zs, r) || r == '\u200b' || r == '\u2060' || r == '\ufeff'
+}
+
+// separates reports whether a space between the two parts of a line would be part of the syntax.
+func separates(before, after string) bool {
+	last := strings.TrimRight(before, " \t")
+	next := strings.TrimLeft(after, " \t\r\n")
+	return last == "" || next == "" || strings.ContainsAny(last[len(last)-1:], ":-,[{") || strings.ContainsAny(next[:1], "#,]}")
+}
+
+// Quotes returns a hint to append to an error about a string where a number or a boolean is
+// expected. It returns "" unless the string would have such a type without quotes.
+func Quotes(text string) string {
+	if _, err := strconv.Atoi(text); err != nil && text != "true" && text != "false" {
+		return ""
+	}
+	return fmt.Sprintf("; the quotes make it text, so write %s without quotes", text)
+}

@@ -1,0 +1,190 @@
+package preview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// reasonRecipient is the reason for a secret that the cluster cannot decrypt.
+const reasonRecipient = "wrong-recipient"
+
+// Key describes the decryption key of a deployment or of cluster.yaml.
+type Key struct {
+	// Recipient is the age recipient for new secrets.
+	Recipient string
+	// Earlier lists the recipients that remain valid during a rotation of the cluster secret.
+	Earlier []string
+	// EarlierUnknown is set if a rotation is in progress and the node does not know Earlier.
+	EarlierUnknown bool
+	// Opens reports whether the key decrypts an armored age value. It is nil if the node does not
+	// have the private key.
+	Opens func(armored string) bool
+}
+
+// checkSecrets refuses the new revisions that have a secret which the cluster cannot decrypt. The
+// cluster would accept such a revision, but its replicas would never start.
+func (p *planner) checkSecrets(ctx context.Context) {
+	for _, name := range slices.Sorted(maps.Keys(p.next)) {
+		p.warnPlaintextFiles(name)
+		files := recipientsByFile(p.next[name])
+		if len(files) == 0 {
+			continue
+		}
+		if p.Key == nil {
+			p.checkSecretsOffline(name, files)
+			continue
+		}
+		key, ok := p.key(ctx, name)
+		for _, file := range slices.Sorted(maps.Keys(files)) {
+			if !ok || slices.ContainsFunc(files[file], func(r string) bool { return r == key.Recipient || slices.Contains(key.Earlier, r) }) {
+				continue
+			}
+			if key.EarlierUnknown {
+				p.plan.Warnings = append(p.plan.Warnings, file+": "+wrongRecipient(name, file, key.Recipient))
+				continue
+			}
+			p.refuseSecret(name, file, key.Recipient)
+		}
+	}
+	p.checkClusterValues(ctx)
+}
+
+// key returns the key of a unit. If the key is unavailable, it adds a warning and returns false.
+func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
+	key, err := p.Key(ctx, unit)
+	if err != nil {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the recipients of the secrets of %s were not checked: %v", unit, err))
+	}
+	return key, err == nil
+}
+
+// checkSecretsOffline refuses a file that has no age recipient. The deployment's own recipient is
+// unknown offline, so a file with the same recipients as another deployment's file only causes a
+// warning.
+func (p *planner) checkSecretsOffline(name string, files map[string][]string) {
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		if len(files[file]) == 0 {
+			p.refuseSecret(name, file, fmt.Sprintf(`"$(jaco status recipient %s)"`, name))
+			continue
+		}
+		users := p.recipientUsers()[strings.Join(files[file], ",")]
+		if i := slices.IndexFunc(users, func(other string) bool { return other != name }); i >= 0 {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
+				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name))
+		}
+	}
+}
+
+// recipientUsers maps each comma-separated list of recipients to the deployments that have a file
+// with exactly those recipients.
+func (p *planner) recipientUsers() map[string][]string {
+	if p.usersOfRecipients != nil {
+		return p.usersOfRecipients
+	}
+	p.usersOfRecipients = map[string][]string{}
+	all := maps.Clone(p.old)
+	maps.Copy(all, p.next)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		for _, recipients := range recipientsByFile(all[name]) {
+			list := strings.Join(recipients, ",")
+			p.usersOfRecipients[list] = append(p.usersOfRecipients[list], name)
+		}
+	}
+	return p.usersOfRecipients
+}
+
+func (p *planner) refuseSecret(name, file, recipient string) {
+	p.plan.Refused = append(p.plan.Refused, Refusal{Unit: name, File: file, Reason: reasonRecipient, Message: wrongRecipient(name, file, recipient)})
+	delete(p.next, name)
+}
+
+func wrongRecipient(name, file, recipient string) string {
+	return fmt.Sprintf("the file is not encrypted to the recipient of deployment %s, so the cluster cannot decrypt it\n"+
+		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s", name, recipient, shellWord(file))
+}
+
+// shellWord quotes a path for a POSIX shell, unless it needs no quotes.
+func shellWord(s string) string {
+	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./") == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// recipientsByFile returns the sorted age recipients of each encrypted file that d uses.
+func recipientsByFile(d *desired.Deployment) map[string][]string {
+	files := map[string][]string{}
+	for _, file := range d.EncryptedFiles() {
+		if _, seen := files[file.Path]; seen {
+			continue
+		}
+		parsed, err := sops.Parse(file.Path, []byte(file.Data))
+		if err != nil {
+			continue // a deployment with such a file does not compile
+		}
+		var recipients []string
+		for _, key := range parsed.WrappedKeys() {
+			recipients = append(recipients, key.Recipient)
+		}
+		slices.Sort(recipients)
+		files[file.Path] = recipients
+	}
+	return files
+}
+
+// warnPlaintextFiles warns of files that are named like encrypted files but are not encrypted. The
+// compiler has already refused such a file if a service uses it as a secret.
+func (p *planner) warnPlaintextFiles(name string) {
+	u, changed := p.changed[name]
+	if !changed {
+		return
+	}
+	folder := signing.NewTreeFS(p.source, u.Tree)
+	for _, file := range u.Paths {
+		relative := strings.TrimPrefix(file, "deployments/"+name+"/")
+		if _, ok := sops.FormatOf(relative); !ok || strings.HasPrefix(path.Base(relative), ".sops.") {
+			continue
+		}
+		data, err := fs.ReadFile(folder, relative)
+		if err != nil {
+			continue // the change removes the file
+		}
+		if _, err := sops.Parse(relative, data); errors.Is(err, sops.ErrNotEncrypted) {
+			p.plan.Warnings = append(p.plan.Warnings, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+		}
+	}
+}
+
+// checkClusterValues refuses the values of a changed cluster.yaml that are not encrypted to the
+// cluster. An age value does not name its recipients, so only a voter can check it.
+func (p *planner) checkClusterValues(ctx context.Context) {
+	if len(p.clusterValues) == 0 || p.Key == nil {
+		return
+	}
+	key, ok := p.key(ctx, signing.ClusterUnit)
+	if !ok {
+		return
+	}
+	if key.Opens == nil {
+		p.plan.Warnings = append(p.plan.Warnings, "the encrypted values of cluster.yaml were not checked, because this node is not a voter")
+		return
+	}
+	for _, value := range p.clusterValues {
+		if !key.Opens(value.Armored) {
+			p.plan.Refused = append(p.plan.Refused, Refusal{
+				Unit: signing.ClusterUnit, File: desired.ClusterFile, Field: value.Field, Reason: reasonRecipient,
+				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " + key.Recipient,
+			})
+		}
+	}
+}
