@@ -108,14 +108,16 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 	if !m.allows(r) {
 		return caddyhttp.Error(http.StatusForbidden, errors.New("the client's address is not in the route's allow list"))
 	}
-	x := &exchange{route: found, path: m.path}
-	if config.MaxBody > 0 {
-		if r.ContentLength > config.MaxBody {
-			return caddyhttp.Error(http.StatusRequestEntityTooLarge, &http.MaxBytesError{Limit: config.MaxBody})
+	x := &exchange{route: found, path: m.path, responseHeader: w.Header()}
+	if config.MaxBody > 0 && r.ContentLength > config.MaxBody {
+		return caddyhttp.Error(http.StatusRequestEntityTooLarge, &http.MaxBytesError{Limit: config.MaxBody})
+	}
+	if r.ContentLength != 0 {
+		if config.MaxBody > 0 {
+			r.Body = http.MaxBytesReader(w, r.Body, config.MaxBody)
 		}
-		if hasBody(r) {
-			r.Body = &limitedBody{ReadCloser: http.MaxBytesReader(w, r.Body, config.MaxBody), exchange: x}
-		}
+		r.Body = &requestBody{ReadCloser: r.Body, exchange: x}
+		x.uploading.Store(true)
 	}
 	if len(found.pool.backends) == 0 {
 		serveUnavailable(w, found)

@@ -25,20 +25,24 @@ type exchange struct {
 	final   bool          // do not retry: the client is at fault, or the replica timed out
 	latency time.Duration // time until the response header
 
-	tooLarge atomic.Bool // the request body exceeded the route's limit
+	tooLarge       atomic.Bool // the request body exceeded the route's limit
+	uploading      atomic.Bool // the request has a body that has not been read to its end
+	responseHeader http.Header // of the response to the client
 }
 
-// limitedBody records that a request body exceeded its limit, because net/http's transport does not
-// always return the body's read error.
-type limitedBody struct {
+// requestBody records in its exchange how a request body ended. net/http's transport does not always
+// return the body's read error.
+type requestBody struct {
 	io.ReadCloser
 	exchange *exchange
 }
 
-func (b *limitedBody) Read(p []byte) (int, error) {
+func (b *requestBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	var tooLarge *http.MaxBytesError
-	if errors.As(err, &tooLarge) {
+	if err != nil {
+		b.exchange.uploading.Store(false)
+	}
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		b.exchange.tooLarge.Store(true)
 	}
 	return n, err
@@ -184,6 +188,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	b.succeeded()
+	if r.ProtoMajor == 1 && x.uploading.Load() && response.StatusCode/100 == 2 {
+		// The service may still be reading. net/http would discard the rest of the body before it
+		// writes a response, unless the connection closes after that response.
+		x.responseHeader.Set("Connection", "close")
+	}
 	if conn, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
 		response.Body = newTunnel(b, conn, isWebsocket(response), release)
 	} else {

@@ -239,3 +239,28 @@ func TestHTTPSBackend(t *testing.T) {
 		t.Errorf("a service without TLS: got %d %q", got.status, got.body)
 	}
 }
+
+// A service that starts its response early still receives the whole body.
+func TestResponseDuringUpload(t *testing.T) {
+	w := start(t, nil)
+	w.set(Config{Routes: []Route{plain("a.example", "/", replica(t, "a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Content-Type") == "early" {
+			http.NewResponseController(w).EnableFullDuplex()
+			http.NewResponseController(w).Flush()
+		}
+		countBytes(w, r)
+	})))}})
+	if got := w.post(http.DefaultTransport, "early", slowBody(20, 10*time.Millisecond)); got.body != "20" {
+		t.Errorf("the service received %s bytes, want 20", got.body)
+	}
+	// An ordinary upload leaves the client's connection open.
+	for _, body := range []io.Reader{strings.NewReader("x"), slowBody(1, 0)} {
+		r, _ := http.NewRequest(http.MethodPost, "http://"+w.http+"/", body)
+		r.Host = "a.example"
+		response, err := http.DefaultTransport.RoundTrip(r)
+		if err != nil || response.Close {
+			t.Fatalf("got %+v, %v", response, err)
+		}
+		response.Body.Close()
+	}
+}
