@@ -166,6 +166,10 @@ func (w *encoder) service(v Service) *jacov1.Service {
 		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
 			return &jacov1.DataBranch{Engine: d.Engine, Branch: d.Branch}
 		}),
+		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes,
+		Dependencies: each(v.Dependencies, func(d DependencyDigest) *jacov1.DependencyDigest {
+			return &jacov1.DependencyDigest{Service: d.Service, Digest: d.Digest}
+		}),
 	}
 }
 
@@ -182,6 +186,10 @@ func (r *decoder) service(m *jacov1.Service) Service {
 		Decided: r.time(m.GetDecided()), Schedule: m.GetSchedule(), RerunFrom: m.GetRerunFrom(),
 		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
 			return DataBranch{Engine: d.GetEngine(), Branch: d.GetBranch()}
+		}),
+		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(),
+		Dependencies: each(m.GetDependencies(), func(d *jacov1.DependencyDigest) DependencyDigest {
+			return DependencyDigest{Service: d.GetService(), Digest: d.GetDigest()}
 		}),
 	}
 }

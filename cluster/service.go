@@ -14,6 +14,11 @@ type DataBranch struct {
 
 func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
 
+// hasServingFields reports whether the record sets a field that needs FormatServing.
+func (s Service) hasServingFields() bool {
+	return len(s.Dependencies) > 0 || s.ReplaceBefore > 0 || s.Completes
+}
+
 // hasRollbackData reports whether a plan sets DeploymentStatus.Kept or a migration gate's GateData
 // or RerunFrom.
 func (c *ApplyPlan) hasRollbackData() bool {
@@ -41,6 +46,11 @@ func (t *tx) putService(s Service) error {
 	}
 	if s.hasGateData() {
 		if err := t.needFormat(FormatLineage); err != nil {
+			return err
+		}
+	}
+	if s.hasServingFields() {
+		if err := t.needFormat(FormatServing); err != nil {
 			return err
 		}
 	}

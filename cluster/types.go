@@ -275,9 +275,23 @@ type Service struct {
 	// on that data succeeds. Both fields are written from FormatLineage on.
 	GateData  []DataBranch
 	RerunFrom uint64
+	// Dependencies has a digest of each dependency with restart: true, as the service's replicas saw
+	// it. When a digest changes, the replicas with a serial below ReplaceBefore are replaced. Both
+	// fields are written from FormatServing on.
+	Dependencies  []DependencyDigest
+	ReplaceBefore uint64
+	// Completes is set if the service is not declared as a job, but has run to completion like one.
+	// It is written from FormatServing on.
+	Completes bool
 
 	CreateIndex uint64
 	ModifyIndex uint64
+}
+
+// DependencyDigest identifies the specs and addresses of a dependency's replicas.
+type DependencyDigest struct {
+	Service string
+	Digest  uint64 // 0 if the dependency had no replicas
 }
 
 // RolloutState is the state of a service's rollout.

@@ -6115,7 +6115,13 @@ type Service struct {
 	GateData  []*DataBranch `protobuf:"bytes,10,rep,name=gate_data,json=gateData,proto3" json:"gate_data,omitempty"`
 	RerunFrom uint64        `protobuf:"varint,11,opt,name=rerun_from,json=rerunFrom,proto3" json:"rerun_from,omitempty"`
 	// From format 11 on: the machine-readable form of reason.
-	ReasonCode    string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	ReasonCode string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	// From format 12 on: the dependencies with restart: true, as the service's replicas saw them.
+	// Replicas with a serial below replace_before saw an earlier state, and are replaced.
+	Dependencies  []*DependencyDigest `protobuf:"bytes,13,rep,name=dependencies,proto3" json:"dependencies,omitempty"`
+	ReplaceBefore uint64              `protobuf:"varint,14,opt,name=replace_before,json=replaceBefore,proto3" json:"replace_before,omitempty"`
+	// From format 12 on: the service is not declared as a job, but has run to completion like one.
+	Completes     bool `protobuf:"varint,15,opt,name=completes,proto3" json:"completes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6234,6 +6240,79 @@ func (x *Service) GetReasonCode() string {
 	return ""
 }
 
+func (x *Service) GetDependencies() []*DependencyDigest {
+	if x != nil {
+		return x.Dependencies
+	}
+	return nil
+}
+
+func (x *Service) GetReplaceBefore() uint64 {
+	if x != nil {
+		return x.ReplaceBefore
+	}
+	return 0
+}
+
+func (x *Service) GetCompletes() bool {
+	if x != nil {
+		return x.Completes
+	}
+	return false
+}
+
+type DependencyDigest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Digest        uint64                 `protobuf:"varint,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DependencyDigest) Reset() {
+	*x = DependencyDigest{}
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DependencyDigest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DependencyDigest) ProtoMessage() {}
+
+func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
+func (*DependencyDigest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *DependencyDigest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *DependencyDigest) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
 type DataBranch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Engine        string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
@@ -6244,7 +6323,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6335,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6348,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -6303,7 +6382,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6315,7 +6394,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6328,7 +6407,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Rollout) GetState() string {
@@ -6401,7 +6480,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6413,7 +6492,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6426,7 +6505,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SlotMove) GetState() string {
@@ -6481,7 +6560,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6493,7 +6572,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6506,7 +6585,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6543,7 +6622,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6634,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6647,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -6645,7 +6724,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6736,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6749,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *KeptService) GetService() string {
@@ -6705,7 +6784,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6717,7 +6796,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6730,7 +6809,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -6778,7 +6857,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6790,7 +6869,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6803,7 +6882,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -6917,7 +6996,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6929,7 +7008,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6942,7 +7021,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Event) GetType() string {
@@ -7028,7 +7107,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7040,7 +7119,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7053,7 +7132,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -7089,7 +7168,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7180,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7193,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7150,7 +7229,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7162,7 +7241,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7175,7 +7254,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SealedItem) GetName() string {
@@ -7225,7 +7304,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7237,7 +7316,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7250,7 +7329,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7333,7 +7412,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7345,7 +7424,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7358,7 +7437,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -7417,7 +7496,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7429,7 +7508,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7442,7 +7521,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7500,7 +7579,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7591,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7604,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7554,7 +7633,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7566,7 +7645,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7579,7 +7658,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7616,7 +7695,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7628,7 +7707,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7641,7 +7720,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7685,7 +7764,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +7776,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +7789,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8296,7 +8375,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
-	"formerName\"\xac\x03\n" +
+	"formerName\"\xb0\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -8315,7 +8394,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"rerun_from\x18\v \x01(\x04R\trerunFrom\x12\x1f\n" +
 	"\vreason_code\x18\f \x01(\tR\n" +
-	"reasonCode\"<\n" +
+	"reasonCode\x12=\n" +
+	"\fdependencies\x18\r \x03(\v2\x19.jaco.v1.DependencyDigestR\fdependencies\x12%\n" +
+	"\x0ereplace_before\x18\x0e \x01(\x04R\rreplaceBefore\x12\x1c\n" +
+	"\tcompletes\x18\x0f \x01(\bR\tcompletes\"D\n" +
+	"\x10DependencyDigest\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\x04R\x06digest\"<\n" +
 	"\n" +
 	"DataBranch\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x16\n" +
@@ -8504,7 +8589,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -8573,29 +8658,30 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*BackupWarning)(nil),         // 64: jaco.v1.BackupWarning
 	(*BackupEntry)(nil),           // 65: jaco.v1.BackupEntry
 	(*Service)(nil),               // 66: jaco.v1.Service
-	(*DataBranch)(nil),            // 67: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 68: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 69: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 70: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 71: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 72: jaco.v1.KeptService
-	(*Expectation)(nil),           // 73: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 74: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 75: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 76: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 77: jaco.v1.Notification
-	(*SealedItem)(nil),            // 78: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 79: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 80: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 81: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 82: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 83: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 84: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 85: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 86: google.protobuf.Timestamp
+	(*DependencyDigest)(nil),      // 67: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 68: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 69: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 70: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 71: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 72: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 73: jaco.v1.KeptService
+	(*Expectation)(nil),           // 74: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 75: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 76: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 77: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 78: jaco.v1.Notification
+	(*SealedItem)(nil),            // 79: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 80: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 81: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 82: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 83: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 84: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 85: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 86: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 87: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	86,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	87,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -8633,117 +8719,118 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	78,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	79,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	59,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	86,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	86,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	87,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	87,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	79,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	80,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	80,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	81,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	53,  // 53: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	73,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	74,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	56,  // 55: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
 	66,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	70,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	71,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	71,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	72,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	29,  // 59: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	49,  // 60: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	30,  // 61: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	74,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	75,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	78,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	75,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	76,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	79,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	86,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	87,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
 	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
 	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
 	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
 	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
 	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	78,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	79,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
 	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	78,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	86,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	86,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	86,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	86,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	86,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	86,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	86,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	86,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	86,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	86,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	86,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	86,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	86,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	79,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	87,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	87,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	87,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	87,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	87,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	87,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	87,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	87,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	87,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	87,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	87,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	87,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	87,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
 	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	86,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	87,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	86,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	86,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	86,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	86,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	87,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	87,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	87,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	87,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
 	58,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
 	57,  // 101: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	86,  // 102: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	86,  // 103: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	86,  // 104: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	86,  // 105: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	86,  // 106: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	86,  // 107: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	87,  // 102: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	87,  // 103: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	87,  // 104: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	87,  // 105: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	87,  // 106: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	87,  // 107: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
 	61,  // 108: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	86,  // 109: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	86,  // 110: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	87,  // 109: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	87,  // 110: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
 	63,  // 111: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	86,  // 112: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	86,  // 113: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	86,  // 114: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	86,  // 115: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	86,  // 116: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	87,  // 112: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	87,  // 113: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	87,  // 114: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	87,  // 115: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	87,  // 116: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
 	65,  // 117: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
 	64,  // 118: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	86,  // 119: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	86,  // 120: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	86,  // 121: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	68,  // 122: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	86,  // 123: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	67,  // 124: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	86,  // 125: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	86,  // 126: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	69,  // 127: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	86,  // 128: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	72,  // 129: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 130: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 131: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	86,  // 132: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	57,  // 133: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	76,  // 134: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	77,  // 135: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	86,  // 136: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	80,  // 137: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	86,  // 138: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	86,  // 139: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	86,  // 140: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	86,  // 141: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	86,  // 142: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	86,  // 143: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	144, // [144:144] is the sub-list for method output_type
-	144, // [144:144] is the sub-list for method input_type
-	144, // [144:144] is the sub-list for extension type_name
-	144, // [144:144] is the sub-list for extension extendee
-	0,   // [0:144] is the sub-list for field type_name
+	87,  // 119: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	87,  // 120: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	87,  // 121: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	69,  // 122: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	87,  // 123: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	68,  // 124: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	67,  // 125: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	87,  // 126: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	87,  // 127: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	70,  // 128: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	87,  // 129: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	73,  // 130: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 131: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 132: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	87,  // 133: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	57,  // 134: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	77,  // 135: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	78,  // 136: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	87,  // 137: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	81,  // 138: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	87,  // 139: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	87,  // 140: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	87,  // 141: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	87,  // 142: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	87,  // 143: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	87,  // 144: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	145, // [145:145] is the sub-list for method output_type
+	145, // [145:145] is the sub-list for method input_type
+	145, // [145:145] is the sub-list for extension type_name
+	145, // [145:145] is the sub-list for extension extendee
+	0,   // [0:145] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8790,7 +8877,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   83,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
