@@ -33,9 +33,12 @@ func newLossSim(t *testing.T, options ...func(*desired.Volume)) (m *sim, holder 
 
 // reportFencing makes every node report that it fences its volumes.
 func (m *sim) reportFencing() {
-	for _, v := range m.volumes.records {
-		m.index++
-		v.Fenced, v.ModifyIndex = true, m.index
+	for _, node := range sortedKeys(m.nodes) {
+		report := &cluster.ReportFencing{Node: node}
+		for _, v := range copyRecords(m.volumes.records) {
+			report.Volumes = append(report.Volumes, v.Engine)
+		}
+		m.must(report)
 	}
 }
 
@@ -154,7 +157,7 @@ func TestNoFailover(t *testing.T) {
 		"longer delay in the compose file":   {func(m *sim, _ string) { m.volumeOf().Failover.After = time.Hour }, "at about "},
 		"the node has not been probed":       {func(m *sim, lost string) { m.lose(lost, 0) }, "once this node has been unreachable for 1m30s"},
 		"the machine responds":               {func(m *sim, lost string) { m.silences[lost] = liveness.Silence{Answers: true} }, "the machine responds but its jacod does not"},
-		"the backup is too old":              {func(m *sim, _ string) { m.backups[0].Saved = m.now.Add(-61 * time.Minute) }, "is older than its max_age of 1h0m0s"},
+		"the backup is too old":              {func(m *sim, _ string) { m.volumeOf().Failover.MaxAge = 59 * time.Second }, "is older than its max_age of 59s"},
 		"no backup":                          {func(m *sim, _ string) { m.backups = nil }, "volume jaco_shop_data has no usable backup at target main"},
 		"backup of an older volume":          {func(m *sim, lost string) { m.record(lost, "jaco_shop_data").CreatedAt = m.now }, "has no usable backup"},
 		"backup at another target":           {func(m *sim, _ string) { m.backups[0].Target = "nas" }, "has no usable backup"},

@@ -21,32 +21,13 @@ func onDemand(s *desired.Service) {
 	s.OnDemand = true
 }
 
-// beginRun links a new run to its request, as the state machine does.
-func (m *sim) beginRun(r cluster.Replica) error {
-	if r.Request == (cluster.RunID{}) {
-		return nil
-	}
-	for i := range m.requests {
-		q := &m.requests[i]
-		if q.ID != r.Request {
-			continue
-		}
-		if before := m.replicas[q.Replica]; q.Replica != "" && (before == nil || before.Phase != cluster.Lost && before.Phase != cluster.Rejected) {
-			return fmt.Errorf("a second run of %s", q.Tag)
-		}
-		q.Replica = r.ID
-		return nil
-	}
-	return fmt.Errorf("run without a request: %+v", r)
-}
-
 // requestRun requests a run of shop/backup now.
 func (m *jobSim) requestRun() {
 	n := len(m.requests) + 1
-	m.requests = append(m.requests, cluster.RunRequest{
+	m.must(&cluster.RequestRun{Request: cluster.RunRequest{
 		ID: cluster.RunID{byte(n)}, Tag: fmt.Sprintf("run/shop/backup/%d", n), Deployment: "shop", Job: "backup",
-		Signer: "alice", SignedAt: m.now, CreatedAt: m.now,
-	})
+		Signer: "alice", SignedAt: m.now, Content: []byte("tag"),
+	}})
 }
 
 // TestOnDemand checks that a job runs once per request, one run at a time.

@@ -23,19 +23,13 @@ func drawRollbackConfig(t *rapid.T, s *desired.Service) {
 	})(s)
 }
 
-// stamp gives the objects that an action created the raft indexes that the log would have assigned.
+// stamp gives the revisions that an action accepted the raft indexes that the log would have assigned.
 func (m *sim) stamp() {
 	for _, a := range m.view.Deployments {
 		if a.ClaimIndex == 0 {
 			m.index++
 			a.ClaimIndex = m.index
 			m.view.ClaimIndex = m.index
-		}
-	}
-	for _, r := range m.replicas {
-		if r.CreateIndex == 0 {
-			m.index++
-			r.CreateIndex = m.index
 		}
 	}
 }

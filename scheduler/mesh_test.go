@@ -60,6 +60,8 @@ func wantGiven(t *testing.T, what string, p *cluster.ApplyPlan, want ...string) 
 func TestSlicesWithReplicas(t *testing.T) {
 	m := newSim(t, "n1", "n2")
 	m.mesh.bare = true
+	m.joinMesh()
+	joined := map[string]uint64{"n1": m.mesh.nodes["n1"].ModifyIndex, "n2": m.mesh.nodes["n2"].ModifyIndex}
 	m.accept("shop", svc("api", "v1", 3, networks("back", "front")), svc("web", "v1", 2, networks("front")), svc("agent", "v1", 1, networks()))
 	r := m.plan()
 	if len(r.Plan.Create) != 6 {
@@ -69,7 +71,7 @@ func TestSlicesWithReplicas(t *testing.T) {
 		"jaco_shop_back on n2: 10.64.16.16/28", "jaco_shop_front on n2: 10.64.16.32/28",
 		"jaco_shop_back on n1: 10.64.0.16/28", "jaco_shop_front on n1: 10.64.0.32/28")
 	for _, name := range []string{"n1", "n2"} {
-		if !slices.Contains(r.Plan.Expect, cluster.Expectation{Kind: cluster.ExpectMesh, Key: name, ModifyIndex: m.nodes["n2"].ModifyIndex}) {
+		if !slices.Contains(r.Plan.Expect, cluster.Expectation{Kind: cluster.ExpectMesh, Key: name, ModifyIndex: joined[name]}) {
 			t.Errorf("the plan does not depend on the mesh record of %s: %v", name, r.Plan.Expect)
 		}
 	}

@@ -21,8 +21,9 @@ const (
 	// nodeUnresponsive means that the node is NotReady or Suspect, or Down during a mass-loss
 	// pause. It accepts no replicas, and its replicas are not moved.
 	nodeUnresponsive
-	// nodeGone means that the node is Down, or is both removed and not Ready. Its replicas are
-	// marked lost, except for replicas that wait for a volume on a Down node.
+	// nodeGone means that the node is Down. Its replicas are marked lost, except for replicas that
+	// wait for a volume on a node that is not removed. The state machine refuses to lose a replica on
+	// a member in any other state, even if cluster.yaml removes that member.
 	nodeGone
 	// nodePaused means that the node is Ready, but cluster.yaml pauses it. It keeps its replicas
 	// and accepts no new ones.
@@ -40,9 +41,9 @@ func (s nodeStatus) keepsReplicas() bool {
 // statusOf returns the scheduling status of n.
 func (p *pass) statusOf(n *node) nodeStatus {
 	switch {
-	case n.removed && n.state != cluster.NodeReady:
+	case n.removed && n.state == cluster.NodeDown:
 		return nodeGone
-	case n.removed:
+	case n.removed && n.state == cluster.NodeReady:
 		return nodeLeaving
 	case n.state == cluster.NodeReady && n.availability == desired.NodePause:
 		return nodePaused

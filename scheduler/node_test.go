@@ -23,18 +23,10 @@ func (m *sim) remove(name string) {
 }
 
 func (m *sim) expel(name string) {
-	m.index++
-	delete(m.nodes, name)
-	m.mesh.leave(name)
-	delete(m.volumes.inventoried, name)
+	m.must(&cluster.RemoveNode{Name: name})
 	for id, node := range m.containers {
 		if node == name {
 			delete(m.addresses, id)
-		}
-	}
-	for _, r := range m.replicas {
-		if r.Node == name && !r.Phase.Final() {
-			r.Phase, r.Reason, r.FinishedAt, r.ModifyIndex = cluster.Lost, "node "+name+" was removed", m.now, m.index
 		}
 	}
 }
@@ -44,10 +36,7 @@ func (w *world) isRemoved(node string) bool {
 }
 
 // join adds a new or returning node.
-func (m *sim) join(name string) {
-	m.index++
-	m.nodes[name] = &cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 * gib, ModifyIndex: m.index}
-}
+func (m *sim) join(name string) { m.must(&cluster.UpdateNode{Node: readyNode(name)}) }
 
 // powerOff takes a node down and ends its containers. The node comes back without them (see
 // reboot).
@@ -79,10 +68,10 @@ func (m *sim) sweep() (cleaned bool) {
 			delete(m.containers, id)
 		}
 	}
-	for name, n := range m.mesh.nodes {
-		if n.UncleanSince != 0 && m.nodes[name].State == cluster.NodeReady {
-			m.index++
-			n.UncleanSince, n.ModifyIndex, cleaned = 0, m.index, true
+	for _, name := range sortedKeys(m.mesh.nodes) {
+		if m.mesh.nodes[name].UncleanSince != 0 && m.nodes[name].State == cluster.NodeReady {
+			m.must(meshReport(name, m.index))
+			cleaned = true
 		}
 	}
 	return cleaned
@@ -147,7 +136,9 @@ func TestNodeStates(t *testing.T) {
 			reason: "cannot place a replica: 1 node is Down, 2 nodes are excluded by the constraint node.hostname==n1"},
 		{name: "removed and Ready", change: removed, placed: "web.4@n2", // slot 1 moves afterwards, one replica at a time
 			reason: "cannot place a replica: 1 node is removed, 2 nodes are excluded by the constraint node.hostname==n1"},
-		{name: "removed and Suspect", change: also(removed, state(cluster.NodeSuspect)), lost: "web.1@n1", placed: "web.1@n2 web.4@n3",
+		{name: "removed and Suspect", change: also(removed, state(cluster.NodeSuspect)), placed: "web.4@n2", // slot 1 is lost when n1 is expelled
+			reason: "cannot place a replica: 1 node is removed, 2 nodes are excluded by the constraint node.hostname==n1"},
+		{name: "removed and NotReady", change: also(removed, state(cluster.NodeNotReady)), placed: "web.4@n2",
 			reason: "cannot place a replica: 1 node is removed, 2 nodes are excluded by the constraint node.hostname==n1"},
 		{name: "removed and Down, with a volume", change: also(removed, state(cluster.NodeDown)), kind: volume("data"),
 			lost: "web.1@n1", placed: "", reason: "cannot place a replica: 1 node is removed, 2 nodes are excluded by the constraint node.hostname==n1"},

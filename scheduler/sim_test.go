@@ -31,12 +31,13 @@ type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-// sim is a simulated cluster. It has a state to which plans are applied, and agents that advance
-// each replica by one phase at a time.
+// sim is a simulated cluster. It has a real state machine (see simstate_test.go), and agents that
+// advance each replica by one phase at a time.
 type sim struct {
 	t        failer
 	now      time.Time
-	index    uint64
+	state    *cluster.State
+	index    uint64 // of the last log entry
 	view     *cluster.View
 	nodes    map[string]*cluster.Node
 	replicas map[string]*cluster.Replica
@@ -61,8 +62,7 @@ type sim struct {
 	backups    []cluster.Backup
 	results    []cluster.BackupResult
 	gap        Gap
-	logged     time.Time // time of the last entry; never decreases
-	created    []string  // the specs of all created replicas
+	created    []string // the specs of all created replicas
 	requests   []cluster.RunRequest
 	emitted    []cluster.Event // the events of all plans
 	log        strings.Builder
@@ -94,21 +94,24 @@ func newSim(t failer, nodes ...string) *sim {
 		now: epoch, nodes: map[string]*cluster.Node{}, replicas: map[string]*cluster.Replica{},
 		services: map[string]*cluster.Service{}, statuses: map[string]*cluster.DeploymentStatus{},
 		fate: map[string]fate{}, containers: map[string]string{}, addresses: map[string]cluster.NetworkAddresses{},
-		serials: map[string]uint64{}, volumes: newSimVolumes(),
+		serials: map[string]uint64{}, volumes: newSimVolumes(), mesh: simMesh{pool: cluster.DefaultPool(), nodes: map[string]*cluster.MeshNode{}},
 		view: &cluster.View{Deployments: map[string]*cluster.Accepted{}, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true}},
 	}
+	m.storeEdits()
 	for _, name := range nodes {
-		m.index++
-		m.nodes[name] = &cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 * gib, ModifyIndex: m.index}
+		m.mustEarlier(&cluster.UpdateNode{Node: readyNode(name)})
 	}
 	return m
 }
 
+func readyNode(name string) cluster.Node {
+	return cluster.Node{Name: name, Address: name + ":7000", State: cluster.NodeReady, CPU: 4e9, Memory: 8 * gib}
+}
+
 func (m *sim) node(name string, state cluster.NodeState) {
-	m.index++
-	if n := m.nodes[name]; n.State != state {
-		n.State, n.ModifyIndex, n.Since = state, m.index, m.now
-	}
+	n := *m.nodes[name]
+	n.State, n.Address = state, name+":7000"
+	m.must(&cluster.UpdateNode{Node: n})
 }
 
 func (m *sim) label(node, key, value string) {
@@ -137,32 +140,14 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 }
 
 func (m *sim) input() Input {
-	in := Input{ClusterID: "0123456789abcdef", Now: m.now, Logged: m.logged, Index: m.dropped, View: m.view, MassLossUntil: m.pause, Images: m.images, Pressure: m.pressure, Gap: m.gap, Requests: slices.Clone(m.requests), Silences: m.silences, Backups: m.backups, BackupResults: m.results}
 	m.joinMesh()
-	m.volumes.addTo(m, &in)
-	in.Pool, in.Mesh, in.Slices = m.mesh.pool, m.mesh.list(), m.mesh.slices
-	for _, k := range sortedKeys(m.nodes) {
-		in.Nodes = append(in.Nodes, *m.nodes[k])
-	}
-	for _, k := range sortedKeys(m.replicas) {
-		in.Replicas = append(in.Replicas, *m.replicas[k])
-	}
-	in.Replicas = m.timestamps.correct(in.Replicas, m.now)
-	for _, k := range sortedKeys(m.services) {
-		in.Services = append(in.Services, *m.services[k])
-	}
-	for _, k := range sortedKeys(m.statuses) {
-		in.Deployments = append(in.Deployments, *m.statuses[k])
-	}
+	m.volumes.takeInventories(m)
+	m.storeEdits()
+	in := inputOf(m.state.Read(), m.view, m.now, &m.timestamps)
+	in.Index = m.dropped // serials start at 1, which keeps the transcripts readable
+	in.MassLossUntil, in.Images, in.Pressure, in.Gap, in.Silences = m.pause, m.images, m.pressure, m.gap, m.silences
+	in.Backups, in.BackupResults = m.backups, m.results
 	return in
-}
-
-// entryTime returns the time that a log entry would get now.
-func (m *sim) entryTime() time.Time {
-	if m.now.After(m.logged) {
-		m.logged = m.now
-	}
-	return m.logged
 }
 
 // plan computes and applies one plan.
@@ -173,141 +158,28 @@ func (m *sim) plan() Result {
 		if err := m.apply(r.Plan); err != nil {
 			m.t.Fatalf("the plan cannot be applied: %v\n%s", err, r)
 		}
+		if len(r.Events) > 0 {
+			m.mustApplyEntry(&cluster.RecordEvents{Events: r.Events}, m.now)
+		}
 	}
 	return r
 }
 
-// apply applies or rejects a plan, as the state machine would.
-func (m *sim) apply(p *cluster.ApplyPlan) error {
-	if need := cluster.FormatOf(p); need == cluster.FormatTypedReasons && m.volumes.format < need {
-		return fmt.Errorf("the plan has typed reasons in format %d", m.volumes.format)
-	}
-	m.index++
-	if !m.now.After(m.logged) {
-		m.logged = m.logged.Add(time.Nanosecond)
-	}
-	for _, e := range p.Expect {
-		if got := m.modifyIndex(e); got != e.ModifyIndex {
-			return fmt.Errorf("%s %s is at %d, expected %d", e.Kind, e.Key, got, e.ModifyIndex)
-		}
-	}
-	for _, s := range p.Services {
-		s.ModifyIndex = m.index
-		m.services[s.Deployment+"/"+s.Name] = &s
-	}
-	for _, id := range p.Lose {
-		r := m.replicas[id]
-		if r == nil || r.Phase.Final() {
-			return fmt.Errorf("cannot lose %s: %+v", id, r)
-		}
-		r.Phase, r.Reason, r.FinishedAt, r.ModifyIndex = cluster.Lost, "node "+r.Node+" is down", m.entryTime(), m.index
-		if n := m.mesh.nodes[r.Node]; n != nil {
-			n.UncleanSince, n.ModifyIndex = m.index, m.index
-		}
-	}
-	if err := m.mesh.apply(m, p); err != nil {
-		return err
-	}
-	if err := m.volumes.apply(m, p); err != nil {
-		return err
-	}
-	for _, r := range p.Create {
-		if m.replicas[r.ID] != nil || r.ID == "" || r.Slot < 1 || r.Revision.IsZero() || m.nodes[r.Node] == nil {
-			return fmt.Errorf("cannot create %+v", r)
-		}
-		if was := m.serials[r.Deployment+"/"+r.Service]; r.Serial < was {
-			return fmt.Errorf("%s/%s.%d#%d may reuse an ID from before the service was dropped at serial %d", r.Deployment, r.Service, r.Slot, r.Serial, was)
-		}
-		if err := m.beginRun(r); err != nil {
-			return err
-		}
-		r.CreatedAt, r.ModifyIndex = m.entryTime(), m.index
-		m.replicas[r.ID] = &r
-		m.created = append(m.created, r.SpecHash)
-	}
-	for _, id := range p.Stop {
-		r := m.replicas[id]
-		if r == nil || r.Stop || r.Phase.Final() {
-			return fmt.Errorf("cannot stop %s: %+v", id, r)
-		}
-		r.Stop, r.ModifyIndex = true, m.index
-	}
-	for _, id := range p.Remove {
-		if r := m.replicas[id]; r == nil || !r.Phase.Final() {
-			return fmt.Errorf("cannot remove %s: %+v", id, r)
-		}
-		delete(m.replicas, id)
-	}
-	for _, k := range p.DropService {
-		for _, r := range m.replicas {
-			if r.Deployment == k.Deployment && r.Service == k.Service {
-				return fmt.Errorf("cannot drop %v: %s is left", k, r.ID)
-			}
-		}
-		key := k.Deployment + "/" + k.Service
-		m.dropped, m.serials[key] = m.index, m.services[key].NextSerial
-		delete(m.services, key)
-	}
-	for _, d := range p.Deployments {
-		d.ModifyIndex = m.index
-		m.statuses[d.Name] = &d
-	}
-	for _, name := range p.DropDeployments {
-		delete(m.statuses, name)
-	}
-	return nil
-}
-
-func (m *sim) modifyIndex(e cluster.Expectation) uint64 {
-	switch e.Kind {
-	case cluster.ExpectReplica:
-		if r := m.replicas[e.Key]; r != nil {
-			return r.ModifyIndex
-		}
-	case cluster.ExpectService:
-		if s := m.services[e.Key]; s != nil {
-			return s.ModifyIndex
-		}
-	case cluster.ExpectNode:
-		if n := m.nodes[e.Key]; n != nil {
-			return n.ModifyIndex
-		}
-	case cluster.ExpectMesh:
-		if n := m.mesh.nodes[e.Key]; n != nil {
-			return n.ModifyIndex
-		}
-	case cluster.ExpectVolume:
-		if v := m.volumes.records[e.Key]; v != nil {
-			return v.ModifyIndex
-		}
-	case cluster.ExpectDeployment:
-		if d := m.statuses[e.Key]; d != nil {
-			return d.ModifyIndex
-		}
-	}
-	return 0
-}
-
 // report sets a replica's phase as its node would.
 func (m *sim) report(r *cluster.Replica, phase cluster.Phase, reason string, exit int) {
-	m.index++
-	r.Phase, r.Reason, r.ReasonCode, r.ExitCode, r.ModifyIndex = phase, reason, "", exit, m.index
-	spec, _ := m.spec(r.Deployment, r.Service, r.SpecHash)
-	if phase.Live() && r.StartedAt.IsZero() {
-		r.StartedAt = m.entryTime()
-	}
-	healthy := phase == cluster.Healthy || phase == cluster.Running && (spec == nil || !cluster.HasHealthcheck(spec))
-	if healthy && r.HealthyAt.IsZero() {
-		r.HealthyAt = m.entryTime()
-	}
+	report := cluster.ReplicaReport{Phase: phase, Reason: reason, ExitCode: exit}
 	if phase.Live() {
-		m.connect(r, spec)
-		m.containers[r.ID], m.addresses[r.ID] = r.Node, r.Addresses
+		spec, _ := m.spec(r.Deployment, r.Service, r.SpecHash)
+		report.Addresses, report.NoHealthcheck = m.connect(r, spec), !cluster.HasHealthcheck(spec)
+		if r.StartedAt.IsZero() {
+			report.StartedAt = m.now
+		}
+		m.containers[r.ID], m.addresses[r.ID] = r.Node, report.Addresses
 	}
 	if phase.Final() {
-		r.FinishedAt = m.entryTime()
 		delete(m.containers, r.ID)
 	}
+	m.sendReport(r, report)
 }
 
 // advance moves r to its next phase if it has one and its node is Ready.

@@ -1,8 +1,7 @@
 package scheduler
 
 import (
-	"cmp"
-	"fmt"
+	"crypto/sha256"
 	"net/netip"
 	"slices"
 
@@ -22,114 +21,44 @@ type simMesh struct {
 
 func (m *sim) joinMesh() {
 	s := &m.mesh
-	if s.nodes == nil {
-		s.nodes = map[string]*cluster.MeshNode{}
-	}
 	for _, name := range sortedKeys(s.nodes) {
-		if m.nodes[name] == nil {
-			s.leave(name)
+		if m.nodes[name] == nil { // the test deleted the node's record
+			delete(s.nodes, name)
+			s.slices = slices.DeleteFunc(s.slices, func(x cluster.Slice) bool { return x.Node == name })
 		}
 	}
-	var joined []string
-	for _, name := range sortedKeys(m.nodes) {
-		if s.nodes[name] == nil && !s.out[name] {
-			s.nodes[name] = &cluster.MeshNode{Node: name, PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel", ModifyIndex: m.index}
-			joined = append(joined, name)
-		}
-	}
-	if s.bare || len(joined) == 0 {
+	joining := slices.DeleteFunc(sortedKeys(m.nodes), func(name string) bool { return s.nodes[name] != nil || s.out[name] })
+	if len(joining) == 0 {
 		return
 	}
-	addresses := cluster.NewAddressPlan(s.pool, s.list(), nil)
-	for _, name := range joined {
+	var reports []cluster.Command
+	for _, name := range joining {
+		reports = append(reports, meshReport(name, 0))
+	}
+	if m.mustEarlier(reports...); s.bare {
+		return
+	}
+	addresses, blocks := cluster.NewAddressPlan(s.pool, copyRecords(s.nodes), nil), &cluster.ApplyPlan{}
+	for _, name := range joining {
 		block, err := addresses.Block(name)
 		if err != nil {
 			m.t.Fatalf("%v", err)
 		}
-		s.nodes[name].Blocks = []netip.Prefix{block}
+		blocks.Blocks = append(blocks.Blocks, cluster.NodeBlock{Node: name, Prefix: block})
 	}
+	m.mustEarlier(blocks)
 }
 
-func (s *simMesh) leave(node string) {
-	delete(s.nodes, node)
-	s.slices = slices.DeleteFunc(s.slices, func(x cluster.Slice) bool { return x.Node == node })
+// meshReport returns the report of a node that has no container of a replica lost up to the index clean.
+func meshReport(node string, clean uint64) *cluster.ReportMesh {
+	return &cluster.ReportMesh{Node: node, PublicKey: sha256.Sum256([]byte(node)), Port: 51820, Mode: "kernel", Clean: clean}
 }
 
-func (s *simMesh) list() []cluster.MeshNode {
-	out := make([]cluster.MeshNode, 0, len(s.nodes))
-	for _, name := range sortedKeys(s.nodes) {
-		out = append(out, *s.nodes[name])
-	}
-	return out
-}
-
-// apply applies the mesh changes of a plan, as the state machine would.
-func (s *simMesh) apply(m *sim, p *cluster.ApplyPlan) error {
-	for _, b := range p.Blocks {
-		n := s.nodes[b.Node]
-		if n == nil || b.Prefix.Bits() != cluster.BlockBits {
-			return fmt.Errorf("cannot allocate %v", b)
-		}
-		for _, other := range s.nodes {
-			if slices.ContainsFunc(other.Blocks, b.Prefix.Overlaps) {
-				return fmt.Errorf("%v belongs to %s", b, other.Node)
-			}
-		}
-		n.Blocks, n.ModifyIndex = append(slices.Clip(n.Blocks), b.Prefix), m.index
-	}
-	for _, k := range p.DropSlices {
-		at := slices.IndexFunc(s.slices, func(x cluster.Slice) bool {
-			return x.Network == k.Network && x.Node == k.Node && x.Serial == k.Serial
-		})
-		if at < 0 {
-			return fmt.Errorf("no slice %v to drop", k)
-		}
-		for _, r := range m.replicas {
-			if !r.Phase.Final() && r.Node == k.Node && s.slices[at].Prefix.Contains(r.Addresses.In(k.Network)) {
-				return fmt.Errorf("slice %v holds %s", k, r.ID)
-			}
-		}
-		for id, node := range m.containers {
-			if node == k.Node && s.slices[at].Prefix.Contains(m.addresses[id].In(k.Network)) {
-				return fmt.Errorf("slice %v holds the container of %s", k, id)
-			}
-		}
-		s.slices = slices.Delete(s.slices, at, at+1)
-		s.nodes[k.Node].ModifyIndex = m.index
-	}
-	for _, x := range p.Slices {
-		n := s.nodes[x.Node]
-		if n == nil || x.Prefix.Contains(n.Address()) || !slices.ContainsFunc(n.Blocks, func(b netip.Prefix) bool { return b.Contains(x.Prefix.Addr()) }) {
-			return fmt.Errorf("cannot create %s", &x)
-		}
-		for _, other := range s.slices {
-			if other.Node == x.Node && (other.Prefix.Overlaps(x.Prefix) || other.Network == x.Network && other.Serial == x.Serial) {
-				return fmt.Errorf("%s meets %s", &x, &other)
-			}
-		}
-		n.Next, n.ModifyIndex = lastOf(x.Prefix).Next(), m.index
-		s.slices = append(s.slices, x)
-	}
-	slices.SortFunc(s.slices, func(a, b cluster.Slice) int { // the order in which the state lists them
-		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Network, b.Network), cmp.Compare(a.Serial, b.Serial))
-	})
-	return nil
-}
-
-// lastOf returns the last address of a prefix.
-func lastOf(p netip.Prefix) netip.Addr {
-	last := p.Addr()
-	for range 1<<(32-p.Bits()) - 1 {
-		last = last.Next()
-	}
-	return last
-}
-
-// connect assigns addresses to a starting replica. Its slices must exist, because a real agent
+// connect returns the addresses of a starting replica. Its slices must exist, because a real agent
 // would wait for them indefinitely.
-func (m *sim) connect(r *cluster.Replica, spec *desired.Service) {
+func (m *sim) connect(r *cluster.Replica, spec *desired.Service) cluster.NetworkAddresses {
 	if r.Addresses != "" || spec == nil || m.mesh.nodes[r.Node] == nil {
-		return
+		return r.Addresses
 	}
 	at, d := map[string]netip.Addr{}, m.view.Deployments[r.Deployment].Desired
 	declared := cluster.Networks{}
@@ -149,7 +78,7 @@ func (m *sim) connect(r *cluster.Replica, spec *desired.Service) {
 			m.t.Fatalf("%s starts on %s without a slice of %s: %v", r.ID, r.Node, name, m.mesh.slices)
 		}
 	}
-	r.Addresses = cluster.NewNetworkAddresses(at)
+	return cluster.NewNetworkAddresses(at)
 }
 
 // checkSlices checks that each Ready node of an idle cluster has slices for exactly the networks

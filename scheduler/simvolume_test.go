@@ -1,7 +1,8 @@
 package scheduler
 
 import (
-	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -20,40 +21,35 @@ func newSimVolumes() simVolumes {
 	return simVolumes{format: cluster.FormatVolumes, records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
 }
 
-// addTo makes every member report its volumes if it has not done so, and adds the records to a
-// scheduler input.
-func (v *simVolumes) addTo(m *sim, in *Input) {
-	in.Format = v.format
-	if v.format < cluster.FormatVolumes {
-		return
-	}
+// takeInventories makes every Ready member report its volumes if it has not done so.
+func (v *simVolumes) takeInventories(m *sim) {
+	var reports []cluster.Command
 	for _, name := range sortedKeys(m.nodes) {
-		if !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
-			v.reportAll(m, name)
-		}
-		if v.inventoried[name] {
-			in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
+		if v.format >= cluster.FormatVolumes && !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
+			reports = append(reports, v.inventory(name))
 		}
 	}
-	for _, key := range sortedKeys(v.records) {
-		in.Volumes = append(in.Volumes, *v.records[key])
+	if len(reports) > 0 {
+		m.mustEarlier(reports...)
 	}
 }
 
-// reportAll reports all volumes of a node.
+// reportAll reports all volumes of a node, if the log format allows that.
 func (v *simVolumes) reportAll(m *sim, node string) {
-	m.index++
-	v.inventoried[node] = true
-	for key, r := range v.records {
-		if r.Node == node && r.State == cluster.VolumeHeld && !v.disks[key] {
-			r.State, r.Since, r.ModifyIndex = cluster.VolumeMissing, m.now, m.index
+	if v.format >= cluster.FormatVolumes {
+		m.must(v.inventory(node))
+	}
+}
+
+// inventory returns the complete report of a node's volumes.
+func (v *simVolumes) inventory(node string) *cluster.ReportVolumes {
+	report := &cluster.ReportVolumes{Node: node, Complete: true}
+	for _, key := range sortedKeys(v.disks) {
+		if engine, here := strings.CutPrefix(key, cluster.VolumeKey(node, "")); here {
+			report.Volumes = append(report.Volumes, cluster.VolumeReport{Engine: engine})
 		}
 	}
-	for key := range v.disks {
-		if r := v.records[key]; r != nil && r.Node == node && r.State != cluster.VolumeHeld {
-			r.State, r.ModifyIndex = cluster.VolumeHeld, m.index
-		}
-	}
+	return report
 }
 
 // mount creates and records the volumes of a replica before it starts. Like a real node, it does
@@ -82,35 +78,15 @@ func (v *simVolumes) mount(m *sim, r *cluster.Replica, spec *desired.Service) bo
 	for _, key := range keys {
 		v.disks[key] = true
 		if rec := v.records[key]; rec != nil && rec.State != cluster.VolumeHeld {
-			m.index++
-			rec.State, rec.ModifyIndex = cluster.VolumeHeld, m.index
+			m.must(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{Engine: rec.Engine}}})
 		}
 	}
 	return true
 }
 
-func (v *simVolumes) apply(m *sim, p *cluster.ApplyPlan) error {
-	if len(p.Volumes) > 0 && v.format < cluster.FormatVolumes {
-		return fmt.Errorf("volumes are written before the log format supports them: %+v", p.Volumes)
-	}
-	for _, r := range p.Volumes {
-		key := cluster.VolumeKey(r.Node, r.Engine)
-		if old := v.records[key]; old == nil || old.State != r.State {
-			r.Since = m.now
-		}
-		r.ModifyIndex = m.index
-		v.records[key] = &r
-	}
-	return nil
-}
-
 // wipe erases a node's disk.
 func (v *simVolumes) wipe(node string) {
-	for key, r := range v.records {
-		if r.Node == node {
-			delete(v.disks, key)
-		}
-	}
+	maps.DeleteFunc(v.disks, func(key string, _ bool) bool { return strings.HasPrefix(key, cluster.VolumeKey(node, "")) })
 }
 
 // giveUp simulates a root signer's commit that gives up a copy.

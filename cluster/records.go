@@ -1,0 +1,45 @@
+package cluster
+
+import "time"
+
+// Records holds the tables that plans read and change.
+type Records struct {
+	Meta        Meta
+	Nodes       []Node
+	Replicas    []Replica
+	Services    []Service
+	Deployments []DeploymentStatus
+	MeshNodes   []MeshNode
+	Slices      []Slice
+	Volumes     []Volume
+	Inventories []Inventory
+	RunRequests []RunRequest
+}
+
+// NewMemoryState returns an in-memory state that starts with the given records, as if an entry with
+// the given index and time had just been applied. The records are not validated, and the audit log
+// is empty. Tests use it to apply commands in a situation that would take a long log to reach.
+func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
+	s, err := NewState(NewMemoryObjects(), NewMemoryAudit())
+	if err != nil {
+		return nil, err
+	}
+	t := &tx{Txn: s.db.Txn(true)}
+	defer t.Abort() // does nothing after Commit
+	err = firstError(
+		putAll(t, positions(), []position{{Index: index, Time: at}}), putAll(t, metas(), []Meta{r.Meta}),
+		putAll(t, nodes(), r.Nodes), putAll(t, replicas(), r.Replicas), putAll(t, services(), r.Services),
+		putAll(t, deployments(), r.Deployments), putAll(t, meshNodes(), r.MeshNodes), putAll(t, meshSlices(), r.Slices),
+		putAll(t, volumes(), r.Volumes), putAll(t, inventories(), r.Inventories), putAll(t, runRequests(), r.RunRequests),
+	)
+	if err != nil {
+		return nil, err
+	}
+	t.Commit()
+	return s, nil
+}
+
+// putAll returns a function that stores the records in a table.
+func putAll[T any](t *tx, into table[T], records []T) func() error {
+	return inOrder(records, func(v T) error { return into.put(t.Txn, v) })
+}
