@@ -39,13 +39,13 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 		(within(seen.anySignal, died, signalWindow) || within(seen.terminatingSignal, died, c.StopGrace+terminateSlack))
 	switch {
 	case c.OOMKilled || seen.oom:
-		o.reason = fmt.Sprintf("out of memory, exited with code %d", code)
+		o.reason, o.code = fmt.Sprintf("out of memory, exited with code %d", code), cluster.ReplicaOutOfMemory
 	case seen.drift != "":
 		o.reason, o.event = seen.drift, cluster.EventDriftCorrected
 	case seen.fenced:
 		o.reason, o.blameless = "stopped because this node lost contact with the cluster, which may fail its volumes over to another node", true
 	case byShutdown:
-		o.reason = fmt.Sprintf("stopped by a shutdown of Docker or the machine, exited with code %d", code)
+		o.reason, o.code = fmt.Sprintf("stopped by a shutdown of Docker or the machine, exited with code %d", code), cluster.ReplicaShutdown
 	case seen.stopped || signalled:
 		o.reason, o.event = fmt.Sprintf("the container was stopped manually and exited with code %d", code), cluster.EventDriftCorrected
 	case c.Error != "":

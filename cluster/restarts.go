@@ -84,6 +84,21 @@ func RestartsAfter(ended *Replica) Restarts {
 	return r
 }
 
+// CrashLoop reports whether the slot of r, its newest replica, is in a crash loop at the given time.
+// The returned history includes r if r has ended.
+func (r *Replica) CrashLoop(now time.Time) (history Restarts, looping bool) {
+	history = r.Restarts
+	switch {
+	case r.Stop:
+		return history, false
+	case r.Phase.Final():
+		history = RestartsAfter(r)
+	case !r.HealthyAt.IsZero() && now.Sub(r.HealthyAt) >= history.Streak.RecoveryDelay():
+		return history, false
+	}
+	return history, history.Streak.IsLoop()
+}
+
 // hasCrashCounts reports whether the plan sets a field of Restarts that needs FormatServing.
 func (c *ApplyPlan) hasCrashCounts() bool {
 	return slices.ContainsFunc(c.Create, func(r Replica) bool { return r.Restarts.OOMKills != 0 || r.Restarts.Streak != CrashStreak{} })

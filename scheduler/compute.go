@@ -190,6 +190,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.rollOut(s)
 	p.pruneRecords(s)
 	p.finishRollout(s)
+	p.addCrashLoopReason(s)
 	return true
 }
 

@@ -46,6 +46,9 @@ func (p *pass) converge() {
 func (p *pass) allStable(a *cluster.Accepted) bool {
 	for i := range a.Desired.Services {
 		s := p.byKey[cluster.ServiceKey{Deployment: a.Name, Service: a.Desired.Services[i].Name}]
+		if s.rec.Code() == cluster.ServiceCrashLoop {
+			return false
+		}
 		for _, r := range s.replicas {
 			if r.Stop || !active(r) || s.triggered() {
 				continue

@@ -42,7 +42,7 @@ type ServiceHealth struct {
 // A deployment is:
 //
 //   - Degraded if its newest revision was rolled back, a rollout is paused, or a replica has
-//     failed, is unhealthy, cannot be placed or waits for a Down node;
+//     failed, keeps crashing, is unhealthy, cannot be placed or waits for a Down node;
 //   - Missing if none of its replicas is running or starting;
 //   - Suspended if it has no desired replicas and no triggered job;
 //   - Progressing while it approaches its desired state without intervention.
@@ -194,6 +194,8 @@ func (p *pass) degradedReason(s *service) reason {
 		return otherReason("rollout paused: " + s.rec.Rollout.Reason)
 	}
 	switch recorded := s.recordedReason(); {
+	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:
+		// The record is about the previous spec, and the next plan clears it.
 	case isFault(recorded.code):
 		return recorded
 	case recorded.code == cluster.ServiceVolumeMoving:

@@ -43,6 +43,7 @@ const (
 	reasonAddresses
 	reasonUnplaced
 	reasonGaveUp
+	reasonCrashLoop
 	reasonLimit
 	reasonGate
 	reasonUnresponsive
@@ -76,7 +77,8 @@ func (s *service) setReason(r reason) { s.rec.ReasonCode, s.rec.Reason = r.code,
 // isFault reports whether a reason is a fault, as opposed to a wait that is part of normal progress.
 func isFault(code cluster.ServiceReason) bool {
 	switch code {
-	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck:
+	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck,
+		cluster.ServiceCrashLoop:
 		return true
 	default:
 		return awaitsNode(code)
