@@ -245,7 +245,7 @@ func (s *scratch) withContainer(ctx context.Context, r *restoration, loadsDump b
 			s.log.Error("cannot remove the files of a temporary container", "container", r.container, "error", err)
 		}
 	}()
-	if err := errors.Join(s.secrets.provide(ctx, a, &spec), s.files.provide(a, &spec)); err != nil {
+	if err := s.completeSpec(ctx, &a, &spec); err != nil {
 		return err
 	}
 	if err := s.engine.Destroy(ctx, spec.Name); err != nil { // an earlier process may have left a container

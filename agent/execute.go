@@ -170,11 +170,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	if err != nil {
 		return x.withError(ctx, d, err)
 	}
-	err = x.do(ctx, 0, func(ctx context.Context) error { return x.secrets.provide(ctx, a, &spec) })
-	if err == nil {
-		err = x.files.provide(a, &spec)
-	}
-	if err != nil {
+	if err := x.completeSpec(ctx, &a, &spec); err != nil {
 		return x.withError(ctx, d, errors.Join(err, x.secrets.drop(a.replica.ID)))
 	}
 	var id string

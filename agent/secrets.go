@@ -100,7 +100,7 @@ func (k *secretKeeper) provide(ctx context.Context, a action, spec *engine.Conta
 	if err != nil {
 		return fmt.Errorf("get the decryption key of deployment %s: %w", a.replica.Deployment, err)
 	}
-	env := maps.Clone(c.Environment)
+	env := maps.Clone(spec.Container.Environment)
 	for i := range c.SecretEnvironment {
 		if env == nil {
 			env = map[string]string{}

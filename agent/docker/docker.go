@@ -21,6 +21,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,8 @@ type Engine struct {
 	// legacyRootsGone is set once the engine is known to have no jaco-host-* volume from an earlier
 	// JACO version. See legacyroot.go.
 	legacyRootsGone atomic.Bool
+	features        atomic.Pointer[securityFeatures] // nil until Info succeeds
+	accountsMu      sync.Mutex                       // serializes readAccounts
 }
 
 var _ engine.Engine = (*Engine)(nil)
@@ -72,6 +75,7 @@ func (e *Engine) Info(ctx context.Context) (engine.Info, error) {
 	if err != nil {
 		return engine.Info{}, translate(err)
 	}
+	e.features.Store(parseSecurityOptions(res.Info.SecurityOptions))
 	return engine.Info{
 		Version: res.Info.ServerVersion,
 		CPU:     int64(res.Info.NCPU) * 1e9,
