@@ -112,6 +112,8 @@ type NodeStatus struct {
 	Ready  bool
 	Reason string      // why the node is not ready, or a warning about a full disk
 	Info   engine.Info // the engine's last response; zero if it has never responded
+	// EngineLost is set while the engine is unreachable.
+	EngineLost bool
 }
 
 // Deps holds an agent's dependencies. Engine, State, Views, Reporter, Gate, Traffic, Keys,
@@ -282,7 +284,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	rep := newReporter(a.Reporter, a.cfg, a.Log)
 	insp := newInspector(a.Engine, in)
 	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg}
-	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put)}
+	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
 	l.reset()
 	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {
 		g.Go(func() error { return l.exec.fence.run(ctx) })
@@ -308,6 +310,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error { return insp.run(ctx) })
+	g.Go(func() error { return l.ports.run(ctx) })
 	g.Go(func() error { return rep.run(ctx) })
 	g.Go(func() error { return l.run(ctx) })
 	return g.Wait()

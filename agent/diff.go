@@ -242,8 +242,10 @@ func (d *differ) planWithContainer(r cluster.Replica, c *engine.Container) {
 			d.setOutcome(r, c, outcome{phase: cluster.Failed, reason: what, event: cluster.EventDriftCorrected})
 			return
 		}
+		rep := d.runningReport(r, c)
+		rep.Ports = d.planPortChecks(r, c, rep.Addresses)
 		if !d.awaitsFirstCheck(r, c) {
-			d.report(r, d.runningReport(r, c))
+			d.report(r, rep)
 		}
 		d.planRecheck(r, c)
 		d.planEarlyCheck(r, c)

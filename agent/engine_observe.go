@@ -88,7 +88,7 @@ func (l *loop) onEngineLost(err error) {
 	l.wasLost = true
 	l.Log.Error("Docker Engine is unreachable", "error", err)
 	reason := clip(sanitize("Docker Engine is unreachable: "+err.Error()), 512)
-	l.reports.nodeState(NodeStatus{Reason: reason, Info: l.info},
+	l.reports.nodeState(NodeStatus{Reason: reason, Info: l.info, EngineLost: true},
 		cluster.Event{Type: cluster.EventEngineLost, Node: l.cfg.Node, Message: "node " + l.cfg.Node + ": " + reason})
 }
 

@@ -231,6 +231,9 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 		if !rep.StartedAt.IsZero() {
 			rec.StartedAt = rep.StartedAt
 		}
+		if rep.Ports.Reported {
+			rec.Ports = rep.Ports
+		}
 		s.replicas[rep.ID] = rec
 	}
 	s.changedLocked()

@@ -18,6 +18,7 @@ type loop struct {
 	reports *reporter
 	inspect *inspector
 	exec    *executor
+	ports   *portWatcher
 
 	observed        bool   // the containers have been listed, and the engine is reachable
 	wasLost         bool   // the engine was reported as unreachable
@@ -28,6 +29,7 @@ type loop struct {
 	gone            map[string]time.Time // removal times of containers since the last listing, by ID
 	endedByShutdown map[string]bool      // IDs of containers that ended in an engine or machine shutdown
 	volumes         map[string]engine.Volume
+	portStates      map[string]cluster.PortState // the port watcher's results, by container ID
 	disk            volumeMemory
 	prefetches      prefetcher
 	lastConverged   convergedClaims
@@ -103,6 +105,7 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 		}
 	}
 	l.forget(assigned, p.waiting)
+	l.ports.setTargets(p.portTargets)
 	for _, key := range p.cancel {
 		l.cancels[key]()
 	}
@@ -136,6 +139,7 @@ func (l *loop) gatherInput(now time.Time) *input {
 		lastConverged: l.lastConverged,
 		history:       l.exec.history,
 		memory:        l.memory,
+		ports:         l.portStates,
 	}
 	snapshot := l.State.Read()
 	in.index, in.format, in.deployments = snapshot.Index(), snapshot.Format(), snapshot.DeploymentStatuses()
@@ -276,6 +280,8 @@ func (l *loop) receive(m message) {
 		})
 	case actionResult:
 		l.onActionResult(m)
+	case portsChecked:
+		l.portStates = m.states
 	case prefetchResult:
 		m.image.recordResult(m.err)
 	case diskPressure:

@@ -44,6 +44,8 @@ type input struct {
 	records []cluster.Volume
 	// inventoryComplete is true once this node has reported all of its volumes.
 	inventoryComplete bool
+	// ports holds the results of the port checks, by container ID.
+	ports map[string]cluster.PortState
 	// format is the cluster's log format.
 	format uint32
 	memory map[string]memory // by action key
@@ -132,6 +134,8 @@ type plan struct {
 	reports  []cluster.ReplicaReport
 	volumes  *cluster.ReportVolumes // nil if the volume records are up to date
 	wake     time.Time              // when the next pass is due if nothing changes, or zero
+	// portTargets holds the containers whose routed ports must be checked, by container ID.
+	portTargets map[string]portTarget
 }
 
 // actionKind is the type of an action.

@@ -45,6 +45,7 @@ func changesRecord(r cluster.Replica, rep cluster.ReplicaReport) bool {
 		differs(rep.ImageDigest, r.ImageDigest) ||
 		differs(rep.Address, r.Address) ||
 		differs(string(rep.Addresses), string(r.Addresses)) ||
+		rep.Ports.Reported && rep.Ports != r.Ports ||
 		rep.Reason != "" && !sameReason(rep.Reason, r.Reason) ||
 		!rep.StartedAt.IsZero() && !rep.StartedAt.Equal(r.StartedAt)
 }

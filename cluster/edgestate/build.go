@@ -51,9 +51,9 @@ type builder struct {
 	declared cluster.Networks
 	overlay  map[string]cluster.ReplicaReport // this node's newer replica reports, by replica ID
 	previous stateIndex
-	// states holds the state of each member. builder.nodes fills it, and must run before
-	// builder.services.
-	states map[string]cluster.NodeState
+	// takesTraffic is true for each member whose replicas may receive traffic. builder.nodes fills it,
+	// and must run before builder.services.
+	takesTraffic map[string]bool
 	// networkSlices holds, for each network on this node, the slices (subnets) of all nodes.
 	// builder.networks fills it, and must run before builder.services.
 	networkSlices map[string][]cluster.Slice
@@ -75,11 +75,11 @@ func newBuilder(s *cluster.Snapshot, v *cluster.View, node string, overlay []clu
 // nodes returns the members that have a WireGuard key and an address block.
 func (b *builder) nodes() []Node {
 	members := b.snapshot.Nodes()
-	b.states = make(map[string]cluster.NodeState, len(members))
+	b.takesTraffic = make(map[string]bool, len(members))
 	out := make([]Node, 0, len(members))
 	for i := range members {
 		m := &members[i]
-		b.states[m.Name] = m.State
+		b.takesTraffic[m.Name] = m.TakesTraffic()
 		mesh, ok := b.snapshot.MeshNode(m.Name)
 		if !ok || len(mesh.Blocks) == 0 {
 			continue
@@ -236,7 +236,8 @@ func (b *builder) endpoints(deployment string, found map[string]*Service) {
 			continue
 		}
 		s.Endpoints = append(s.Endpoints, Endpoint{
-			Replica: r.ID, Slot: r.Slot, Node: r.Node, Addresses: b.addressesOf(&r), Ready: b.ready(&r), Stopping: r.Ending(),
+			Replica: r.ID, Slot: r.Slot, Node: r.Node, Addresses: b.addressesOf(&r), Stopping: r.Ending(),
+			Ready: b.ready(&r) && b.view.Deployments[deployment].ClosedPort(&r) == 0,
 			Names: b.namesOf(&r),
 		})
 	}
@@ -268,8 +269,8 @@ func (b *builder) addressesOf(r *cluster.Replica) cluster.NetworkAddresses {
 	return cluster.NewNetworkAddresses(all)
 }
 
-// ready reports whether a replica may receive traffic.
+// ready reports whether a replica may receive traffic on its open ports.
 func (b *builder) ready(r *cluster.Replica) bool {
 	spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
-	return !r.Stop && r.Serving(spec) && b.states[r.Node].Alive()
+	return !r.Stop && r.Serving(spec) && b.takesTraffic[r.Node]
 }

@@ -13,6 +13,7 @@ import (
 // the text causes a raft log entry. The status output adds those details.
 const (
 	reasonEngine       = "Docker Engine is not responding"
+	reasonShutdown     = cluster.NodeReasonStopping + ", because the machine is shutting down"
 	reasonRefusedClaim = "rejects a commit or a raft log that the leader accepted"
 )
 
@@ -106,7 +107,7 @@ func (m *Monitor) syncMembers(at time.Time, members []cluster.Node) {
 			continue
 		}
 		tracked.trackedSince = m.start
-		if n.State == cluster.NodeNotReady && n.Cause == cluster.NodeStopping && tracked.heartbeatAt.IsZero() {
+		if n.State == cluster.NodeNotReady && (n.Cause == cluster.NodeStopping || n.Cause == cluster.NodeShutdown) && tracked.heartbeatAt.IsZero() {
 			tracked.excusedUntil = m.start.Add(m.config.Restart) // the node announced its shutdown to the previous leader
 		}
 		if n.State == cluster.NodeDown {
@@ -181,7 +182,7 @@ func (m *Monitor) applyRefusal(tracked *trackedNode, n cluster.Node) cluster.Nod
 	if leader == nil || tracked.heartbeat.Refusal == "" || leader.heartbeat.Refusal != "" || tracked.heartbeat.Claim != leader.heartbeat.Claim {
 		return n
 	}
-	n.State, n.Cause, n.Reason = cluster.NodeNotReady, "", cluster.JoinReasons(reasonRefusedClaim, n.Reason)
+	n.State, n.Reason = cluster.NodeNotReady, cluster.JoinReasons(reasonRefusedClaim, n.Reason)
 	return n
 }
 
@@ -216,8 +217,13 @@ func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
 	if hb.Fault != "" {
 		n.State, n.Reason = cluster.NodeNotReady, cluster.JoinReasons(hb.Fault, n.Reason)
 	}
-	if hb.Stopping {
+	switch {
+	case hb.Shutdown:
+		setState(&n, cluster.NodeNotReady, cluster.NodeShutdown, reasonShutdown)
+	case hb.Stopping:
 		setState(&n, cluster.NodeNotReady, cluster.NodeStopping, cluster.NodeReasonStopping)
+	case hb.EngineLost:
+		n.Cause = cluster.NodeNoEngine
 	}
 	n.Reason, n.ClockWarning = cluster.JoinReasons(n.Reason, tracked.clockWarning), tracked.clockWarning
 	n.Version = hb.Version

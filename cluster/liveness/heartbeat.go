@@ -52,6 +52,11 @@ type Heartbeat struct {
 	// Stopping announces a planned shutdown, so that the leader does not treat the following
 	// silence as a failure.
 	Stopping bool `json:"stopping,omitempty"`
+	// Shutdown is set with Stopping if the whole machine is shutting down, so that its containers
+	// stop too.
+	Shutdown bool `json:"shutdown,omitempty"`
+	// EngineLost is set while Docker Engine is unreachable.
+	EngineLost bool `json:"engine_lost,omitempty"`
 	// Mesh is the status of the node's edge. It is nil if the node has no edge.
 	Mesh *edgestate.MeshStatus `json:"mesh,omitempty"`
 	// Traffic reports where the node sends requests. It is nil for versions that do not report it.

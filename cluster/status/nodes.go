@@ -143,6 +143,8 @@ func stateReason(n cluster.Node, soft *liveness.LastHeartbeat, down string) stri
 		return "waiting for the node to report that it is ready"
 	case n.State == cluster.NodeNotReady && n.Cause == cluster.NodeStopping:
 		return n.Reason + "; its replicas are not rescheduled during a restart"
+	case n.State == cluster.NodeNotReady && n.Cause == cluster.NodeShutdown:
+		return n.Reason + "; its replicas are stopped, and are rescheduled if it does not return soon"
 	}
 	return n.Reason
 }

@@ -37,6 +37,8 @@ type machine struct {
 	disk    *disk
 	skew    atomic.Int64 // clock offset in nanoseconds
 
+	shuttingDown atomic.Bool // the machine is shutting down in an orderly way
+
 	up   bool                      // jacod should be running
 	node atomic.Pointer[node.Node] // the last process
 	end  context.CancelFunc
@@ -111,6 +113,8 @@ func (m *machine) jacod(process context.Context) *node.Node {
 		Check:     func(context.Context, preflight.Node) []preflight.Finding { return nil },
 		Disk:      atomicfile.Disk{Sync: m.disk.sync},
 		PollOnly:  true,
+
+		ShuttingDown: func(context.Context) bool { return m.shuttingDown.Load() },
 	}
 	logger := slog.New(slog.NewTextHandler(&m.world.log, &slog.HandlerOptions{Level: slog.LevelInfo})).With("on", m.name)
 	return node.New(settings, logger, m.clock, surroundings)

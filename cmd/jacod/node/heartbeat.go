@@ -178,7 +178,7 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 // heartbeat builds this node's heartbeat. The parameter told is the round of mesh probe results
 // that the receiver already has.
 func (m *member) heartbeat(told int64) liveness.Heartbeat {
-	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: m.state.Read().Index(), SentAt: m.clock(), Stopping: m.stopping.Load(),
+	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: m.state.Read().Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
 		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus()}
 	if view := m.verifier.View(); view != nil {
 		hb.Commit, hb.Claim = view.Commit, view.Claim
@@ -192,7 +192,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 	}
 	hb.Reason = "the Docker engine has not been checked yet"
 	if status := m.engineStatus.Load(); status != nil {
-		hb.Ready, hb.Reason = status.Ready, status.Reason
+		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
 		hb.CPU, hb.Memory = status.Info.CPU, status.Info.Memory
 	}
 	if problem := m.feed.Problem(); problem != "" {
@@ -240,6 +240,7 @@ func (m *member) triggerHeartbeat() {
 
 // announceStop announces a planned stop, so that the cluster does not treat this node as lost.
 func (m *member) announceStop(ctx context.Context) {
+	m.shutdown.Store(m.machine.ShuttingDown(ctx))
 	m.stopping.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

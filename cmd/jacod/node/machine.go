@@ -60,6 +60,8 @@ type Machine struct {
 	// version can take over. If Process is nil, the node does not upgrade itself.
 	Process *upgrade.Process
 	Replace func()
+	// ShuttingDown reports whether the whole machine is shutting down, and not just jacod.
+	ShuttingDown func(context.Context) bool
 	// PollOnly is set if file change notifications are unavailable.
 	PollOnly bool
 }
@@ -76,7 +78,7 @@ func ThisMachine() Machine {
 		Certificates: rpc.ServeStorage,
 		Archive:      newArchiver,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
-		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"),
+		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"), ShuttingDown: host.MachineStops,
 		Check: func(ctx context.Context, node preflight.Node) []preflight.Finding {
 			return preflight.Run(ctx, preflight.ThisHost(host.RouteConflicts), node)
 		},

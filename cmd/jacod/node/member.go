@@ -82,6 +82,7 @@ type member struct {
 	beatNow  chan struct{}             // triggers an immediate heartbeat
 	beatAt   atomic.Pointer[time.Time] // time of the last heartbeat
 	stopping atomic.Bool
+	shutdown atomic.Bool // jacod is stopping because the machine is shutting down
 	catchUp  catchUp
 	contact  *contact
 	pokes    chan struct{}

@@ -1,0 +1,175 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/wait"
+)
+
+const (
+	// portInterval is the interval between checks of open ports. All containers are checked in the
+	// same wake-up.
+	portInterval = 10 * time.Second
+	// A port that is not open is checked again after a sixteenth of the time for which it has not been
+	// open, within the bounds portRetryMinDelay and portInterval.
+	portRetryMinDelay = 50 * time.Millisecond
+	portRetryDivisor  = 16
+	// portCloseDelay is how long a port must refuse connections to count as closed. Some servers
+	// close their socket briefly when they reload.
+	portCloseDelay = 2 * time.Second
+	// maxOtherPorts limits PortState.Other, which is only a hint for the operator.
+	maxOtherPorts = 8
+)
+
+// portTarget is a container whose routed ports must be checked.
+type portTarget struct {
+	container engine.Container
+	address   netip.Addr
+	ports     cluster.PortSet
+}
+
+// portsChecked carries the latest results of the port watcher, by container ID.
+type portsChecked struct{ states map[string]cluster.PortState }
+
+func (portsChecked) message() {}
+
+// portWatcher checks the routed ports of running containers, and notifies the loop of changes.
+type portWatcher struct {
+	checker engine.PortChecker // nil if the engine cannot check ports
+	put     func(message)
+	log     *slog.Logger
+	wake    chan struct{}
+
+	mu      sync.Mutex            // guards the field below
+	targets map[string]portTarget // by container ID
+}
+
+// watchedPorts is the watcher's state for one container.
+type watchedPorts struct {
+	portTarget
+	state     cluster.PortState
+	refusedAt map[uint16]time.Time // when each port that is not open first refused a connection
+	due       time.Time            // the time of the next check
+	failing   bool                 // the last check returned an error
+}
+
+func newPortWatcher(a *Agent, put func(message)) *portWatcher {
+	checker, _ := a.Engine.(engine.PortChecker)
+	return &portWatcher{checker: checker, put: put, log: a.Log, wake: make(chan struct{}, 1)}
+}
+
+// setTargets replaces the containers to check.
+func (w *portWatcher) setTargets(targets map[string]portTarget) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !maps.EqualFunc(w.targets, targets, portTarget.same) {
+		w.targets = targets
+		wait.Wake(w.wake)
+	}
+}
+
+func (t portTarget) same(other portTarget) bool {
+	return t.address == other.address && t.ports == other.ports
+}
+
+func (w *portWatcher) run(ctx context.Context) error {
+	began := time.Now()
+	timer := time.NewTimer(portInterval)
+	defer timer.Stop()
+	timer.Stop()
+	watched := map[string]*watchedPorts{}
+	var sent map[string]cluster.PortState
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.wake:
+			w.syncTargets(watched)
+		case <-timer.C:
+		}
+		now := time.Now()
+		round := began.Add(now.Sub(began).Truncate(portInterval) + portInterval)
+		var checks sync.WaitGroup
+		for _, c := range watched {
+			if !c.due.After(now) {
+				checks.Go(func() { w.check(ctx, c, round) })
+			}
+		}
+		checks.Wait()
+		states, next := make(map[string]cluster.PortState, len(watched)), round
+		for id, c := range watched {
+			if states[id] = c.state; c.due.Before(next) {
+				next = c.due
+			}
+		}
+		if !maps.Equal(states, sent) {
+			sent = states
+			w.put(portsChecked{states})
+		}
+		if len(watched) > 0 {
+			timer.Reset(time.Until(next))
+		}
+	}
+}
+
+// syncTargets updates watched to match the targets. A new or changed target is due at once.
+func (w *portWatcher) syncTargets(watched map[string]*watchedPorts) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(watched, func(id string, c *watchedPorts) bool { return !c.same(w.targets[id]) })
+	for id, target := range w.targets {
+		if watched[id] == nil {
+			watched[id] = &watchedPorts{portTarget: target, refusedAt: map[uint16]time.Time{}}
+		}
+	}
+}
+
+// check checks a container's ports once, and schedules its next check. The parameter round is the
+// time of the next regular check.
+func (w *portWatcher) check(ctx context.Context, c *watchedPorts, round time.Time) {
+	ports := c.ports.Ports()
+	result := engine.PortCheck{Open: ports}
+	var err error
+	if w.checker != nil {
+		result, err = w.checker.CheckPorts(ctx, c.container, c.address, ports)
+	}
+	if err != nil {
+		if !c.failing && ctx.Err() == nil {
+			w.log.Warn("cannot check the routed ports of a container; assuming that they are open", "container", c.container.Name, "error", err)
+		}
+		result = engine.PortCheck{Open: ports} // missing information must not stop traffic
+	}
+	c.failing, c.due = err != nil, round
+	now := time.Now()
+	var open, closed []uint16
+	for _, port := range ports {
+		if slices.Contains(result.Open, port) {
+			delete(c.refusedAt, port)
+			open = append(open, port)
+			continue
+		}
+		if c.refusedAt[port].IsZero() {
+			c.refusedAt[port] = now
+		}
+		refused := now.Sub(c.refusedAt[port])
+		if retry := now.Add(max(refused/portRetryDivisor, portRetryMinDelay)); retry.Before(c.due) {
+			c.due = retry
+		}
+		if refused >= portCloseDelay {
+			closed = append(closed, port)
+		}
+	}
+	c.state = cluster.PortState{Open: cluster.NewPortSet(open...), Closed: cluster.NewPortSet(closed...)}
+	if len(closed) > 0 {
+		other := slices.Compact(slices.Sorted(slices.Values(result.Other)))
+		c.state.Loopback, c.state.Other = cluster.NewPortSet(result.Loopback...), cluster.NewPortSet(other[:min(len(other), maxOtherPorts)]...)
+	}
+}
