@@ -213,7 +213,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.TakenBack), Failure: w.text(v.Failure),
-		FailedService: v.FailedService,
+		FailedService: v.FailedService, PullCredentials: v.PullCredentials,
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
@@ -224,7 +224,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), TakenBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
-		FailedService: m.GetFailedService(),
+		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),

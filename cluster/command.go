@@ -320,6 +320,8 @@ const (
 	// EventMeshRepaired reports that an outside change to a node's WireGuard interface, bridges or
 	// routes was found and corrected.
 	EventMeshRepaired EventType = "mesh-repaired"
+	// EventRetried reports that a rolled-back revision rolls out again with new registry credentials.
+	EventRetried EventType = "retried"
 	// EventRunRefused reports why a tag that requests a job run did not start a run.
 	EventRunRefused EventType = "run-refused"
 	// EventNotified records a delivered notification, so that a later leader does not repeat it.

@@ -44,6 +44,9 @@ const (
 	// ReplicaShutdown means that a shutdown of Docker or the machine stopped the container. It is
 	// written from FormatServing on.
 	ReplicaShutdown ReplicaReason = "shutdown"
+	// ReplicaPullFailed means that the node could not pull the replica's image. It is written from
+	// FormatServing on.
+	ReplicaPullFailed ReplicaReason = "pull-failed"
 	// ReplicaOther is any reason that code does not act on.
 	ReplicaOther ReplicaReason = "other"
 )
@@ -92,7 +95,7 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 	case format < FormatTypedReasons:
 		p.Reason, p.ReasonCode = legacyReplicaReason(p.ReasonCode, p.Reason), ""
 	case p.Reason != "" && p.ReasonCode == "",
-		format < FormatServing && (p.ReasonCode == ReplicaOutOfMemory || p.ReasonCode == ReplicaShutdown):
+		format < FormatServing && (p.ReasonCode == ReplicaOutOfMemory || p.ReasonCode == ReplicaShutdown || p.ReasonCode == ReplicaPullFailed):
 		p.ReasonCode = ReplicaOther
 	}
 	return p
@@ -100,6 +103,9 @@ func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
 
 // ForFormat returns the status to write to a log of the given format; see Service.ForFormat.
 func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format < FormatServing {
+		d.PullCredentials = ""
+	}
 	if format < FormatTypedReasons && d.FailedService != "" {
 		d.Failure, d.FailedService = legacyFailure(d.FailedService, d.Failure), ""
 	}

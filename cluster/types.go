@@ -336,6 +336,9 @@ type DeploymentStatus struct {
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
 	// before FormatTypedReasons, so read it with BlamedService.
 	FailedService string
+	// PullCredentials is set if that service failed because its image could not be pulled. It is the
+	// result of View.PullCredentials at that time, and is written from FormatServing on.
+	PullCredentials string
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
 	// written from FormatLineage on.
 	Kept []KeptService

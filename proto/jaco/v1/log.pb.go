@@ -6616,8 +6616,10 @@ type DeploymentStatus struct {
 	Kept []*KeptService `protobuf:"bytes,8,rep,name=kept,proto3" json:"kept,omitempty"`
 	// From format 11 on: the service that failure refers to.
 	FailedService string `protobuf:"bytes,9,opt,name=failed_service,json=failedService,proto3" json:"failed_service,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// From format 12 on: a fingerprint of the registry credentials, if the failure was a pull.
+	PullCredentials string `protobuf:"bytes,10,opt,name=pull_credentials,json=pullCredentials,proto3" json:"pull_credentials,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
@@ -6709,6 +6711,13 @@ func (x *DeploymentStatus) GetKept() []*KeptService {
 func (x *DeploymentStatus) GetFailedService() string {
 	if x != nil {
 		return x.FailedService
+	}
+	return ""
+}
+
+func (x *DeploymentStatus) GetPullCredentials() string {
+	if x != nil {
+		return x.PullCredentials
 	}
 	return ""
 }
@@ -8427,7 +8436,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xd3\x02\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\xfe\x02\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -8438,7 +8447,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"taken_back\x18\x06 \x01(\fR\ttakenBack\x12\x18\n" +
 	"\afailure\x18\a \x01(\tR\afailure\x12(\n" +
 	"\x04kept\x18\b \x03(\v2\x14.jaco.v1.KeptServiceR\x04kept\x12%\n" +
-	"\x0efailed_service\x18\t \x01(\tR\rfailedService\"]\n" +
+	"\x0efailed_service\x18\t \x01(\tR\rfailedService\x12)\n" +
+	"\x10pull_credentials\x18\n" +
+	" \x01(\tR\x0fpullCredentials\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
