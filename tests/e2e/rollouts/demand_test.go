@@ -29,7 +29,8 @@ func onDemand(t *testing.T, c *stage.Cluster) {
 		t.Helper()
 		rig.Must[string](t)(c.Repo.Tag(t.Context(), tag, commit, rig.CommitOptions{Message: "Run it", Key: key}))
 		c.Check(c.Repo.Push(t.Context(), "refs/tags/"+tag))
-		c.Converge() // triggers a fetch
+		// Waiting for an unknown deployment triggers a fetch, but does not wait for the run.
+		c.Any().JacoFails(3, "status", "--wait", "unknown")
 	}
 	ran := func(tag string, on ...stage.Member) {
 		t.Helper()

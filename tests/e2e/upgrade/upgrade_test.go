@@ -64,7 +64,14 @@ func TestUpgrade(t *testing.T) {
 
 	outside := startBalancer(t, c.Rig.LAN.NetNS, c.Members())
 	all := reach.StartCrowd(t.Context(), "web", false, stage.PeersOf(c.Endpoints(), "shop", "client")...)
-	c.Deploy(map[string]string{"cluster.yaml": clusterFile(base, "v1.1.0", program)})
+	c.Commit(map[string]string{"cluster.yaml": clusterFile(base, "v1.1.0", program)})
+	c.Push()
+	c.Any().Jaco("status", "--wait", "--timeout", upgradeTime.String()) // also waits while its own node restarts
+	for _, n := range c.Any().Status().Nodes {
+		if n.Version != "v1.1.0" {
+			t.Errorf("--wait returned while node %s runs %s", n.Name, n.Version)
+		}
+	}
 	c.Eventually(upgradeTime, "all nodes to run v1.1.0", func(st *status.Status) (bool, string) { return upgraded(st, "v1.1.0", ""), summary(st) })
 	for _, m := range c.Members() {
 		if !strings.Contains(m.Tail(wholeLog), `msg="connected to the edge process" component=feed version=v1.1.0`) {
@@ -72,11 +79,16 @@ func TestUpgrade(t *testing.T) {
 		}
 	}
 
-	c.Deploy(map[string]string{"cluster.yaml": clusterFile(base, "v1.2.0", []byte(broken))})
+	c.Commit(map[string]string{"cluster.yaml": clusterFile(base, "v1.2.0", []byte(broken))})
+	c.Push()
+	c.Any().Jaco("status", "--wait", "shop") // triggers a fetch
 	c.Eventually(upgradeTime, "the upgrade to v1.2.0 to be abandoned", func(st *status.Status) (bool, string) {
 		restart(t, c)
 		return upgraded(st, "v1.1.0", "jacod v1.2.0 failed and was rolled back"), summary(st)
 	})
+	if out := c.Any().JacoFails(3, "status", "--wait"); !strings.Contains(out, "jacod v1.2.0 failed and was rolled back") {
+		t.Errorf("--wait does not report the abandoned upgrade:\n%s", out)
+	}
 	rig.Eventually(t, settleTime, "one audit entry", func(ctx context.Context) (bool, string) {
 		out, err := c.Any().Run(ctx, "audit", "--type", string(cluster.EventUpgradeFailed))
 		return err == nil && strings.Count(out, "the upgrade to jacod v1.2.0 was rolled back") == 1, fmt.Sprint(out, err)
