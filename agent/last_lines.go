@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
@@ -56,7 +57,7 @@ func (x *executor) saveLastLines(ctx context.Context, replica string, c *engine.
 	if lines = limitLines(append(lines, healthLines(c)...)); len(lines) == 0 {
 		return false, err
 	}
-	data, failed := json.Marshal(lines)
+	data, failed := encodeLines(lines)
 	if failed == nil {
 		x.lines.hold(replica)
 		_, failed = x.lines.files.Put(replica, []SecretFile{{Data: data, Mode: 0o600}})
@@ -65,6 +66,34 @@ func (x *executor) saveLastLines(ctx context.Context, replica string, c *engine.
 		x.log.With(containerAttrs(c)...).Warn("cannot save the last log lines of a container", "error", failed)
 	}
 	return failed == nil, err
+}
+
+// storedLine is the JSON form of a kept line. JSON strings cannot hold invalid UTF-8, so such a line
+// is stored in Raw instead of Text.
+type storedLine struct {
+	engine.LogLine
+	Raw []byte `json:",omitempty"`
+}
+
+func encodeLines(lines []engine.LogLine) ([]byte, error) {
+	stored := make([]storedLine, len(lines))
+	for i, l := range lines {
+		if stored[i].LogLine = l; !utf8.ValidString(l.Text) {
+			stored[i].Text, stored[i].Raw = "", []byte(l.Text)
+		}
+	}
+	return json.Marshal(stored)
+}
+
+func decodeLines(data []byte) ([]engine.LogLine, error) {
+	var stored []storedLine
+	err := json.Unmarshal(data, &stored)
+	lines := make([]engine.LogLine, len(stored))
+	for i, s := range stored {
+		lines[i] = s.LogLine
+		lines[i].Text += string(s.Raw)
+	}
+	return lines, err
 }
 
 // limitLines returns the longest suffix of lines that fits in maxLastBytes.
@@ -136,8 +165,8 @@ func (a *Agent) keptLines(replica string, o engine.LogOptions) ([]engine.LogLine
 	if err != nil || data == nil {
 		return nil, err
 	}
-	var lines []engine.LogLine
-	if err := json.Unmarshal(data, &lines); err != nil {
+	lines, err := decodeLines(data)
+	if err != nil {
 		return nil, fmt.Errorf("decode the last log lines: %w", err)
 	}
 	for len(lines) > 0 && (lines[0].Time.Before(o.Since) || o.Tail > 0 && len(lines) > o.Tail) {

@@ -77,7 +77,7 @@ func (x *executor) saveLog(ctx, run context.Context, c *engine.Container) {
 	if err != nil && !errors.Is(err, engine.ErrNotFound) && ctx.Err() == nil {
 		x.log.With(containerAttrs(c)...).Info("cannot save the log of a container before its removal", "error", err)
 	}
-	if err != nil || tail.lines < saveTail/2 { // short log; halved because the engine counts a long line as several
+	if err != nil || tail.records < saveTail/2 { // short log; halved as a margin
 		return
 	}
 	waiting, release := context.WithTimeout(ctx, openTimeout)
@@ -115,8 +115,9 @@ func (x *executor) saveLongLog(ctx context.Context, c *engine.Container, last ti
 
 // logRead summarizes the lines that were read from a log.
 type logRead struct {
-	lines int
-	last  time.Time
+	lines   int
+	records int
+	last    time.Time
 }
 
 // copyLog saves the end of a container's log. The parameter tail is the number of lines. If the
@@ -135,6 +136,7 @@ func (x *executor) copyLog(ctx context.Context, c *engine.Container, tail int, u
 				}
 			}
 			read.lines++
+			read.records += l.Records()
 			if l.Time.After(read.last) {
 				read.last = l.Time
 			}

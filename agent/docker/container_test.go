@@ -2,7 +2,6 @@ package docker
 
 import (
 	"encoding/json"
-	"errors"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -361,36 +360,6 @@ func TestDigestOf(t *testing.T) {
 	}
 	if got := digestOf("local:1", "sha256:id", nil); got != "sha256:id" {
 		t.Errorf("an image of no registry: %s, want its id", got)
-	}
-}
-
-func TestLines(t *testing.T) {
-	var got []engine.LogLine
-	w := &lineWriter{line: func(l engine.LogLine) error { got = append(got, l); return nil }}
-	for _, piece := range []string{"2026-11-23T12:00:00Z he", "llo\r\nno stamp\n", "2026-11-23T12:00:01Z", " \n", "rest"} {
-		if _, err := w.Write([]byte(piece)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := w.flush(); err != nil {
-		t.Fatal(err)
-	}
-	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
-	// A line without a timestamp gets the time of the previous line.
-	want := []engine.LogLine{{Time: at, Text: "hello"}, {Time: at, Text: "no stamp"}, {Time: at.Add(time.Second)}, {Time: at.Add(time.Second), Text: "rest"}}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("lines (-want +got):\n%s", diff)
-	}
-	enough := errors.New("enough")
-	w = &lineWriter{line: func(engine.LogLine) error { return enough }}
-	var own *callerError
-	if _, err := w.Write([]byte("x\n")); !errors.As(err, &own) || !errors.Is(own.err, enough) {
-		t.Errorf("error %v, want the caller's own", err)
-	}
-	n := 0
-	w = &lineWriter{line: func(engine.LogLine) error { n++; return nil }}
-	if _, err := w.Write([]byte(strings.Repeat("x", 3*maxLine))); err != nil || n != 1 || len(w.rest) != 0 {
-		t.Errorf("an endless line: %d pieces, %d bytes held, error %v", n, len(w.rest), err)
 	}
 }
 

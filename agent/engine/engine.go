@@ -112,8 +112,8 @@ type Engine interface {
 	// of the log, or with Follow when the container exits. It returns early if ctx is done or the
 	// callback returns an error.
 	//
-	// Lines longer than 16 KiB may be split. Once the first line has arrived, the remaining lines
-	// arrive even if the container is removed.
+	// Lines longer than MaxLogLineBytes are split. Once the first line has arrived, the remaining
+	// lines arrive even if the container is removed.
 	Logs(ctx context.Context, idOrName string, o LogOptions, line func(LogLine) error) error
 }
 
@@ -291,8 +291,20 @@ type Event struct {
 type LogOptions struct {
 	Follow bool
 	Since  time.Time // zero means from the start
-	Tail   int       // number of last lines; 0 means all
+	Tail   int       // number of last records (see LogRecordBytes); 0 means all
+	// WholeLines makes Tail count lines instead of records. The end of the log is then read more
+	// than once.
+	WholeLines bool
 }
+
+const (
+	// LogRecordBytes is the maximum size of a record in the engine's logs. A longer line takes
+	// several records.
+	LogRecordBytes = 16 << 10
+	// MaxLogLineBytes limits the memory for one line, and keeps the line within one RPC message.
+	// It exceeds the size of a container's whole log with the default settings.
+	MaxLogLineBytes = 32 << 20
+)
 
 // LogLine is one line of a container's log.
 type LogLine struct {
@@ -300,6 +312,10 @@ type LogLine struct {
 	Stderr bool
 	Text   string // without the newline
 }
+
+// Records returns an upper bound for the number of records that the line takes. It allows for the
+// carriage return that a terminal adds.
+func (l LogLine) Records() int { return 1 + (len(l.Text)+1)/LogRecordBytes }
 
 // SourceChecker is implemented by an Engine that can check the host paths of a container.
 type SourceChecker interface {

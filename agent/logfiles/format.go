@@ -35,8 +35,8 @@ const (
 	// compressed part of the file). A log that exceeds its size limit loses whole members, oldest
 	// first.
 	memberBytes = 256 << 10
-	// maxLine is longer than any stored line. The engine splits lines at 16 KiB.
-	maxLine = 64 << 10
+	// bufferBytes is the size of the read buffer. It limits the length of the header.
+	bufferBytes = 64 << 10
 )
 
 // packer compresses log lines, and keeps the newest lines that fit within a size limit.
@@ -64,7 +64,7 @@ func newPacker(limit int) *packer {
 }
 
 func (p *packer) add(l engine.LogLine) error {
-	if l.Time.IsZero() { // the continuation of a long line
+	if l.Time.IsZero() { // the engine sent no timestamp
 		l.Time = p.last
 	}
 	if p.plain == 0 {
@@ -79,7 +79,7 @@ func (p *packer) add(l engine.LogLine) error {
 	} else {
 		p.line = append(p.line, " stdout F "...)
 	}
-	p.line = append(p.line, strings.ReplaceAll(l.Text[:min(len(l.Text), maxLine/2)], "\n", " ")...)
+	p.line = append(p.line, strings.ReplaceAll(l.Text, "\n", " ")...)
 	p.line = append(p.line, '\n')
 	if _, err := p.writer.Write(p.line); err != nil {
 		return fmt.Errorf("compress a log: %w", err)
@@ -156,7 +156,7 @@ func (l *logReader) readHeader() (agent.SavedLog, error) {
 	if err != nil {
 		return agent.SavedLog{}, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	l.Reader = bufio.NewReaderSize(plain, maxLine)
+	l.Reader = bufio.NewReaderSize(plain, bufferBytes)
 	text, err := l.ReadSlice('\n')
 	var h header
 	if err == nil {
@@ -194,13 +194,13 @@ func (d *Directory) Read(ctx context.Context, container string, since time.Time,
 		since = oldest
 	}
 	for ctx.Err() == nil {
-		text, err := l.ReadSlice('\n')
+		text, err := l.ReadString('\n')
 		if errors.Is(err, io.EOF) && len(text) == 0 {
 			return nil
 		}
 		var parsed engine.LogLine
 		if err == nil {
-			parsed, err = parse(strings.TrimSuffix(string(text), "\n"))
+			parsed, err = parse(strings.TrimSuffix(text, "\n"))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w: %w", l.file.Name(), ErrDamaged, err)

@@ -261,3 +261,15 @@ func BenchmarkSave(b *testing.B) {
 		}
 	}
 }
+
+func TestLongLine(t *testing.T) {
+	now := noon
+	d := newDirectory(t.TempDir(), &now, nil)
+	want := []engine.LogLine{{Time: noon, Text: strings.Repeat("long \xff", 1<<18) + "\r"}, {Time: noon, Text: "next"}}
+	if err := d.Save(log("a"), give(want...)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := d.lines(t, "a"); err != nil || !cmp.Equal(got, want) {
+		t.Errorf("the %d lines that were read differ from the saved lines; error %v", len(got), err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,7 @@ import (
 func newLogs(global *globalFlags, status *statusFlags) *cobra.Command {
 	var request rpc.LogsRequest
 	var since string
+	var printer logPrinter
 	cmd := &cobra.Command{
 		Use:   "logs DEPLOYMENT[/SERVICE]",
 		Short: "Show the container logs of a deployment or service",
@@ -34,10 +36,12 @@ including the saved logs of containers that were removed in the last 24 hours.`,
 			if _, err := request.Matcher(); err != nil {
 				return usagef("--grep: %v", err)
 			}
+			if cmd.Flags().Changed("slot") && printer.slot < 1 {
+				return usagef("--slot: must be 1 or more, as in the prefix web.1")
+			}
+			printer.stdout, printer.stderr, printer.output = cmd.OutOrStdout(), cmd.ErrOrStderr(), status.output
 			return withClient(global, func(client *rpc.Client) error {
-				return client.Logs(cmd.Context(), request, func(line rpc.LogLine) error {
-					return printLine(cmd.OutOrStdout(), cmd.ErrOrStderr(), &line, status.output)
-				})
+				return client.Logs(cmd.Context(), request, printer.printLine)
 			})
 		},
 	}
@@ -45,6 +49,9 @@ including the saved logs of containers that were removed in the last 24 hours.`,
 	cmd.Flags().StringVar(&since, "since", "", "start at this `time` (RFC 3339, or relative like 10m)")
 	cmd.Flags().IntVar(&request.Tail, "tail", -1, "show the last `N` matching lines of each replica, or all for -1")
 	cmd.Flags().StringVar(&request.Grep, "grep", "", "filter by `regex` (RE2); start it with (?i) to ignore case")
+	cmd.Flags().IntVar(&printer.slot, "slot", 0, "show only the replicas in slot `N`")
+	cmd.Flags().BoolVar(&printer.merge, "merge-streams", false, "write the containers' stderr to stdout too")
+	cmd.Flags().BoolVar(&printer.noPrefix, "no-prefix", false, "print only the text of each line")
 	return cmd
 }
 
@@ -56,41 +63,61 @@ type jsonLine struct {
 	Replica string    `json:"replica"`
 	Stream  string    `json:"stream"` // "stdout" or "stderr"
 	Text    string    `json:"text"`
+	// Raw holds the line in base64 if the line is not valid UTF-8, which Text cannot represent.
+	Raw []byte `json:"raw,omitempty"`
 }
 
-// printLine prints a log line. In text formats, a container's stdout is written to the first writer
-// and its stderr to the second. In JSON and YAML, both streams are written to the first writer.
-// Notices about missing logs always use the second writer.
-func printLine(out, errors io.Writer, line *rpc.LogLine, output string) error {
-	stream := "stdout"
-	if line.Stderr {
-		stream = "stderr"
+// logPrinter prints log lines.
+type logPrinter struct {
+	stdout, stderr io.Writer
+	output         string // output format
+	slot           int    // the only slot to print; 0 means all
+	merge          bool   // write both of a container's streams to stdout
+	noPrefix       bool
+}
+
+// printLine prints a log line. In text formats, a container's stderr is written to stderr unless
+// the streams are merged. In JSON and YAML, both streams are written to stdout. Notices about
+// missing logs always go to stderr.
+func (p *logPrinter) printLine(line rpc.LogLine) (err error) {
+	out := p.stdout
+	if line.Stderr && !p.merge {
+		out = p.stderr
 	}
 	switch {
 	case line.Notice && line.Slot == 0:
-		_, err := fmt.Fprintf(errors, "jaco: %s: %s\n", line.Service, line.Text)
-		return err
+		_, err = fmt.Fprintf(p.stderr, "jaco: %s: %s\n", line.Service, line.Text)
+	case p.slot != 0 && line.Slot != p.slot:
 	case line.Notice:
-		_, err := fmt.Fprintf(errors, "jaco: %s.%d: %s\n", line.Service, line.Slot, line.Text)
-		return err
-	case output == "json" || output == "yaml": // a line of JSON is also a YAML document
-		data, err := json.Marshal(jsonLine{line.Time, line.Service, line.Slot, line.Replica, stream, string(bytes.ToValidUTF8(line.Text, []byte("\uFFFD")))})
-		if err != nil {
-			return fmt.Errorf("encode output: %w", err)
-		}
-		if output == "yaml" {
-			data = append([]byte("--- "), data...)
-		}
-		_, err = fmt.Fprintf(out, "%s\n", data)
-		return err
+		_, err = fmt.Fprintf(p.stderr, "jaco: %s.%d: %s\n", line.Service, line.Slot, line.Text)
+	case p.output == "json" || p.output == "yaml":
+		err = p.printJSON(&line)
+	case p.noPrefix:
+		_, err = fmt.Fprintf(out, "%s\n", line.Text)
+	case p.output == "wide":
+		_, err = fmt.Fprintf(out, "%s  %s.%d  %s  %s\n", line.Time.Local().Format("2006-01-02 15:04:05.000"), line.Service, line.Slot, line.Replica, line.Text)
+	default:
+		_, err = fmt.Fprintf(out, "%s.%d  %s\n", line.Service, line.Slot, line.Text)
 	}
+	return err
+}
+
+// printJSON prints a log line as one line of JSON, which is also a YAML document.
+func (p *logPrinter) printJSON(line *rpc.LogLine) error {
+	object := jsonLine{Time: line.Time, Service: line.Service, Slot: line.Slot, Replica: line.Replica, Stream: "stdout", Text: string(line.Text)}
 	if line.Stderr {
-		out = errors
+		object.Stream = "stderr"
 	}
-	if output == "wide" {
-		_, err := fmt.Fprintf(out, "%s  %s.%d  %s  %s\n", line.Time.Local().Format("2006-01-02 15:04:05.000"), line.Service, line.Slot, line.Replica, line.Text)
-		return err
+	if !utf8.Valid(line.Text) {
+		object.Text, object.Raw = string(bytes.ToValidUTF8(line.Text, []byte("\uFFFD"))), line.Text
 	}
-	_, err := fmt.Fprintf(out, "%s.%d  %s\n", line.Service, line.Slot, line.Text)
+	data, err := json.Marshal(object)
+	if err != nil {
+		return fmt.Errorf("encode output: %w", err)
+	}
+	if p.output == "yaml" {
+		data = append([]byte("--- "), data...)
+	}
+	_, err = fmt.Fprintf(p.stdout, "%s\n", data)
 	return err
 }

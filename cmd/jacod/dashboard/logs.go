@@ -15,6 +15,9 @@ type LogLine struct {
 	Text    string
 }
 
+// maxShownBytes is the length at which the dashboard truncates a log line.
+const maxShownBytes = 64 << 10
+
 // logLines returns a deployment's latest log lines that contain the string find, ignoring case. The
 // parameter most is the maximum number of lines.
 func (d *Dashboard) logLines(ctx context.Context, deployment, service, find string, most int) ([]LogLine, error) {
@@ -26,6 +29,9 @@ func (d *Dashboard) logLines(ctx context.Context, deployment, service, find stri
 	var out []LogLine
 	err := d.source.LastLines(ctx, deployment, service, tail, func(line LogLine) error {
 		if find == "" || strings.Contains(strings.ToLower(line.Text), find) {
+			if len(line.Text) > maxShownBytes {
+				line.Text = strings.ToValidUTF8(line.Text[:maxShownBytes], "") + "…"
+			}
 			if out = append(out, line); len(out) > 2*most {
 				out = append(out[:0], out[len(out)-most:]...)
 			}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/hex"
 	"fmt"
 	"os"
 	"os/signal"
@@ -33,6 +34,11 @@ func main() {
 		last, _ := strconv.Atoi(os.Args[2])
 		for i := range last {
 			fmt.Printf("%099d\n", i+1)
+		}
+	case "print": // the bytes that the arguments give in hex
+		for _, argument := range os.Args[2:] {
+			data, _ := hex.DecodeString(argument)
+			os.Stdout.Write(data)
 		}
 	case "exists": // a healthcheck: the file is there
 		if _, err := os.Stat(os.Args[2]); err != nil {

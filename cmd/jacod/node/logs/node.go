@@ -145,7 +145,7 @@ type replicaLog struct {
 
 // source converts the log to a source. A read error becomes a final notice line.
 func (g *replicaLog) source(request rpc.LogsRequest, match func([]byte) bool) source {
-	options := engine.LogOptions{Follow: request.Follow, Since: sinceOf(request, g.Replica), Tail: max(request.Tail, 0)}
+	options := engine.LogOptions{Follow: request.Follow, Since: sinceOf(request, g.Replica), Tail: max(request.Tail, 0), WholeLines: true}
 	return source{container: g.Container, first: g.First, read: func(ctx context.Context, each func(rpc.LogLine) error) error {
 		var stopped error
 		err := g.readMatching(ctx, options, match, func(l engine.LogLine) error {

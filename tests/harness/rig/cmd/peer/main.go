@@ -13,6 +13,7 @@
 //
 // It reads these environment variables:
 //
+//   - LONG_LINE=N makes it write one line to stderr that repeats the ten digits N times.
 //   - START_UNHEALTHY=yes makes it start unhealthy.
 //   - GRACE is how long in-flight requests may take after the signal, "5s" by default. With "0s"
 //     they are aborted, as in a program without graceful shutdown.
@@ -30,6 +31,8 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -133,6 +136,9 @@ func serve(ctx context.Context) error {
 	go func() { ended <- echoUDP(udp) }()
 	go func() { ended <- echoUDP(flow) }()
 	go func() { ended <- server.Serve(ctx, web) }()
+	if n, err := strconv.Atoi(os.Getenv("LONG_LINE")); err == nil {
+		fmt.Fprintln(os.Stderr, strings.Repeat("0123456789", n))
+	}
 	fmt.Println("peer serves")
 	err = <-ended
 	if ctx.Err() != nil && errors.Is(err, net.ErrClosed) {
