@@ -187,7 +187,7 @@ func (m *revisionMix) deployment(later []*Accepted) (*desired.Deployment, func(v
 }
 
 // routes returns the routes of the base revision. If a route's service is exempt from the rollback,
-// the route is redirected to the service and port that it has in the later revision.
+// the route is redirected to the service, port and scheme that it has in the later revision.
 func (m *revisionMix) routes() []desired.Route {
 	var routes []desired.Route
 	for _, route := range m.base.Desired.Routes {
@@ -205,7 +205,7 @@ func (m *revisionMix) retarget(route *desired.Route) {
 	for _, name := range slices.Sorted(maps.Keys(m.sources)) {
 		for _, newer := range m.sources[name].Desired.Routes {
 			if newer.Service == name && newer.Key() == route.Key() {
-				route.Service, route.Port = newer.Service, newer.Port
+				route.Service, route.Port, route.HTTPS = newer.Service, newer.Port, newer.HTTPS
 				return
 			}
 		}

@@ -48,13 +48,14 @@ func TestKeptServiceBringsItsDefinitions(t *testing.T) {
 		d.Networks = append(d.Networks, desired.Network{Name: "replication", Internal: true})
 		d.Services[0].Container.Networks = append(d.Services[0].Container.Networks, desired.Attachment{Network: "replication"})
 		d.Routes[0].Port, d.Routes[1].Port = 6432, 81
+		d.Routes[0].HTTPS, d.Routes[1].HTTPS = true, true
 	})
 	second := v.Deployments["shop"].Desired
 	a := v.InForce([]DeploymentStatus{status}).Deployments["shop"]
 	want := &desired.Deployment{
 		Name: "shop", Services: []desired.Service{second.Services[0], v.Deployments["shop"].Previous.Desired.Services[1]},
 		Networks: second.Networks, Volumes: []desired.Volume{restored},
-		Routes: []desired.Route{{Listen: 5432, Service: "db", Port: 6432}, {Listen: 8080, Service: "web", Port: 80}},
+		Routes: []desired.Route{{Listen: 5432, Service: "db", Port: 6432, HTTPS: true}, {Listen: 8080, Service: "web", Port: 80}},
 	}
 	if fmt.Sprintf("%+v", a.Desired) != fmt.Sprintf("%+v", want) {
 		t.Errorf("in force:\n%+v\nwant:\n%+v", a.Desired, want)

@@ -25,6 +25,8 @@ type Route struct {
 	Listen  uint16 `json:"listen,omitempty"`
 	Service string `json:"service"`
 	Port    uint16 `json:"port"` // the container port
+	// HTTPS is set if the service expects TLS on Port (`scheme: https`). HTTP only.
+	HTTPS bool `json:"https,omitempty"`
 	// Timeout bounds the wait for the service's response header. 0 means no limit. HTTP only.
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// IdleTimeout closes a connection that has been idle in both directions for this long. 0
@@ -107,7 +109,7 @@ func (d *Deployment) RouteSecret(name string) *RouteSecret {
 // which is too slow for thousands of routes.
 func (r *Route) Equal(o *Route) bool {
 	return r.Domain == o.Domain && r.Path == o.Path && r.StripPath == o.StripPath && r.TLS == o.TLS &&
-		r.Listen == o.Listen && r.Service == o.Service && r.Port == o.Port &&
+		r.Listen == o.Listen && r.Service == o.Service && r.Port == o.Port && r.HTTPS == o.HTTPS &&
 		r.Timeout == o.Timeout && r.IdleTimeout == o.IdleTimeout && r.MaxBody == o.MaxBody &&
 		slices.Equal(r.Allow, o.Allow) && r.ProxyProtocol == o.ProxyProtocol && r.LocalFirst == o.LocalFirst &&
 		r.File == o.File && r.Line == o.Line

@@ -29,6 +29,7 @@ type proxyRoute struct {
 	domain   string // "" if unknown; the route may then match any domain
 	path     string // without a trailing slash; "" is all paths
 	port     string
+	https    bool // the service expects TLS
 	strip    bool
 	tls      RouteTLSMode
 	allow    []netip.Prefix // nil allows all clients
@@ -116,6 +117,9 @@ func (r *proxyRoute) yaml() string {
 		text += ", tls: " + string(r.tls)
 	}
 	text += fmt.Sprintf(", service: %s, port: %s", r.service, r.port)
+	if r.https {
+		text += ", scheme: https"
+	}
 	if r.allow != nil {
 		words := make([]string, len(r.allow))
 		for i, prefix := range r.allow {

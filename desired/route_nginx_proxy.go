@@ -12,7 +12,7 @@ var (
 	nginxProxyVariable = regexp.MustCompile(`^(VIRTUAL_.*|NETWORK_ACCESS|EXTERNAL_HTTPS?_PORT)$`)
 	// nginxProxyHarmless matches NAME=VALUE for the variables that are translated or do not
 	// restrict access. VIRTUAL_ENV belongs to Python.
-	nginxProxyHarmless      = regexp.MustCompile(`^(VIRTUAL_(HOST|PORT|PATH|ENV)=(?s:.*)|VIRTUAL_DEST=/?|VIRTUAL_PROTO=http|NETWORK_ACCESS=external)$`)
+	nginxProxyHarmless      = regexp.MustCompile(`^(VIRTUAL_(HOST|PORT|PATH|ENV)=(?s:.*)|VIRTUAL_DEST=/?|VIRTUAL_PROTO=https?|NETWORK_ACCESS=external)$`)
 	nginxProxyHarmlessLabel = regexp.MustCompile(`\.(loadbalance|keepalive|http[23]\.enable)$`)
 	// nginxProxyFile matches the paths in which nginx-proxy finds passwords and access rules.
 	nginxProxyFile = regexp.MustCompile(`^/etc/nginx/(htpasswd|vhost\.d)(/|$)`)
@@ -29,6 +29,7 @@ func nginxProxyRoutes(services []proxiedService) (routes []proxyRoute) {
 		env := map[string]string{}
 		maps.Copy(env, s.container.Environment)
 		r := proxyRoute{proxy: proxyNginx, service: s.name, field: "environment", port: number(env["VIRTUAL_PORT"]), strip: env["VIRTUAL_DEST"] == "/"}
+		r.https = env["VIRTUAL_PROTO"] == "https"
 		for _, file := range s.container.SecretEnvironment {
 			for _, name := range file.Names {
 				if env[name] = "?"; nginxProxyVariable.MatchString(name) {

@@ -72,6 +72,7 @@ func (r *overlayRoute) readers(rep *report) map[string]func(entry, string) {
 			port, _ := rep.integer(e.value, name, 1, 65535)
 			r.Port = uint16(port)
 		},
+		"scheme":       func(e entry, name string) { r.HTTPS = readScheme(e.value, name, rep) },
 		"timeout":      func(e entry, name string) { r.Timeout = readTimeout(e.value, name, rep) },
 		"idle_timeout": func(e entry, name string) { r.IdleTimeout = readTimeout(e.value, name, rep) },
 		"max_body":     func(e entry, name string) { r.MaxBody = readMaxBody(e.value, name, rep) },
@@ -98,7 +99,7 @@ func (r *overlayRoute) checkFields(rep *report) {
 	case !domain && !listen:
 		rep.addf(r.Line, r.name, "either domain (HTTP) or listen (TCP) must be set")
 	case listen:
-		r.refuseFields(rep, "only allowed with a domain", "path", "strip_path", "tls", "timeout", "max_body")
+		r.refuseFields(rep, "only allowed with a domain", "path", "strip_path", "tls", "scheme", "timeout", "max_body")
 	default:
 		r.refuseFields(rep, "only allowed with listen", "idle_timeout", "proxy_protocol")
 		if !r.has("path") {
@@ -267,6 +268,15 @@ func readTLS(v *value, name string, rep *report) RouteTLS {
 		return RouteTLS{Mode: RouteTLSMode(text)}
 	}
 	return RouteTLS{Mode: TLSSecret, Secret: text}
+}
+
+// readScheme reads a route's scheme field, and reports whether it is https.
+func readScheme(v *value, name string, rep *report) bool {
+	text, ok := rep.text(v, name)
+	if ok && text != "http" && text != "https" {
+		rep.addf(v.line, name, "%s is neither http nor https; gRPC needs no scheme of its own", quoted(text))
+	}
+	return text == "https"
 }
 
 // readListen reads a port such as "5432/tcp".

@@ -176,7 +176,9 @@ func (r *proxyRoute) applyTraefikService(reference string, services traefikObjec
 		switch value := options[option]; {
 		case option == "loadbalancer.server.port" && number(value) != "":
 			r.port = value
-		case option == "loadbalancer.server.scheme" && value == "http", traefikHarmlessService.MatchString(option):
+		case option == "loadbalancer.server.scheme" && (value == "http" || value == "https"):
+			r.https = value == "https"
+		case traefikHarmlessService.MatchString(option):
 		default:
 			r.block("the service option " + quoted(option))
 		}

@@ -125,7 +125,7 @@ func Build(state *edgestate.State) Config {
 		for j := range edge.Backends {
 			b := &edge.Backends[j]
 			backends = append(backends, Backend{
-				Replica: b.Replica, Address: b.Address, Local: b.Node == state.Node, Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain,
+				Replica: b.Replica, Address: b.Address, HTTPS: b.HTTPS, Local: b.Node == state.Node, Ready: b.Ready, Stopping: b.Stopping, Drain: b.Drain,
 			})
 		}
 		target := Target{

@@ -134,7 +134,7 @@ func TestBuild(t *testing.T) {
 				Timeout: time.Second, MaxBody: 7, Allow: allow, LocalFirst: true,
 			},
 			Backends: []edgestate.Backend{
-				{Replica: "r1", Node: "n1", Address: address, Ready: true},
+				{Replica: "r1", Node: "n1", Address: address, HTTPS: true, Ready: true},
 				{Replica: "r2", Slot: 1, Node: "n2", Address: address, Stopping: true},
 			},
 		},
@@ -144,7 +144,7 @@ func TestBuild(t *testing.T) {
 		ACME: ACME{CA: "c", Email: "e", Disabled: true}, WebhookDomain: "hook.example",
 		Routes: []Route{{
 			Target: Target{Deployment: "shop", Service: "web", Allow: allow, LocalFirst: true, Backends: []Backend{
-				{Replica: "r1", Address: address, Local: true, Ready: true}, {Replica: "r2", Address: address, Stopping: true},
+				{Replica: "r1", Address: address, HTTPS: true, Local: true, Ready: true}, {Replica: "r2", Address: address, Stopping: true},
 			}},
 			Domain: "a.example", Path: "/x", StripPath: true, Port: 8080, TLS: desired.TLSSecret, Secret: "cert", Timeout: time.Second, MaxBody: 7,
 		}},

@@ -31,6 +31,8 @@ type Backend struct {
 	// Address is the container's address in one of its networks, with the port that the route has
 	// in the replica's revision.
 	Address netip.AddrPort `json:"address"`
+	// HTTPS is set if the route has `scheme: https` in the replica's revision.
+	HTTPS bool `json:"https,omitempty"`
 	// Ready is set if the replica may receive traffic; see Endpoint.
 	Ready bool `json:"ready"`
 	// Stopping is set if the replica receives no new requests, but may finish the requests in
@@ -140,14 +142,15 @@ type pools struct {
 	accepted   *cluster.Accepted
 	candidates map[string][]candidate // by service
 	// backends caches the results of backendsFor. A result depends only on the service and on the
-	// route's port in the current and the previous revision.
+	// route's port and scheme in the current and the previous revision.
 	backends       map[poolKey][]Backend
 	previousRoutes map[string]*desired.Route // the previous revision's routes by key; nil until first needed
 }
 
 type poolKey struct {
-	service            string
-	port, previousPort uint16
+	service              string
+	port, previousPort   uint16
+	https, previousHTTPS bool
 }
 
 // pools collects the replicas of a deployment that have an address.
@@ -177,13 +180,13 @@ func (b *builder) pools(a *cluster.Accepted) *pools {
 }
 
 // backendsFor returns the backends of a route. A replica with an earlier spec uses the route's port
-// from the previous revision, so both ports serve during a rollout.
+// and scheme from the previous revision, so both ports serve during a rollout.
 func (p *pools) backendsFor(route *desired.Route) []Backend {
 	list := p.candidates[route.Service]
-	key := poolKey{route.Service, route.Port, route.Port}
+	key := poolKey{route.Service, route.Port, route.Port, route.HTTPS, route.HTTPS}
 	if slices.ContainsFunc(list, func(c candidate) bool { return c.outdated }) {
 		if before := p.previousRoute(route); before != nil {
-			key.previousPort = before.Port
+			key.previousPort, key.previousHTTPS = before.Port, before.HTTPS
 		}
 	}
 	if known, ok := p.backends[key]; ok {
@@ -192,9 +195,9 @@ func (p *pools) backendsFor(route *desired.Route) []Backend {
 	out := make([]Backend, len(list))
 	for i, c := range list {
 		out[i] = c.backend
-		out[i].Address = netip.AddrPortFrom(c.address, key.port)
+		out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.port), key.https
 		if c.outdated {
-			out[i].Address = netip.AddrPortFrom(c.address, key.previousPort)
+			out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.previousPort), key.previousHTTPS
 		}
 	}
 	p.backends[key] = out

@@ -18,6 +18,9 @@ type message struct {
 	State // without Routes
 	// Pools holds the distinct backend lists.
 	Pools [][]Backend `json:"pools,omitempty"`
+	// HTTPSPools holds the lists that have an HTTPS backend, by their index in Pools. Their entries in
+	// Pools are empty, so that an older edge responds with 503 instead of sending plain HTTP.
+	HTTPSPools map[int][]Backend `json:"https_pools,omitempty"`
 	// PooledRoutes holds all route definitions.
 	PooledRoutes []routeDefinition `json:"pooled_routes,omitempty"`
 	// PoolOf holds, for each route, the index of its backend list in Pools.
@@ -45,7 +48,12 @@ func (c *Encoder) Encode(e *State) ([]byte, error) {
 	m := message{State: *e, HasRoutes: len(e.Routes) > 0}
 	m.Routes = nil
 	pools, poolOf := poolsOf(e.Routes)
-	m.Pools = pools
+	m.Pools, m.HTTPSPools = pools, map[int][]Backend{}
+	for i, pool := range pools {
+		if slices.ContainsFunc(pool, func(b Backend) bool { return b.HTTPS }) {
+			m.Pools[i], m.HTTPSPools[i] = nil, pool
+		}
+	}
 	if !sameDefinitions(c.routes, e.Routes) {
 		m.PooledRoutes = make([]routeDefinition, len(e.Routes))
 		for i := range e.Routes {
@@ -144,6 +152,9 @@ func (c *Decoder) Decode(data []byte) (*State, error) {
 			return nil, fmt.Errorf("decode the edge's state: backend pool %d is out of range (%d pools)", pool, len(m.Pools))
 		}
 		e.Routes[i].Backends = m.Pools[pool]
+		if backends, found := m.HTTPSPools[pool]; found {
+			e.Routes[i].Backends = backends
+		}
 	}
 	return e, nil
 }
