@@ -228,8 +228,11 @@ func (r *AuditRecord) describeReport(c *ReportReplicas) {
 	parts := make([]string, len(c.Reports))
 	for i, p := range c.Reports {
 		phase := string(p.Phase)
-		if phase == "" {
+		switch {
+		case phase == "":
 			phase = "updated"
+		case p.Phase == Failed && p.ExitCode == 0 && !p.StartedAt.IsZero() && !p.Drift:
+			phase = string(Complete)
 		}
 		parts[i] = withReason(p.ID+" "+phase, p.Reason)
 	}

@@ -15,6 +15,10 @@ const (
 	maxRecoveryDelay  = 10 * time.Minute
 )
 
+// EventReplicaCrashed reports that a container exited although it should have kept running or
+// succeeded. Nodes record it from FormatServing on.
+const EventReplicaCrashed EventType = "replica-crashed"
+
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited on
 // their own or were lost with their node. It is stored from FormatServing on.
 type Restarts struct {

@@ -38,7 +38,23 @@ func (r *Replica) Succeeded() bool {
 // Completed reports whether the replica succeeded, was not asked to stop, and has a restart policy
 // that does not replace it. It returns false if spec is nil, which means that the spec is unknown.
 func (r *Replica) Completed(spec *desired.Service) bool {
-	return spec != nil && !r.Stop && r.Succeeded() && spec.Restart.Condition != desired.RestartAny && spec.Restart.Condition != ""
+	return spec != nil && !r.Stop && r.Succeeded() && MayComplete(spec)
+}
+
+// MayComplete reports whether exit status 0 completes a replica of spec, instead of causing a restart.
+// It returns true if spec is nil: the record of a job's run can outlive its spec, while a restarted
+// replica's record is removed.
+func MayComplete(spec *desired.Service) bool {
+	return spec == nil || spec.Restart.Condition != desired.RestartAny && spec.Restart.Condition != ""
+}
+
+// ShownPhase returns the phase to display, which is Complete instead of Failed after a successful
+// run. The parameter spec is the replica's spec, or nil if that is unknown.
+func (r *Replica) ShownPhase(spec *desired.Service) Phase {
+	if r.Succeeded() && MayComplete(spec) {
+		return Complete
+	}
+	return r.Phase
 }
 
 // LeftAt returns the raft index at which the replica was removed from DNS and routes, or 0 if it

@@ -77,13 +77,11 @@ func Trace(s *Snapshot, view *View, id string) (*TraceReport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("trace replica %s: %w", r.ID, err)
 	}
+	spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	t := &TraceReport{
 		Container: r.ContainerID, Replica: r.ID, Node: r.Node, Deployment: r.Deployment, Service: r.Service,
-		Slot: r.Slot, Phase: r.Phase, Image: r.ImageDigest, SpecHash: r.SpecHash, Revision: r.Revision,
+		Slot: r.Slot, Phase: r.ShownPhase(spec), Image: r.ImageDigest, SpecHash: r.SpecHash, Revision: r.Revision,
 		CreatedAt: r.CreatedAt, Forgotten: forgotten, Claim: claim, Signers: []signing.Approval{},
-	}
-	if spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash); r.Completed(spec) {
-		t.Phase = Complete
 	}
 	t.listFacts(FactReported)
 	return t, nil

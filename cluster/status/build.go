@@ -344,14 +344,14 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 		return replicas[i].Serial < replicas[j].Serial
 	})
 	replicas = lastRunOnly(spec, replicas)
+	s.countRestarts(replicas, spec, &record, in.Now)
 	for i := range replicas {
 		r := &replicas[i]
 		current := spec != nil && r.SpecHash == spec.SpecHash
 		own, _ := in.View.Spec(deployment, name, r.SpecHash)
-		completed := r.Completed(own)
 		switch {
 		case !r.Due.IsZero():
-		case completed && current:
+		case current && r.Completed(own):
 			s.Healthy++
 			s.Updated++
 		// The last reports from a node that is Down are stale. The scheduler ignores them too.
@@ -368,7 +368,7 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 			s.Digest = r.ImageDigest
 		}
 		if r.Phase != cluster.Lost || !hasLiveReplacement(replicas[i+1:], r.Slot) {
-			status := replicaStatus(r, completed)
+			status := replicaStatus(r, own)
 			status.Reason = cmp.Or(status.Reason, record.Rollout.DescribeMove(r))
 			s.Replicas = append(s.Replicas, status)
 		}
@@ -420,19 +420,16 @@ func hasLiveReplacement(later []cluster.Replica, slot int) bool {
 	return slices.ContainsFunc(later, func(r cluster.Replica) bool { return r.Slot == slot && r.Phase.Live() })
 }
 
-func replicaStatus(r *cluster.Replica, completed bool) Replica {
+func replicaStatus(r *cluster.Replica, spec *desired.Service) Replica {
 	s := Replica{
-		ID: r.ID, Slot: r.Slot, Node: r.Node, Phase: r.Phase, Reason: r.Reason, Revision: hashText(r.Revision),
+		ID: r.ID, Slot: r.Slot, Node: r.Node, Phase: r.ShownPhase(spec), Reason: r.Reason, Revision: hashText(r.Revision),
 		SpecHash: r.SpecHash, ContainerID: r.ContainerID, Address: r.Address, Restarts: restartStatus(r.Restarts),
 	}
 	if !r.StartedAt.IsZero() {
 		at := r.StartedAt
 		s.StartedAt = &at
 	}
-	switch {
-	case completed:
-		s.Phase = cluster.Complete
-	case r.Stop && r.Phase.Live(): // the node reports Stopping only if the stop is slow
+	if r.Stop && r.Phase.Live() { // the node reports Stopping only if the stop is slow
 		s.Phase = cluster.Stopping
 	}
 	return s
@@ -450,11 +447,4 @@ func emptyNotNil(s []string) []string {
 		return []string{}
 	}
 	return s
-}
-
-func restartStatus(r cluster.Restarts) *Restarts {
-	if r.Count == 0 {
-		return nil
-	}
-	return &Restarts{Count: r.Count, Since: r.Since, Reason: r.Reason, ExitCode: r.ExitCode}
 }

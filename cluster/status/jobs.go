@@ -118,11 +118,8 @@ func jobStatus(in Input, deployment string, spec *desired.Service, runs []cluste
 
 func runStatus(r *cluster.Replica) Run {
 	s := Run{
-		ID: r.ID, Due: optionalTime(r.Due), Node: r.Node, Phase: r.Phase, StartedAt: optionalTime(r.StartedAt), EndedAt: optionalTime(r.FinishedAt),
+		ID: r.ID, Due: optionalTime(r.Due), Node: r.Node, Phase: r.ShownPhase(nil), StartedAt: optionalTime(r.StartedAt), EndedAt: optionalTime(r.FinishedAt),
 		Revision: hashText(r.Revision), Reason: r.Reason,
-	}
-	if r.Succeeded() && !r.Stop {
-		s.Phase = cluster.Complete
 	}
 	if r.Phase == cluster.Failed && !r.StartedAt.IsZero() {
 		s.ExitCode = &r.ExitCode

@@ -165,6 +165,11 @@ type Service struct {
 	Updated int                  `json:"updated"` // live replicas of the target spec
 	Rollout cluster.RolloutState `json:"rollout"` // "" | progressing | paused | done
 	Reason  string               `json:"reason"`
+	// Restarts and OOMKills are totals over the slots. A slot's counts start again when its replica is
+	// updated or moved.
+	Restarts  int  `json:"restarts"`
+	OOMKills  int  `json:"oom_kills"`
+	CrashLoop bool `json:"crash_loop"` // true if any slot is in a crash loop
 	// Note is additional information that does not indicate a failure, for example that each
 	// replica has its own data.
 	Note     string    `json:"note"`
@@ -249,12 +254,4 @@ type Certificate struct {
 	State    string     `json:"state"`     // valid | pending | failing | expiring | expired | own
 	Reason   string     `json:"reason"`    // why the last order failed, and when the next is due
 	Root     string     `json:"root"`      // PEM root of the internal issuer, for clients to trust; "" for other issuers
-}
-
-// Restarts describes how often a replica was restarted.
-type Restarts struct {
-	Count    int       `json:"count"`
-	Since    time.Time `json:"since"` // when the exit that caused the first restart was recorded
-	Reason   string    `json:"reason"`
-	ExitCode int       `json:"exit_code"` // ExitCode and Reason describe the most recent exit
 }

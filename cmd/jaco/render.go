@@ -182,6 +182,9 @@ func replicaReason(r status.Replica) string {
 	if r.Restarts.Count > 1 {
 		restarts = fmt.Sprintf("%d restarts", r.Restarts.Count)
 	}
+	if n := r.Restarts.OOMKills; n > 0 {
+		restarts += fmt.Sprintf(" (%d OOM)", n)
+	}
 	text := restarts + " since " + r.Restarts.Since.UTC().Format("2006-01-02 15:04")
 	if why := r.Restarts.Reason; why != "" {
 		text += ": " + why

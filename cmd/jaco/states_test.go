@@ -85,7 +85,7 @@ func shopAPI(at time.Time) status.Service {
 		Replicas: []status.Replica{{
 			ID: "r1abcdefghij", Slot: 1, Node: "node-1", Phase: cluster.Healthy, Revision: commitB, SpecHash: "5bec",
 			ContainerID: "c0ffee0123456789", Address: "172.18.0.2", StartedAt: &at,
-			Restarts: &status.Restarts{Count: 3, Since: at.Add(-time.Hour), Reason: "exit status 137", ExitCode: 137},
+			Restarts: &status.Restarts{Count: 3, Since: at.Add(-time.Hour), Reason: "exit status 137", ExitCode: 137, OOMKills: 2},
 		}},
 	}
 }

@@ -45,6 +45,9 @@ var (
 	descBackupChecked = describe("backup_checked", "1 if the newest verified backup was checked by starting the service on it, 0 if it was only read back.", "deployment", "volume")
 	descBackupWarning = describe("backup_warning", "1 for each kind of warning about the newest backup.", "deployment", "volume", "kind")
 	descBackupBytes   = describe("backup_size_bytes", "The size of the newest backup.", "deployment", "volume")
+	descRestarts      = describe("service_restarts", "The number of restarts since the service's replicas were last updated or moved.", "deployment", "service")
+	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.", "deployment", "service")
+	descCrashLoop     = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
 	descReplicas      = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
 )
 
@@ -95,6 +98,9 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 		for j := range d.Services {
 			service := &d.Services[j]
 			gauge(descDesired, float64(service.Desired), d.Name, service.Name)
+			gauge(descRestarts, float64(service.Restarts), d.Name, service.Name)
+			gauge(descOOMKills, float64(service.OOMKills), d.Name, service.Name)
+			gauge(descCrashLoop, boolValue(service.CrashLoop), d.Name, service.Name)
 			if service.Rollout != cluster.RolloutNone {
 				gauge(descRollout, 1, d.Name, service.Name, string(service.Rollout))
 			}

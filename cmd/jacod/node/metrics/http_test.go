@@ -47,7 +47,7 @@ func metricsStatus() *status.Status {
 		Deployments: []status.Deployment{
 			{Name: "blog", Sync: status.AxisInvalid, Health: status.HealthHealthy},
 			{Name: "shop", Sync: status.AxisSynced, Health: status.HealthDegraded, Services: []status.Service{{
-				Name: "api", Desired: 3, Rollout: cluster.RolloutPaused,
+				Name: "api", Desired: 3, Rollout: cluster.RolloutPaused, Restarts: 5, OOMKills: 2, CrashLoop: true,
 				Replicas: []status.Replica{{Phase: cluster.Healthy}, {Phase: cluster.Failed}, {Phase: cluster.Healthy}},
 			}, {Name: "db"}}},
 		},
@@ -163,6 +163,12 @@ jaco_replicas{deployment="shop",phase="Healthy",service="api"} 2
 jaco_replicas_desired{deployment="shop",service="api"} 3
 jaco_replicas_desired{deployment="shop",service="db"} 0
 jaco_rollout_state{deployment="shop",service="api",state="paused"} 1
+jaco_service_crash_loop{deployment="shop",service="api"} 1
+jaco_service_crash_loop{deployment="shop",service="db"} 0
+jaco_service_oom_kills{deployment="shop",service="api"} 2
+jaco_service_oom_kills{deployment="shop",service="db"} 0
+jaco_service_restarts{deployment="shop",service="api"} 5
+jaco_service_restarts{deployment="shop",service="db"} 0
 jaco_sync_fetched_timestamp_seconds 1.7987616e+09
 jaco_sync_state{state="Stalled"} 1
 jaco_verification_pending 1
