@@ -196,7 +196,7 @@ func (d *differ) reportLastFailure(r cluster.Replica) {
 	if r.Phase == cluster.Starting {
 		phase = cluster.Starting
 	}
-	d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: phase, Reason: d.memory[r.ID].lastError})
+	d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: phase, Reason: d.memory[r.ID].lastError, ReasonCode: d.memory[r.ID].lastCode})
 }
 
 // planWithContainer handles an assignment that has a container.

@@ -404,7 +404,7 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
-		d.outcome = &outcome{phase: cluster.Failed, reason: clip(sanitize(final.Error()), maxReasonBytes)}
+		d.outcome = &outcome{phase: cluster.Failed, reason: clip(sanitize(final.Error()), maxReasonBytes), code: reasonCodeOf(err)}
 	default:
 		d.err = err
 		if errors.As(err, &later) {

@@ -216,6 +216,7 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 			continue
 		}
 		rec.Phase, rec.Reason, rec.ExitCode, rec.Drift, rec.ModifyIndex = rep.Phase, rep.Reason, rep.ExitCode, rec.Drift || rep.Drift, s.index+1
+		rec.ReasonCode = rep.ReasonCode
 		if rep.ContainerID != "" {
 			rec.ContainerID = rep.ContainerID
 		}

@@ -55,7 +55,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 	wanted := map[imageKey]bool{}
 	var inForce *cluster.View
 	if len(in.arriving) > 0 {
-		inForce = in.view.InForce(in.deployments)
+		inForce = in.viewToPrefetch()
 	}
 	for _, r := range in.assigned {
 		if r.Phase.Final() || r.Stop || nextSpec(in.view, &r) == nil {
@@ -65,7 +65,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 			continue // this node has not accepted the replica's spec
 		}
 		if inForce == nil {
-			inForce = in.view.InForce(in.deployments)
+			inForce = in.viewToPrefetch()
 		}
 		if s := nextSpec(inForce, &r); s != nil {
 			wanted[in.history.imageKey(r.Deployment, inForce.Deployments[r.Deployment].RevisionOf(r.Service), s)] = false
@@ -73,7 +73,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 	}
 	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
 		if inForce == nil {
-			inForce = in.view.InForce(in.deployments)
+			inForce = in.viewToPrefetch()
 		}
 		maps.Copy(wanted, in.imagesOfIncomingVolumes(inForce))
 	}
@@ -85,6 +85,12 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 		}
 	}
 	return wanted
+}
+
+// viewToPrefetch returns the view with rollbacks applied, except for the rollbacks that the
+// scheduler is about to end with a retry.
+func (in *input) viewToPrefetch() *cluster.View {
+	return in.view.InForce(in.view.WithRetries(in.deployments))
 }
 
 // nextSpec returns the spec that will replace r's spec. It returns nil if the spec is unchanged or

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -44,6 +45,23 @@ type unknownImageError struct{ err error }
 
 func (e *unknownImageError) Error() string { return e.err.Error() }
 func (e *unknownImageError) Unwrap() error { return e.err }
+
+// pullError is a failure to get an image from its registry.
+type pullError struct {
+	reference string
+	err       error
+}
+
+func (e *pullError) Error() string { return "pull " + e.reference + ": " + e.err.Error() }
+func (e *pullError) Unwrap() error { return e.err }
+
+// reasonCodeOf classifies the error of a start. It returns "" if no code applies.
+func reasonCodeOf(err error) cluster.ReplicaReason {
+	if _, pull := errors.AsType[*pullError](err); pull {
+		return cluster.ReplicaPullFailed
+	}
+	return ""
+}
 
 // preparer pulls images. Concurrent requests for the same image share one pull.
 type preparer struct {
@@ -168,7 +186,7 @@ func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error
 	defer cancel()
 	account, err := p.account(pullCtx, key.reference)
 	if err != nil {
-		return engine.Image{}, fmt.Errorf("pull %s: %w", key.reference, err)
+		return engine.Image{}, &pullError{key.reference, err}
 	}
 	pull := p.pull
 	if pull == nil {
@@ -178,7 +196,7 @@ func (p *preparer) fetch(ctx context.Context, key imageKey) (engine.Image, error
 		if errors.Is(err, engine.ErrNotFound) {
 			err = &unknownImageError{err}
 		}
-		return engine.Image{}, fmt.Errorf("pull %s: %w", key.reference, err)
+		return engine.Image{}, &pullError{key.reference, err}
 	}
 	return p.lookup(ctx, key.reference)
 }

@@ -424,7 +424,7 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 		m.retryAt = time.Now().Add(l.cfg.backoff(m.tries))
 	}
 	before := m.lastError
-	m.lastError = clip(sanitize(d.err.Error()), maxReasonBytes)
+	m.lastError, m.lastCode = clip(sanitize(d.err.Error()), maxReasonBytes), reasonCodeOf(d.err)
 	if closed != nil && sameReason(before, m.lastError) {
 		return // still waiting for the same reason, which was logged before
 	}

@@ -59,10 +59,11 @@ type memory struct {
 	reached progress   // the progress of the current start
 	// waitingSince is when the assignment was first found to exceed the allowed replica count.
 	waitingSince time.Time
-	failed       actionKind // the last action, if it failed and can be retried
-	tries        int        // consecutive failures
-	retryAt      time.Time  // when the retry is due
-	lastError    string     // the last failure's message
+	failed       actionKind            // the last action, if it failed and can be retried
+	tries        int                   // consecutive failures
+	retryAt      time.Time             // when the retry is due
+	lastError    string                // the last failure's message
+	lastCode     cluster.ReplicaReason // the kind of lastError; may be empty
 	// startedAt is the start time of the replica's container, kept after the container was removed.
 	// It is reported so that the cluster knows that the replica may have written data.
 	startedAt time.Time
