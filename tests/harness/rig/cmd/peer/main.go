@@ -2,6 +2,7 @@
 // TCP and UDP, and its health can be switched.
 //
 //	peer                serve until SIGTERM or SIGINT
+//	peer -idle          open no port, and wait for SIGTERM or SIGINT
 //	peer -probe URL     send one request; exit with 0 if the response is 200
 //	peer -resolve NAME  resolve NAME with Go's resolver and print the sorted addresses
 //
@@ -60,12 +61,15 @@ func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) == 0:
 		return serve(ctx)
+	case len(args) == 1 && args[0] == "-idle":
+		<-ctx.Done()
+		return nil
 	case len(args) == 2 && args[0] == "-probe":
 		return probe(ctx, args[1])
 	case len(args) == 2 && args[0] == "-resolve":
 		return resolve(ctx, args[1])
 	}
-	return errors.New("usage: peer [-probe URL | -resolve NAME]")
+	return errors.New("usage: peer [-idle | -probe URL | -resolve NAME]")
 }
 
 func probe(ctx context.Context, url string) error {
