@@ -49,6 +49,9 @@ type Heartbeat struct {
 	Fault string `json:"fault,omitempty"`
 	// SentAt is the send time on the node's own clock.
 	SentAt time.Time `json:"sent_at"`
+	// AddressChange is set if the node's address has changed. The message then has no other content
+	// and does not count as a heartbeat, because raft may not reach the node.
+	AddressChange *AddressChange `json:"address_change,omitempty"`
 	// Stopping announces a planned shutdown, so that the leader does not treat the following
 	// silence as a failure.
 	Stopping bool `json:"stopping,omitempty"`
@@ -98,6 +101,8 @@ type LeaderStatus struct {
 	// OverQuota holds, by node, the kind of log entry that the leader recently refused because the
 	// node exceeded its quota.
 	OverQuota map[string]cluster.CommandKind `json:"over_quota,omitempty"`
+	// AddressChanges holds, by node, the address changes that are not in the state.
+	AddressChanges map[string]AddressChange `json:"address_changes,omitempty"`
 	// Head is the newest branch tip that the leader has seen, or zero.
 	Head signing.Hash `json:"head"`
 	// FetchedAt is when the git remote last responded.

@@ -50,6 +50,8 @@ type Soft struct {
 	// Head is the newest known tip of the branch. If it is zero, the head in the log is shown.
 	Head      signing.Hash
 	FetchedAt time.Time // zero if unknown
+	// AddressChange is set if the answering node's address has changed.
+	AddressChange *liveness.AddressChange
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot
 	// supply this information, because the node cannot write the log either.
 	Fault string

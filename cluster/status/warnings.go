@@ -18,6 +18,7 @@ func clusterWarnings(in Input, nodes []Node) []string {
 	if in.Soft.CutOff != "" { // the node's state is obsolete, so other warnings would mislead
 		return append(out, in.Soft.CutOff)
 	}
+	out = append(out, addressWarnings(in)...)
 	if in.Soft.RefusedCutOff != "" {
 		out = append(out, in.Soft.RefusedCutOff)
 	}

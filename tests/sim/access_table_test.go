@@ -136,7 +136,7 @@ var rpcAccess = []access{
 		"Revokes tokens, which ends remote reads and prevents joins: a voter any token, a worker only tokens that it issued."},
 	{"Peer/Join", ``, joinTokenHolder, "Same as Join/Join. The member that forwards the request sees the token, and can use it first."},
 	{"Peer/Heartbeat", `heartbeat_json: '{"node": "$node", "ready": true, "version": "devel"}'`, members,
-		"Lies about its health and capacity: attracts replicas that nothing pins elsewhere, with their secrets, or a vacant voter seat. Can delay the stop of replicas, a rolling upgrade or a new log format."},
+		"Lies about its health and capacity: attracts replicas that nothing pins elsewhere, with their secrets, or a vacant voter seat. Can delay the stop of replicas, a rolling upgrade or a new log format. Can change its own address to another at which it answers."},
 
 	{"Join/Hello", `token_id: "$token"`, anyone, "With the public id of an unused join token, reads the CA certificate and the token's checkpoint."},
 	{"Join/Join", ``, joinTokenHolder, "Adds one machine, or replaces a node that is down and takes over its name. The machine can become a voter."},

@@ -37,6 +37,8 @@ type Config struct {
 	// AdvertiseAddress is the IP address at which other nodes reach this node. Default: the first
 	// private address. A public address is never chosen automatically.
 	AdvertiseAddress string `yaml:"advertise_address"`
+	// FollowAddress lets the cluster switch to this node's new address when the address changes.
+	FollowAddress bool `yaml:"follow_address"`
 	// HTTPListen is the address for health checks, metrics and the webhook. It must be a loopback
 	// address. Default 127.0.0.1:7080.
 	HTTPListen string `yaml:"http_listen"`

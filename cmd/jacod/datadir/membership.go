@@ -19,6 +19,8 @@ type Membership struct {
 	Node    string `json:"node"`
 	Address string `json:"address"` // advertised host:port
 	Branch  string `json:"branch"`  // pinned branch, against which require_target in trust.yaml is checked
+	// LocalAddress is true if an interface of this node has had Address. It stays false behind NAT.
+	LocalAddress bool `json:"local_address,omitempty"`
 	// Joining is true from the time the node joins until it has received the raft log. An empty log
 	// is expected while Joining is set. Afterwards, an empty log means that the log was lost.
 	Joining bool `json:"joining,omitempty"`

@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 )
 
@@ -29,19 +31,27 @@ func Addresses() ([]Address, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	var found []Address
+	up := make(map[int]string, len(interfaces))
 	for _, i := range interfaces {
-		if i.Flags&net.FlagUp == 0 {
-			continue
+		if i.Flags&net.FlagUp != 0 {
+			up[i.Index] = i.Name
 		}
-		addresses, err := i.Addrs()
-		if err != nil {
-			return nil, fmt.Errorf("list addresses of %s: %w", i.Name, err)
+	}
+	// net.Interface.Addrs would list all addresses again for each container's interface.
+	var addresses []netlink.Addr
+	for range dumpAttempts {
+		if addresses, err = netlink.AddrList(nil, netlink.FAMILY_ALL); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
 		}
-		for _, a := range addresses {
-			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				found = append(found, Address{i.Name, prefix.Addr()})
-			}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	var found []Address
+	for i := range addresses {
+		name := up[addresses[i].LinkIndex]
+		if address, ok := netip.AddrFromSlice(addresses[i].IP); ok && name != "" {
+			found = append(found, Address{name, address.Unmap()})
 		}
 	}
 	return found, nil

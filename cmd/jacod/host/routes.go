@@ -47,12 +47,14 @@ func RouteConflicts(pool netip.Prefix) ([]string, error) {
 	return slices.Compact(conflicts), nil
 }
 
+// dumpAttempts limits how often a netlink dump is repeated when a concurrent change interrupts it.
+const dumpAttempts = 5
+
 // hostRoutes lists the IPv4 routes of all tables.
 func hostRoutes() ([]netlink.Route, error) {
 	var routes []netlink.Route
 	var err error
-	// The kernel reports an interrupted dump if the tables changed meanwhile.
-	for range 5 {
+	for range dumpAttempts {
 		routes, err = netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 		if !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break

@@ -37,6 +37,7 @@ func (a *controlService) Status() *status.Status {
 		input.Soft.Voters[server.Name] = server.Voter
 	}
 	input.Soft.FromLeader = a.member.leaderStatus(leader)
+	input.Soft.AddressChange = m.addressChange.Load()
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.undecryptable.fields(m, snapshot, view)
 	if syncer := m.syncer.Load(); syncer != nil {

@@ -97,7 +97,8 @@ type member struct {
 	lostNodeSeen chan struct{} // signals that a node left behind by a recovery tried to connect
 
 	continuity    continuity
-	leaderBack    chan struct{} // signals that this node has a leader again after an outage
+	leaderBack    chan struct{}                          // signals that this node has a leader again after an outage
+	addressChange atomic.Pointer[liveness.AddressChange] // nil if the cluster knows this node's address
 	refusedCutOff atomic.Pointer[refusedPeer]
 	refusedRaft   atomic.Pointer[refusedPeer]
 }
@@ -233,7 +234,7 @@ func (m *member) Run(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
 		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.forwardPokes, m.fetchSegments, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
-		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts,
+		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

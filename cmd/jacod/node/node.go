@@ -204,10 +204,6 @@ func (d *Node) checkNoCluster() error {
 // runMember waits for the control port, and then opens and runs the member.
 func (d *Node) runMember(ctx context.Context, info datadir.Membership) error {
 	d.control.Starting(errStarting)
-	if d.address != "" && info.Address != d.address { // d.address is empty if the network was not up
-		d.logger.Warn("this node's address has changed, but the cluster still uses the address that it joined with",
-			"address", info.Address, "advertised", d.address)
-	}
 	port, err := d.waits.open(ctx, "the control port", func(ctx context.Context) (net.Listener, error) {
 		port, err := rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
 		if err != nil {

@@ -89,12 +89,16 @@ func (n peerLogService) Join(ctx context.Context, _ string, request *rpc.JoinReq
 }
 
 // Heartbeat implements rpc.PeerLiveness.
-func (n peerService) Heartbeat(_ context.Context, beat liveness.Heartbeat) (time.Time, error) {
+func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (time.Time, error) {
 	t := n.member.term.Load()
 	if t == nil {
 		return time.Time{}, n.member.notLeader()
 	}
-	t.handleHeartbeat(beat)
+	if beat.AddressChange != nil {
+		t.handleAddressChange(ctx, beat.Node, *beat.AddressChange)
+	} else {
+		t.handleHeartbeat(beat)
+	}
 	return n.member.clock(), nil
 }
 

@@ -42,7 +42,8 @@ type term struct {
 
 	done <-chan struct{} // closed when the term ends
 
-	images prefetchReports
+	images    prefetchReports
+	addresses addressReports
 
 	mu            sync.Mutex // guards the fields below
 	liveness      *liveness.Monitor
@@ -140,6 +141,7 @@ func (t *term) massLossUntil() time.Time {
 func (t *term) status() *liveness.LeaderStatus {
 	m := t.member
 	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
+	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
 	status.OverQuota = m.quotas.recentlyExceeded(m.clock())
 	if syncer := m.syncer.Load(); syncer != nil {
 		soft := syncer.Status()

@@ -1,0 +1,43 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster/liveness"
+)
+
+// addressWarnings returns a warning for each node whose address has changed.
+func addressWarnings(in Input) []string {
+	changes := map[string]liveness.AddressChange{}
+	if in.Soft.FromLeader != nil {
+		maps.Copy(changes, in.Soft.FromLeader.AddressChanges)
+	}
+	if own := in.Soft.AddressChange; own == nil {
+		delete(changes, in.Soft.Node)
+	} else if _, known := changes[in.Soft.Node]; !known {
+		changes[in.Soft.Node] = *own
+	}
+	var out []string
+	for _, node := range slices.Sorted(maps.Keys(changes)) {
+		out = append(out, DescribeAddressChange(node, changes[node]))
+	}
+	return out
+}
+
+// DescribeAddressChange returns a line that describes the change, and a line with the fix.
+func DescribeAddressChange(node string, c liveness.AddressChange) string {
+	if !c.New.IsValid() {
+		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+
+			"Restore the address, or set advertise_address and `follow_address: true` in the node's jacod.yaml and restart jacod.", node, c.Old)
+	}
+	text := fmt.Sprintf("the address of node %s has changed to %s, but the cluster still uses %s\n", node, c.New, c.Old)
+	switch {
+	case c.Problem != "":
+		return text + fmt.Sprintf("The leader cannot switch to the new address: %s. Check advertise_address and the firewalls, or restore the old address.", c.Problem)
+	case c.Follow:
+		return text + "The cluster switches to the new address once the node reaches the leader. If the cluster has no leader, restore the old address."
+	}
+	return text + fmt.Sprintf("Restore the old address, or set `advertise_address: %s` and `follow_address: true` in the node's jacod.yaml and restart jacod.", c.New.Addr())
+}

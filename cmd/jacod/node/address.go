@@ -1,0 +1,119 @@
+package node
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/host"
+)
+
+// addressCheckInterval is the time between checks of this node's address.
+const addressCheckInterval = 10 * time.Second
+
+// watchAddress compares this node's address with the address in the cluster state, until ctx ends.
+// It reports a difference in the log, in this node's status, and to the leader.
+func (m *member) watchAddress(ctx context.Context) error {
+	for {
+		change, err := m.checkAddress()
+		if err != nil {
+			m.logger.Debug("cannot check this node's address", "error", err)
+		} else {
+			m.publishAddressChange(ctx, change)
+		}
+		if !wait.Sleep(ctx, addressCheckInterval) {
+			return nil
+		}
+	}
+}
+
+// checkAddress returns how this node's address has changed, or nil if it has not. It keeps the
+// address in member.json up to date.
+func (m *member) checkAddress() (*liveness.AddressChange, error) {
+	saved := m.saved.Load()
+	address := saved.Address
+	// After a recovery, member.json is newer than the state until recordAddress has run.
+	if node, found := m.state.Read().Node(m.info.Node); found && m.isCurrent() && (saved.Recovery == nil || saved.Recovery.Recorded) {
+		address = node.Address
+	}
+	known, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	here, err := m.machine.Addresses()
+	if err != nil {
+		return nil, err
+	}
+	local := hasAddress(here, known.Addr()) || saved.LocalAddress && address == saved.Address
+	if address != saved.Address || local != saved.LocalAddress {
+		if err := m.updateSaved(func(s *datadir.Membership) { s.Address, s.LocalAddress = address, local }); err != nil {
+			return nil, err
+		}
+	}
+	return findAddressChange(m.config, known, local, here), nil
+}
+
+func hasAddress(here []host.Address, address netip.Addr) bool {
+	return slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == address })
+}
+
+// findAddressChange compares the address that the cluster knows with the configuration and the
+// interfaces. The parameter wasLocal is true if an interface has ever had the known address.
+// Otherwise an advertise_address that no interface has is taken to be the address of a NAT router.
+func findAddressChange(settings config.Config, known netip.AddrPort, wasLocal bool, here []host.Address) *liveness.AddressChange {
+	address, _ := netip.ParseAddr(settings.AdvertiseAddress) // invalid if it is not set
+	follow, present := settings.FollowAddress, hasAddress(here, known.Addr())
+	switch {
+	case !address.IsValid() && present:
+		address = known.Addr()
+	case !address.IsValid(), address == known.Addr() && wasLocal && !present:
+		follow = follow && !address.IsValid() // advertise_address must be corrected first
+		settings.AdvertiseAddress = ""
+		address, _ = host.Advertised(settings, here) // invalid if there is no private address
+	}
+	change := &liveness.AddressChange{Old: known}
+	if address.IsValid() {
+		change.New, change.Follow = netip.AddrPortFrom(address, listenAddress(settings.Listen).Port()), follow
+	}
+	if change.New == known {
+		return nil
+	}
+	return change
+}
+
+// publishAddressChange stores the result of a check, logs it if it is new, and sends a change to the
+// leader. Raft may not reach this node any more, so the node tries every member.
+func (m *member) publishAddressChange(ctx context.Context, change *liveness.AddressChange) {
+	before := m.addressChange.Swap(change)
+	if change == nil {
+		if before != nil {
+			m.logger.Info("the cluster uses this node's current address again")
+		}
+		return
+	}
+	if before == nil || *before != *change {
+		m.logger.Warn("this node's address has changed", "reason", status.DescribeAddressChange(m.info.Node, *change))
+	}
+	if t := m.term.Load(); t != nil {
+		t.handleAddressChange(ctx, m.info.Node, *change)
+		return
+	}
+	if m.state.Read().Format() < cluster.FormatServing { // an older leader would take the report for a heartbeat
+		return
+	}
+	for _, peer := range m.knownMembers() {
+		if peer.Name == m.info.Node {
+			continue
+		}
+		if _, err := m.peers.Heartbeat(ctx, peer.Name, liveness.Heartbeat{Node: m.info.Node, AddressChange: change}); err == nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+func TestFindAddressChange(t *testing.T) {
+	const unchanged, lost = "unchanged", "invalid AddrPort"
+	known := netip.MustParseAddrPort("10.0.0.5:7000")
+	for _, test := range []struct {
+		name, advertise, here, want string
+		behindNAT, follow           bool
+	}{
+		{name: "the same", here: "10.0.0.5", want: unchanged},
+		{name: "an additional address", here: "10.0.0.1 10.0.0.5", want: unchanged},
+		{name: "behind NAT", advertise: "10.0.0.5", here: "192.168.0.2", behindNAT: true, want: unchanged},
+		{name: "a new lease", here: "10.0.0.6", want: "10.0.0.6:7000", follow: true},
+		{name: "a new setting", advertise: "10.0.0.7", here: "10.0.0.5", want: "10.0.0.7:7000", follow: true},
+		{name: "an outdated setting", advertise: "10.0.0.5", here: "10.0.0.6", want: "10.0.0.6:7000"},
+		{name: "only a public address", here: "192.0.2.1", want: lost},
+	} {
+		settings := config.Default("n1")
+		settings.AdvertiseAddress, settings.FollowAddress = test.advertise, true
+		var here []host.Address
+		for address := range strings.FieldsSeq(test.here) {
+			here = append(here, host.Address{Interface: "eth0", Address: netip.MustParseAddr(address)})
+		}
+		got, follow := unchanged, false
+		if change := findAddressChange(settings, known, !test.behindNAT, here); change != nil {
+			got, follow = change.New.String(), change.Follow
+		}
+		if got != test.want || follow != test.follow {
+			t.Errorf("%s: %s, follow %t; want %s, %t", test.name, got, follow, test.want, test.follow)
+		}
+	}
+}
+
+// TestAddressChange restarts a cluster's only node with another address, and follows the advice.
+func TestAddressChange(t *testing.T) {
+	n := newTestNode(t)
+	n.start(t)
+	alice := rig.Must[*rig.Key](t)(rig.StartGit(t).NewSSHKey(t.Context(), "alice", "ed25519"))
+	_, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
+	check(t, err)
+	n.waitLeader(t)
+	n.stop(t)
+
+	const advice = "set `advertise_address: 127.0.0.2` and `follow_address: true`"
+	advised := func(warning string) bool { return strings.Contains(warning, advice) }
+	n.config.AdvertiseAddress = "127.0.0.2"
+	n.start(t)
+	n.eventually(t, "the advice in status and in the log", func() bool {
+		st, err := n.client.Status(t.Context())
+		return err == nil && slices.ContainsFunc(st.Cluster.Warnings, advised) && advised(n.log.String())
+	})
+	n.stop(t)
+
+	n.config.FollowAddress = true
+	n.start(t)
+	n.eventually(t, "the new address", func() bool {
+		st, err := n.client.Status(t.Context())
+		return err == nil && len(st.Nodes) == 1 && strings.HasPrefix(st.Nodes[0].Address, "127.0.0.2:") &&
+			!strings.Contains(strings.Join(st.Cluster.Warnings, ""), "has changed")
+	})
+	n.stop(t)
+}
