@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"time"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
@@ -211,7 +212,7 @@ func (w *encoder) report(p ReplicaReport) *jacov1.ReplicaReport {
 		Id: p.ID, Phase: w.phase(p.Phase), Reason: w.text(p.Reason), ContainerId: p.ContainerID,
 		ImageDigest: p.ImageDigest, Address: p.Address, ExitCode: int64(p.ExitCode),
 		StartedAt: w.time(p.StartedAt), NoHealthcheck: p.NoHealthcheck, Drift: p.Drift,
-		Addresses: string(p.Addresses), ReasonCode: string(p.ReasonCode), Ports: w.ports(p.Ports),
+		Addresses: string(p.Addresses), ReasonCode: string(p.ReasonCode), Ports: w.ports(p.Ports), StartPeriodNanoseconds: int64(p.StartPeriod),
 	}
 }
 
@@ -221,6 +222,7 @@ func (r *decoder) report(m *jacov1.ReplicaReport) ReplicaReport {
 		ImageDigest: m.GetImageDigest(), Address: m.GetAddress(), ExitCode: int(m.GetExitCode()),
 		StartedAt: r.time(m.GetStartedAt()), NoHealthcheck: m.GetNoHealthcheck(), Drift: m.GetDrift(),
 		Addresses: NetworkAddresses(m.GetAddresses()), ReasonCode: ReplicaReason(m.GetReasonCode()), Ports: r.ports(m.GetPorts()),
+		StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()),
 	}
 }
 

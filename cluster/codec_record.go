@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -119,7 +121,7 @@ func (w *encoder) replica(v Replica) *jacov1.Replica {
 		ExitCode: int64(v.ExitCode), Drift: v.Drift, StartedAt: w.time(v.StartedAt), HealthyAt: w.time(v.HealthyAt),
 		FinishedAt: w.time(v.FinishedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Addresses: string(v.Addresses), StopIndex: v.StopIndex, Due: w.time(v.Due), Request: w.digest(v.Request), Restarts: w.restarts(v.Restarts),
-		Ports: w.ports(v.Ports), PortsAt: w.time(v.PortsAt),
+		Ports: w.ports(v.Ports), PortsAt: w.time(v.PortsAt), StartPeriodNanoseconds: int64(v.StartPeriod),
 	}
 }
 
@@ -132,7 +134,7 @@ func (r *decoder) replica(m *jacov1.Replica) Replica {
 		ExitCode: int(m.GetExitCode()), Drift: m.GetDrift(), StartedAt: r.time(m.GetStartedAt()), HealthyAt: r.time(m.GetHealthyAt()),
 		FinishedAt: r.time(m.GetFinishedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(), Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
-		Ports: r.ports(m.GetPorts()), PortsAt: r.time(m.GetPortsAt()),
+		Ports: r.ports(m.GetPorts()), PortsAt: r.time(m.GetPortsAt()), StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()),
 	}
 }
 

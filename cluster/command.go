@@ -283,6 +283,8 @@ type ReplicaReport struct {
 	Drift bool
 	// Ports replaces the recorded state of the routed ports if Ports.Reported is set.
 	Ports PortState
+	// StartPeriod is Replica.StartPeriod.
+	StartPeriod time.Duration
 }
 
 // EventType is the stable name of a kind of Event.

@@ -155,7 +155,7 @@ func FormatOf(c Command) uint32 {
 		}
 		return FormatVolumes
 	case *ReportReplicas:
-		if c.hasPorts() {
+		if c.hasPorts() || c.hasStartPeriods() {
 			return FormatServing
 		}
 		if c.hasTypedReasons() {
@@ -170,7 +170,7 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ApplyPlan) format() uint32 {
 	switch {
-	case c.hasPorts(), c.hasCrashCounts(), c.hasPullCredentials(), slices.ContainsFunc(c.Services, Service.hasServingFields):
+	case c.hasPorts(), c.hasStartPeriods(), c.hasCrashCounts(), c.hasPullCredentials(), slices.ContainsFunc(c.Services, Service.hasServingFields):
 		return FormatServing
 	case c.hasTypedReasons():
 		return FormatTypedReasons

@@ -82,7 +82,7 @@ func TestPlanKeepsEveryField(t *testing.T) {
 		cmpopts.IgnoreFields(Volume{}, "Since"),
 	}
 	setLater := cmpopts.IgnoreFields(Replica{}, "Stop", "StopIndex", "Reason", "ReasonCode", "ExitCode", "Drift",
-		"ContainerID", "ImageDigest", "Address", "Addresses", "StartedAt", "HealthyAt", "Ports", "PortsAt", "FinishedAt")
+		"ContainerID", "ImageDigest", "Address", "Addresses", "StartedAt", "HealthyAt", "Ports", "PortsAt", "StartPeriod", "FinishedAt")
 	if diff := cmp.Diff(plan, got, setByApply, setLater, cmpopts.EquateComparable(netip.Prefix{})); diff != "" {
 		t.Errorf("the state differs from the plan (-plan +state):\n%s", diff)
 	}

@@ -91,6 +91,9 @@ func (s Service) ForFormat(format uint32) Service {
 // ForFormat returns the report to write to a log of the given format; see Service.ForFormat. From
 // FormatTypedReasons on, a reason without a code gets ReplicaOther, so its text is never parsed.
 func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
+	if format < FormatServing {
+		p.StartPeriod = 0
+	}
 	switch {
 	case format < FormatTypedReasons:
 		p.Reason, p.ReasonCode = legacyReplicaReason(p.ReasonCode, p.Reason), ""

@@ -172,7 +172,7 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 			return err
 		}
 	}
-	if c.hasPorts() {
+	if c.hasPorts() || c.hasStartPeriods() {
 		if err := t.needFormat(FormatServing); err != nil {
 			return err
 		}
@@ -211,6 +211,7 @@ func WithReport(r Replica, p ReplicaReport, now time.Time) Replica {
 	r.Phase, r.Reason, r.ReasonCode = said.Phase, said.Reason, said.ReasonCode
 	r.ExitCode, r.StartedAt, r.Drift = said.ExitCode, said.StartedAt, said.Drift
 	r.ContainerID, r.ImageDigest, r.Address, r.Addresses = said.ContainerID, said.ImageDigest, said.Address, said.Addresses
+	r.StartPeriod = cmp.Or(p.StartPeriod, r.StartPeriod)
 	if p.Ports.Reported && p.Ports != r.Ports {
 		r.Ports, r.PortsAt = p.Ports, now
 	}
@@ -241,6 +242,7 @@ func (p ReplicaReport) Over(earlier ReplicaReport) ReplicaReport {
 	p.ImageDigest = cmp.Or(p.ImageDigest, earlier.ImageDigest)
 	p.Address = cmp.Or(p.Address, earlier.Address)
 	p.Addresses = cmp.Or(p.Addresses, earlier.Addresses)
+	p.StartPeriod = cmp.Or(p.StartPeriod, earlier.StartPeriod)
 	p.ExitCode = cmp.Or(p.ExitCode, earlier.ExitCode)
 	if p.StartedAt.IsZero() {
 		p.StartedAt = earlier.StartedAt

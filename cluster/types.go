@@ -248,6 +248,9 @@ type Replica struct {
 	// Ports is the state of the routed ports, and PortsAt is when it last changed.
 	Ports   PortState
 	PortsAt time.Time
+	// StartPeriod is the start period of the container's healthcheck, which may come from the image.
+	// It is written from FormatServing on.
+	StartPeriod time.Duration
 
 	CreateIndex uint64
 	ModifyIndex uint64

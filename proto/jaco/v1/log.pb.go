@@ -4882,9 +4882,11 @@ type Replica struct {
 	// From format 12 on.
 	Ports *PortState `protobuf:"bytes,30,opt,name=ports,proto3" json:"ports,omitempty"`
 	// From format 12 on: when ports last changed.
-	PortsAt       *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=ports_at,json=portsAt,proto3" json:"ports_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PortsAt *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=ports_at,json=portsAt,proto3" json:"ports_at,omitempty"`
+	// From format 12 on: the start period of the container's healthcheck.
+	StartPeriodNanoseconds int64 `protobuf:"varint,32,opt,name=start_period_nanoseconds,json=startPeriodNanoseconds,proto3" json:"start_period_nanoseconds,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
@@ -5132,6 +5134,13 @@ func (x *Replica) GetPortsAt() *timestamppb.Timestamp {
 		return x.PortsAt
 	}
 	return nil
+}
+
+func (x *Replica) GetStartPeriodNanoseconds() int64 {
+	if x != nil {
+		return x.StartPeriodNanoseconds
+	}
+	return 0
 }
 
 // PortState is the state of a replica's routed ports. Each string is a list such as "80,443".
@@ -6859,9 +6868,11 @@ type ReplicaReport struct {
 	// From format 11 on: the machine-readable form of reason.
 	ReasonCode string `protobuf:"bytes,12,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	// From format 12 on. If absent, the recorded state is unchanged.
-	Ports         *PortState `protobuf:"bytes,13,opt,name=ports,proto3" json:"ports,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ports *PortState `protobuf:"bytes,13,opt,name=ports,proto3" json:"ports,omitempty"`
+	// From format 12 on: the start period of the container's healthcheck.
+	StartPeriodNanoseconds int64 `protobuf:"varint,14,opt,name=start_period_nanoseconds,json=startPeriodNanoseconds,proto3" json:"start_period_nanoseconds,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
@@ -6983,6 +6994,13 @@ func (x *ReplicaReport) GetPorts() *PortState {
 		return x.Ports
 	}
 	return nil
+}
+
+func (x *ReplicaReport) GetStartPeriodNanoseconds() int64 {
+	if x != nil {
+		return x.StartPeriodNanoseconds
+	}
+	return 0
 }
 
 type Event struct {
@@ -8242,7 +8260,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
-	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xb5\b\n" +
+	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xef\b\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -8283,7 +8301,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vreason_code\x18\x1d \x01(\tR\n" +
 	"reasonCode\x12(\n" +
 	"\x05ports\x18\x1e \x01(\v2\x12.jaco.v1.PortStateR\x05ports\x125\n" +
-	"\bports_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\aportsAt\"\x9f\x01\n" +
+	"\bports_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\aportsAt\x128\n" +
+	"\x18start_period_nanoseconds\x18  \x01(\x03R\x16startPeriodNanoseconds\"\x9f\x01\n" +
 	"\tPortState\x12\x1a\n" +
 	"\breported\x18\x01 \x01(\bR\breported\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\tR\x04open\x12\x16\n" +
@@ -8457,7 +8476,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vExpectation\x12'\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x13.jaco.v1.ExpectKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xbb\x03\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xf5\x03\n" +
 	"\rReplicaReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x0e.jaco.v1.PhaseR\x05phase\x12\x16\n" +
@@ -8474,7 +8493,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\taddresses\x18\v \x01(\tR\taddresses\x12\x1f\n" +
 	"\vreason_code\x18\f \x01(\tR\n" +
 	"reasonCode\x12(\n" +
-	"\x05ports\x18\r \x01(\v2\x12.jaco.v1.PortStateR\x05ports\"\xb8\x02\n" +
+	"\x05ports\x18\r \x01(\v2\x12.jaco.v1.PortStateR\x05ports\x128\n" +
+	"\x18start_period_nanoseconds\x18\x0e \x01(\x03R\x16startPeriodNanoseconds\"\xb8\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1e\n" +
