@@ -3,7 +3,7 @@
 #
 #   build/deps.sh demo      for "make demo"; installs Docker only if no engine is running
 #   build/deps.sh test      for "make test"
-#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, debootstrap
+#   build/deps.sh test-all  for "make test-all"; adds a browser, firewalld, etcd, debootstrap
 #                           and systemd-nspawn
 #   build/deps.sh bench     for "make bench"; adds the Docker CLI and restic to "test"
 #
@@ -86,6 +86,11 @@ need_firewalld() {
   need dbus-daemon dbus-daemon
 }
 
+need_etcd() {
+  need etcd etcd-server
+  need etcdctl etcd-client
+}
+
 need_machines() {
   need debootstrap debootstrap
   need systemd-nspawn systemd-container
@@ -124,6 +129,7 @@ disable_new() {
       openssh-server) units+=(ssh.service ssh.socket) ;;
       firewalld) units+=(firewalld.service) ;;
       docker-registry) units+=(docker-registry.service) ;;
+      etcd-server) units+=(etcd.service) ;;
       nginx-light) units+=(nginx.service) ;;
       postgresql) units+=(postgresql.service) ;;
     esac
@@ -164,6 +170,7 @@ case ${1:-} in
     need_test
     need_browser
     need_firewalld
+    need_etcd
     need_machines
     ;;
   bench)

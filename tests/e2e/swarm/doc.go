@@ -1,0 +1,3 @@
+// Package swarm tests Docker Swarm's templates and DNS names, with the etcd cluster in
+// examples/etcd.
+package swarm
