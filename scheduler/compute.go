@@ -186,6 +186,7 @@ func (p *pass) reconcile(s *service) bool {
 	}
 	p.removeSurplus(s)
 	p.advanceRollout(s)
+	p.checkPorts(s)
 	p.fillSlots(s)
 	p.rollOut(s)
 	p.pruneRecords(s)

@@ -116,7 +116,7 @@ func (p *pass) inDesiredState(s *service) bool {
 		case sl.touched || sl.stopping > 0 || sl.old != nil:
 			return false
 		case s.completed(sl):
-		case sl.current == nil || s.spec.Job || !s.healthy(sl.current) || p.isDown(sl.current.Node):
+		case sl.current == nil || s.spec.Job || !s.healthy(sl.current) || !p.portsOpen(s, sl.current) || p.isDown(sl.current.Node):
 			return false
 		}
 	}

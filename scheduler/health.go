@@ -42,7 +42,7 @@ type ServiceHealth struct {
 // A deployment is:
 //
 //   - Degraded if its newest revision was rolled back, a rollout is paused, or a replica has
-//     failed, keeps crashing, is unhealthy, cannot be placed or waits for a Down node;
+//     failed, keeps crashing, is unhealthy, cannot be placed or is on a node with an outage (cluster.Node.Outage);
 //   - Missing if none of its replicas is running or starting;
 //   - Suspended if it has no desired replicas and no triggered job;
 //   - Progressing while it approaches its desired state without intervention.
@@ -146,11 +146,14 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 		return h
 	}
 	whole := p.countSlots(s, &h)
+	silence := p.silenceReason(s)
 	switch trouble := p.degradedReason(s); {
 	case trouble.text != "" && h.Running == 0 && s.lostToOutage():
 		h.State, h.Reason, h.code = status.HealthMissing, trouble.text, trouble.code
 	case trouble.text != "":
 		h.State, h.Reason = status.HealthDegraded, trouble.text
+	case silence != "":
+		h.State, h.Reason = status.HealthProgressing, silence
 	case h.Desired == 0 && whole:
 		h.State = status.HealthSuspended
 	case whole && s.rec.Rollout.SpecHash == s.spec.SpecHash, s.move != nil && h.Healthy == h.Desired:
@@ -158,7 +161,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	case len(s.replicas) == 0 && s.rec.Reason == "":
 		h.State, h.Reason = status.HealthMissing, "no replica has been created yet"
 	default:
-		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)
+		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+p.portWaitSuffix(s)
 	}
 	return h
 }
@@ -170,9 +173,9 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		done := s.completed(sl)
 		running, healthy := done, done
 		for _, r := range sl.replicas {
-			if !r.Stop && !p.isDown(r.Node) {
+			if !r.Stop && !p.hasOutage(r.Node) {
 				running = running || r.Phase.Live()
-				healthy = healthy || s.healthy(r)
+				healthy = healthy || s.healthy(r) && s.closedPort(r) == 0
 			}
 		}
 		if running {
@@ -181,7 +184,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		if healthy {
 			h.Healthy++
 		}
-		if done || sl.current != nil && sl.current.Phase.Live() && !p.isDown(sl.current.Node) {
+		if done || sl.current != nil && sl.current.Phase.Live() && !p.hasOutage(sl.current.Node) {
 			h.Updated++
 		}
 	}
@@ -216,7 +219,7 @@ func (p *pass) degradedReason(s *service) reason {
 			return reasonf(cluster.ServiceOther, "slot %d on node %s failed%s", sl.number, r.Node, causeSuffix(r))
 		}
 	}
-	return reason{}
+	return otherReason(p.outageReason(s))
 }
 
 // lostToOutage reports whether the service lacks replicas because nodes or volumes are unavailable.

@@ -138,14 +138,14 @@ func (p *pass) isReady(name string) bool {
 	return n != nil && n.state == cluster.NodeReady
 }
 
-// isServing reports whether r is healthy and its node is reachable. A replica on a Suspect or Down
-// node may be dead, and traffic already avoids it.
+// isServing reports whether r is healthy and its node is reachable. A replica on a node that is
+// Suspect, Down or shut down may be dead, and traffic already avoids it.
 func (p *pass) isServing(s *service, r *cluster.Replica) bool {
 	if !s.healthy(r) {
 		return false
 	}
 	n := p.node(r.Node)
-	return n != nil && n.state.Alive()
+	return n != nil && n.record.TakesTraffic()
 }
 
 // pinned reports whether r has data that its slot must return to. That is a named volume that both

@@ -54,6 +54,7 @@ type pass struct {
 // replicas that are stopping.
 type node struct {
 	name    string
+	record  *cluster.Node
 	state   cluster.NodeState
 	since   time.Time // when the node entered its state
 	removed bool      // removed in cluster.yaml
@@ -112,6 +113,7 @@ type service struct {
 	previousNetworks []int32            // the mesh networks that the previous spec needs
 	needsWork        bool               // the service is not steady
 	onDisruptedNode  bool               // has a replica on a node that is Down, being removed or drained
+	sharesNetwork    bool               // other services use its network namespace
 	unnamed          bool               // has unnamed volumes
 	placed           string             // the node of the last replica that this plan has created
 	converged        bool               // the accepted revision has converged
@@ -155,6 +157,7 @@ func newPass(in Input) *pass {
 	p.indexMigrations()
 	p.indexGates()
 	for _, s := range p.services {
+		s.sharesNetwork = len(p.networkUsers(s)) > 0
 		s.noFallback = s.previous != nil && p.previousEndangersData(s)
 	}
 	return p
@@ -167,6 +170,7 @@ func (p *pass) indexNodes() {
 		settings := p.in.View.Cluster.Nodes[n.Name]
 		p.nodes = append(p.nodes, node{
 			name:         n.Name,
+			record:       n,
 			state:        n.State,
 			since:        n.Since,
 			removed:      settings.Availability == desired.NodeRemoved,

@@ -44,6 +44,7 @@ const (
 	reasonUnplaced
 	reasonGaveUp
 	reasonCrashLoop
+	reasonPort
 	reasonLimit
 	reasonGate
 	reasonUnresponsive
@@ -77,7 +78,7 @@ func (s *service) setReason(r reason) { s.rec.ReasonCode, s.rec.Reason = r.code,
 // isFault reports whether a reason is a fault, as opposed to a wait that is part of normal progress.
 func isFault(code cluster.ServiceReason) bool {
 	switch code {
-	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck,
+	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck, cluster.ServicePortClosed,
 		cluster.ServiceCrashLoop:
 		return true
 	default:

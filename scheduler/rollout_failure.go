@@ -139,18 +139,20 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 		if ok, _ := p.isStable(s, r); !ok && s.toleratesFailures() && r.Attempt >= maxStarts && !r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			return fmt.Sprintf("slot %d on node %s failed to start %d times", sl.number, r.Node, r.Attempt)
 		}
-		return p.startTimeoutFailure(s, sl)
+		return cmp.Or(p.rolloutPortFailure(s, r), p.startTimeoutFailure(s, sl))
 	}
 	r := sl.last
 	if !p.triedInRollout(s, r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
-	if !p.decideRestart(s, s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) || r.Attempt+1 < maxStarts) {
+	if !p.decideRestart(s, s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	goal := "become healthy"
 	if s.spec.Job {
 		goal = "complete"
+	} else if port := s.closedPort(r); port != 0 {
+		goal = fmt.Sprintf("open routed port %d and stay up", port)
 	} else if monitor := monitorPeriod(s.spec, cluster.HasHealthcheck(s.spec)); monitor > 0 && !r.HealthyAt.IsZero() {
 		goal = fmt.Sprintf("stay up for %s", monitor)
 	}
@@ -222,7 +224,7 @@ func (p *pass) stopUnstableReplacements(s *service) {
 		if ok, _ := p.isStable(s, sl.current); ok {
 			continue
 		}
-		if sl.old != nil || sl.current.Phase == cluster.Unhealthy && s.rollbackSpec() != nil {
+		if sl.old != nil || (sl.current.Phase == cluster.Unhealthy || p.rolloutPortFailure(s, sl.current) != "") && s.rollbackSpec() != nil {
 			p.stopReplica(s, sl, sl.current, "the rollout is paused")
 		}
 	}

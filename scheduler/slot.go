@@ -360,13 +360,16 @@ func slotNode(replicas []*cluster.Replica) (node string, runs bool) {
 	return replicas[len(replicas)-1].Node, false
 }
 
-// healthy reports whether r is healthy according to its own spec.
-func (s *service) healthy(r *cluster.Replica) bool { return r.Serving(s.specOf(r)) }
+// healthy reports whether r is healthy according to its own spec, and has no closed routed port. The
+// ports of a shared network namespace are ignored; see routed_ports.go.
+func (s *service) healthy(r *cluster.Replica) bool {
+	return r.Serving(s.specOf(r)) && (s.sharesNetwork || s.closedPort(r) == 0)
+}
 
 // isStable reports whether r is healthy and has been for its monitoring period. If r is healthy,
 // the second result is the time at which that period ends.
 func (p *pass) isStable(s *service, r *cluster.Replica) (ok bool, at time.Time) {
-	if !s.healthy(r) || s.spec.Job { // a job is never stable; it must complete
+	if !s.healthy(r) || p.uncheckedPort(s, r) != 0 || s.spec.Job { // a job is never stable; it must complete
 		return false, time.Time{}
 	}
 	at = stableAt(s, r)

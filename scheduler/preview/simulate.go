@@ -147,6 +147,7 @@ func (w *simulation) runAgents(view *cluster.View) bool {
 		if r.Phase.Final() || !w.ready[r.Node] {
 			continue
 		}
+		ports := openPorts(view, r)
 		switch {
 		case r.Stop:
 			r.Phase, r.FinishedAt = cluster.Stopped, w.now
@@ -155,6 +156,8 @@ func (w *simulation) runAgents(view *cluster.View) bool {
 			w.records.createPlanned(r, view, w.index+1)
 		case isJob(view, r):
 			r.Phase, r.FinishedAt = cluster.Failed, w.now // with exit code 0, which means that the job succeeded
+		case r.Ports.Open != ports.Open || r.Ports.Closed != "":
+			r.Ports = ports
 		default:
 			continue
 		}
@@ -166,6 +169,11 @@ func (w *simulation) runAgents(view *cluster.View) bool {
 		w.replicas[id] = r
 	}
 	return busy
+}
+
+// openPorts returns the port state of a working replica, which listens on all its routed ports.
+func openPorts(view *cluster.View, r cluster.Replica) cluster.PortState {
+	return cluster.PortState{Reported: true, Open: cluster.NewPortSet(view.Deployments[r.Deployment].RoutedPorts(r.Service)...)}
 }
 
 // livePhase returns the phase of a working replica, which depends on whether it has a healthcheck.
