@@ -363,7 +363,7 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 	}
 	if s := in.State; s != nil {
 		c.Status, c.Dead = status(s.Status), s.Status == container.StateDead
-		c.ExitCode, c.OOMKilled, c.Error = s.ExitCode, s.OOMKilled, s.Error
+		c.PID, c.ExitCode, c.OOMKilled, c.Error = s.Pid, s.ExitCode, s.OOMKilled, s.Error
 		// A container that never ran reports a start time in year 1.
 		if t, err := time.Parse(time.RFC3339Nano, s.StartedAt); err == nil && t.Year() > 1 {
 			c.StartedAt = t.UTC()

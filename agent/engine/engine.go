@@ -158,6 +158,7 @@ type Container struct {
 	Name   string // without the leading slash
 	Labels map[string]string
 	Status Status
+	PID    int  // of the main process; 0 if the container is not running
 	Dead   bool // the engine failed to remove the container, which cannot start again
 	Health Health
 	// HealthOutput is the output of the last failed check. It is set only with HealthUnhealthy.

@@ -135,6 +135,13 @@ type candidate struct {
 	backend  Backend // Address is not set yet
 	address  netip.Addr
 	outdated bool // the replica runs an earlier spec
+	ports    cluster.PortState
+}
+
+// mayUsePreviousPort reports whether the replica may have to serve a route on the port that the
+// route had in the previous revision.
+func (c *candidate) mayUsePreviousPort(port uint16) bool {
+	return c.outdated || c.ports.Open != "" && !c.ports.Open.Has(port)
 }
 
 // pools computes and caches the backends for the routes of one deployment.
@@ -168,7 +175,7 @@ func (b *builder) pools(a *cluster.Accepted) *pools {
 			backend.Drain = own.DrainTime()
 		}
 		p.candidates[r.Service] = append(p.candidates[r.Service], candidate{
-			backend: backend, address: address, outdated: spec == nil || spec.SpecHash != r.SpecHash,
+			backend: backend, address: address, ports: r.Ports, outdated: spec == nil || spec.SpecHash != r.SpecHash,
 		})
 	}
 	for _, list := range p.candidates {
@@ -180,11 +187,12 @@ func (b *builder) pools(a *cluster.Accepted) *pools {
 }
 
 // backendsFor returns the backends of a route. A replica with an earlier spec uses the route's port
-// and scheme from the previous revision, so both ports serve during a rollout.
+// and scheme from the previous revision, so both ports serve during a rollout. So does a replica on
+// which only that port is open, which keeps the route serving if a commit names a wrong port.
 func (p *pools) backendsFor(route *desired.Route) []Backend {
 	list := p.candidates[route.Service]
 	key := poolKey{route.Service, route.Port, route.Port, route.HTTPS, route.HTTPS}
-	if slices.ContainsFunc(list, func(c candidate) bool { return c.outdated }) {
+	if slices.ContainsFunc(list, func(c candidate) bool { return c.mayUsePreviousPort(route.Port) }) {
 		if before := p.previousRoute(route); before != nil {
 			key.previousPort, key.previousHTTPS = before.Port, before.HTTPS
 		}
@@ -196,9 +204,10 @@ func (p *pools) backendsFor(route *desired.Route) []Backend {
 	for i, c := range list {
 		out[i] = c.backend
 		out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.port), key.https
-		if c.outdated {
+		if c.outdated || c.mayUsePreviousPort(key.port) && c.ports.Open.Has(key.previousPort) {
 			out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.previousPort), key.previousHTTPS
 		}
+		out[i].Ready = c.backend.Ready && !c.ports.Closed.Has(out[i].Address.Port())
 	}
 	p.backends[key] = out
 	return out

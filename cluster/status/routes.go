@@ -32,7 +32,7 @@ func routeStatuses(in Input, nodes []Node) []Route {
 		}
 		s.Reason = unservedReason(in.View, nodes, ingressPort(&r.Route))
 		if s.Endpoints == 0 {
-			s.Reason = cluster.JoinReasons("no replica of "+s.Service+" is ready for traffic", s.Reason)
+			s.Reason = cluster.JoinReasons("no replica of "+s.Service+" is ready for traffic"+closedPortSuffix(in.Snapshot, r.Backends), s.Reason)
 		}
 		s.Ready = s.Reason == ""
 		out = append(out, s)
@@ -41,6 +41,17 @@ func routeStatuses(in Input, nodes []Node) []Route {
 		return cmp.Or(cmp.Compare(a.Domain, b.Domain), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Listen, b.Listen), cmp.Compare(a.Deployment, b.Deployment))
 	})
 	return out
+}
+
+// closedPortSuffix describes the first backend whose port is closed, as a suffix that starts with
+// ": ". It returns "" if there is none.
+func closedPortSuffix(s *cluster.Snapshot, backends []edgestate.Backend) string {
+	for _, b := range backends {
+		if r, found := s.Replica(b.Replica); found && r.Ports.Closed.Has(b.Address.Port()) {
+			return ": " + r.Ports.Describe(b.Address.Port())
+		}
+	}
+	return ""
 }
 
 // The ports on which domain routes are served.
