@@ -379,6 +379,7 @@ func (l *loop) onActionResult(d actionResult) {
 			o.reason += "; " + logsHint(d.action.replica)
 		}
 		l.recordOutcome(d.action.replica, o)
+		l.auditCrash(d.action.replica, o)
 	}
 }
 
