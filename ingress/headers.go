@@ -106,7 +106,7 @@ func finishHeaders(header http.Header, stripped string) {
 // sends only the first value, and only if that value is not empty.
 func keepUserAgents(header http.Header) {
 	if values := header["User-Agent"]; len(values) > 1 || len(values) == 1 && values[0] == "" {
-		header["user-agent"] = values //nolint:staticcheck // the name must not be canonical
+		header["user-agent"] = values
 		delete(header, "User-Agent")
 	}
 }

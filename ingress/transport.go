@@ -27,7 +27,7 @@ type exchange struct {
 
 	tooLarge       atomic.Bool // the request body exceeded the route's limit
 	uploading      atomic.Bool // the request has a body that has not been read to its end
-	responseHeader http.Header // of the response to the client
+	responseHeader http.Header // the headers of the response to the client
 }
 
 // requestBody records in its exchange how a request body ended. net/http's transport does not always
