@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// scratchStartTimeout is how long a temporary container may take to become ready.
+	// scratchStartTimeout is how long a temporary container may take to become ready, unless its
+	// healthcheck has a longer start period.
 	scratchStartTimeout = 10 * time.Minute
 	// scratchPollInterval is the time between readiness checks of a temporary container.
 	// scratchPasses is the number of checks that must pass in a row, because some databases restart
@@ -308,6 +309,7 @@ func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace tim
 func (s *scratch) spec(r *restoration, a *action, img engine.Image) engine.ContainerSpec {
 	spec := containerSpec(s.cluster, a.replica, a.service, a.accepted)
 	spec.Name, spec.Labels = r.container, engine.MaskImageLabels(map[string]string{engine.LabelScratch: s.cfg.Node})
+	spec.Relabel = nil // a private label on a host path would lock out the running replica
 	c := &spec.Container
 	c.Ports, c.Networks, c.PostStart, c.PreStop, c.DNS = nil, nil, nil, nil, nil
 	c.Isolation.Network, c.Isolation.HostPID, c.Isolation.HostIPC, c.Isolation.HostUTS = desired.NoNetwork, false, false, false
@@ -334,10 +336,8 @@ func (s *scratch) spec(r *restoration, a *action, img engine.Image) engine.Conta
 
 // waitReady waits until a container has finished its first-time initialization and is healthy.
 func (s *scratch) waitReady(ctx context.Context, id string) error {
-	polling, cancel := context.WithTimeout(ctx, scratchStartTimeout)
-	defer cancel()
+	began := time.Now()
 	var initializingAt time.Time // when the entrypoint script was last seen running
-	timeout := fmt.Errorf("its healthcheck did not pass within %s", scratchStartTimeout)
 	for passes := 0; ; {
 		c, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.engine.Inspect(ctx, id) })
 		if err != nil {
@@ -362,9 +362,10 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 				return nil
 			}
 		}
-		if !wait.Sleep(polling, scratchPollInterval) {
+		if limit := max(scratchStartTimeout, c.StartPeriod); !wait.Sleep(ctx, scratchPollInterval) || time.Since(began) >= limit {
+			timeout := fmt.Errorf("its healthcheck did not pass within %s", limit)
 			if time.Since(initializingAt) < scratchReadyDelay {
-				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", scratchStartTimeout)
+				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", limit)
 			}
 			return firstError(context.Cause(ctx), timeout)
 		}

@@ -28,7 +28,9 @@ func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *c
 		Container:  s.Container,
 		HostRoots:  a.HostRoots,
 		Volumes:    map[string]string{},
+		Relabel:    s.Relabel,
 	}
+	spec.Container.Healthcheck = s.DeclaredHealthcheck()
 	for _, m := range s.Container.Mounts {
 		if m.Kind == desired.VolumeMount && m.Volume != "" {
 			spec.Volumes[m.Volume] = a.Desired.EngineVolume(m.Volume)

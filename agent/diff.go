@@ -379,6 +379,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 		ContainerID: c.ID,
 		ImageDigest: d.memory[r.ID].digest,
 		StartedAt:   c.StartedAt,
+		StartPeriod: c.StartPeriod,
 		// Without a healthcheck, the replica never gets past Running.
 		NoHealthcheck: c.Health == engine.HealthNone,
 	}

@@ -48,6 +48,10 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 	if node, err := os.ReadFile(resolvConf); err == nil && len(spec.DNS) > 0 { // if resolv.conf is unreadable, the engine cannot copy its options either
 		options.HostConfig.DNSOptions = append(resolverOptions(string(node)), spec.Container.DNSOptions...)
 	}
+	relabel(options.HostConfig, spec, e.security().selinux)
+	if err := e.tuneHealthcheck(ctx, options.Config); err != nil {
+		return "", err
+	}
 	grant, err := e.grantOf(ctx, spec)
 	if err != nil {
 		return "", err
@@ -209,36 +213,6 @@ func portBindings(ports []desired.Port) (network.PortMap, error) {
 	return out, nil
 }
 
-// maxStartInterval is the engine's default healthcheck interval during the start period.
-const maxStartInterval = 5 * time.Second
-
-// healthConfig converts a healthcheck. For nil it returns nil, which keeps the image's healthcheck.
-//
-// Docker 25 and later can check a starting container more often, but only during a start period.
-// healthConfig therefore sets a start period of at least one interval. That does not delay the
-// detection of failures, because the engine would not run its first check before one interval
-// anyway. Older engines ignore StartInterval.
-func healthConfig(h *desired.Healthcheck) *container.HealthConfig {
-	switch {
-	case h == nil:
-		return nil
-	case h.Disable:
-		return &container.HealthConfig{Test: []string{"NONE"}}
-	}
-	config := &container.HealthConfig{
-		Test:        h.Test,
-		Interval:    h.Interval,
-		Timeout:     h.Timeout,
-		StartPeriod: h.StartPeriod,
-		Retries:     h.Retries,
-	}
-	if h.Interval > 0 { // otherwise the image's interval applies, which is unknown here
-		config.StartPeriod = max(h.StartPeriod, h.Interval)
-		config.StartInterval = min(max(h.Interval/4, time.Millisecond), maxStartInterval)
-	}
-	return config
-}
-
 func logConfig(l desired.Logging) container.LogConfig {
 	if l.Driver != "" {
 		return container.LogConfig{Type: l.Driver, Config: l.Options}
@@ -374,6 +348,9 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 		var check *container.HealthConfig
 		if in.Config != nil {
 			check = in.Config.Healthcheck
+		}
+		if check != nil {
+			c.StartPeriod = check.StartPeriod
 		}
 		c.Health, c.HealthOutput = health(check, s.Health)
 		if c.Health != engine.HealthNone && in.Config != nil {

@@ -222,27 +222,6 @@ func TestCreateOptions(t *testing.T) {
 	}
 }
 
-// TestStartInterval checks that a starting container is checked more often, without changing when a
-// failure starts to count.
-func TestStartInterval(t *testing.T) {
-	for _, c := range []struct {
-		interval, period         time.Duration // from the compose file
-		wantPeriod, wantInterval time.Duration
-	}{
-		{0, 0, 0, 0},
-		{0, time.Minute, time.Minute, 0},
-		{time.Second, 0, time.Second, 250 * time.Millisecond},
-		{time.Second, time.Minute, time.Minute, 250 * time.Millisecond},
-		{time.Minute, time.Second, time.Minute, 5 * time.Second},
-		{time.Millisecond, 0, time.Millisecond, time.Millisecond}, // the engine's minimum
-	} {
-		got := healthConfig(&desired.Healthcheck{Test: []string{"CMD", "true"}, Interval: c.interval, StartPeriod: c.period})
-		if got.StartPeriod != c.wantPeriod || got.StartInterval != c.wantInterval || got.Interval != c.interval {
-			t.Errorf("every %s after %s: %+v, want every %s in the first %s", c.interval, c.period, got, c.wantInterval, c.wantPeriod)
-		}
-	}
-}
-
 func TestCreateOptionsRefusesBadPorts(t *testing.T) {
 	for _, p := range []desired.Port{
 		{Container: 80, Protocol: "tcp", HostIP: "localhost"},

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -36,6 +37,31 @@ func TestCheckCommand(t *testing.T) {
 	}
 	if got := checkCommand(nil); got != nil {
 		t.Errorf("nothing runs %q", got)
+	}
+}
+
+// TestStartInterval checks that a starting container is checked more often, without changing when a
+// failure starts to count.
+func TestStartInterval(t *testing.T) {
+	type check = container.HealthConfig
+	for _, c := range []struct {
+		file, image              check
+		wantPeriod, wantInterval time.Duration
+	}{
+		{check{}, check{}, 30 * time.Second, 5 * time.Second},
+		{check{Interval: time.Second}, check{}, time.Second, 250 * time.Millisecond},
+		{check{Interval: time.Second, StartPeriod: time.Minute}, check{StartPeriod: time.Hour}, time.Minute, 250 * time.Millisecond},
+		{check{Interval: time.Minute, StartPeriod: time.Second}, check{}, time.Minute, 5 * time.Second},
+		{check{Interval: time.Millisecond}, check{}, time.Millisecond, time.Millisecond}, // the engine's minimum
+		{check{Interval: time.Second}, check{StartPeriod: time.Hour, StartInterval: time.Minute}, time.Hour, time.Minute},
+		{check{}, check{Interval: 2 * time.Second}, 2 * time.Second, 500 * time.Millisecond},
+	} {
+		got := c.file
+		e := scripted(t, answers(fmt.Sprintf(`{"Config":{"Healthcheck":{"Interval":%d,"StartPeriod":%d,"StartInterval":%d}}}`, c.image.Interval, c.image.StartPeriod, c.image.StartInterval)))
+		err := e.tuneHealthcheck(t.Context(), &container.Config{Image: "web", Healthcheck: &got})
+		if err != nil || got.StartPeriod != c.wantPeriod || got.StartInterval != c.wantInterval || got.Interval != c.file.Interval {
+			t.Errorf("%+v over %+v: %+v, %v; want every %s in the first %s", c.file, c.image, got, err, c.wantInterval, c.wantPeriod)
+		}
 	}
 }
 

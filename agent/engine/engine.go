@@ -165,12 +165,14 @@ type Container struct {
 	HealthOutput string
 	// HealthDue is when the next healthcheck result is due, or zero if there is no healthcheck.
 	HealthDue time.Time
-	ExitCode  int
-	OOMKilled bool
-	Error     string // why the engine could not start the container
-	StartedAt time.Time
-	EndedAt   time.Time // zero until the container has exited
-	ImageID   string
+	// StartPeriod is the start period of the healthcheck, from the compose file or the image.
+	StartPeriod time.Duration
+	ExitCode    int
+	OOMKilled   bool
+	Error       string // why the engine could not start the container
+	StartedAt   time.Time
+	EndedAt     time.Time // zero until the container has exited
+	ImageID     string
 	// Networks maps the name of each attached network to the container's address in it. The
 	// addresses are invalid while the container is not running.
 	Networks map[string]netip.Addr
@@ -244,6 +246,8 @@ type ContainerSpec struct {
 	DNS []netip.Addr
 	// Volumes maps the volume names in Container.Mounts to the engine's names.
 	Volumes map[string]string
+	// Relabel is desired.Service.Relabel.
+	Relabel map[string]string
 	// HostRoots maps the source of a bind mount to the host directory that the mount must stay
 	// inside, even through symbolic links.
 	HostRoots map[string]string

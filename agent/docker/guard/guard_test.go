@@ -123,7 +123,7 @@ func TestAlwaysRefused(t *testing.T) {
 		"root of a pattern":              volume("srv", ""),
 		"root of a pattern, as a path":   volume("srv", "a/.."),
 		"subpath outside the volume":     volume("jaco_shop_data", "../x"),
-		"relabelled bind":                create(host{Binds: []string{"/srv/b:/m:rw,Z"}}),
+		"relabelled bind of a pattern":   create(host{Binds: []string{"/srv/x:/m:rw,Z"}}),
 		"volume in bind syntax":          create(host{Binds: []string{"jaco_bank_data:/m:rw"}}),
 		"image mount":                    create(host{Mounts: []mount.Mount{{Type: mount.TypeImage, Source: "web:1"}}}),
 		"network of a foreign container": create(host{NetworkMode: "container:other"}),
@@ -132,6 +132,21 @@ func TestAlwaysRefused(t *testing.T) {
 	} {
 		if err := check(grant(privilegesExcept("")...)); !errors.Is(err, ErrRefused) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestRelabel checks that only a container's own files, and host paths that are granted by their
+// exact name, may be relabelled.
+func TestRelabel(t *testing.T) {
+	for bind, allowed := range map[string]bool{
+		"/run/jaco/secrets/a/0:/m:ro,Z": true,
+		"/srv/b:/m:rw,rslave,z":         true,
+		"/run/jaco/secrets/a:/m:ro,Z":   false,
+		"/etc/localtime:/m:ro,Z":        false,
+	} {
+		if err := create(host{Binds: []string{bind}})(grant("bind:/srv/b")); (err == nil) != allowed {
+			t.Errorf("%s: %v, want allowed = %t", bind, err, allowed)
 		}
 	}
 }

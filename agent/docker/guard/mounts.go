@@ -13,14 +13,15 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// bindSyntax matches SOURCE:TARGET:MODE. It excludes the options z and Z, which relabel the source.
-var bindSyntax = regexp.MustCompile(`^(/[^:]*):/[^:]*:(ro|rw)(,r?(private|shared|slave))?$`)
+// bindSyntax matches SOURCE:TARGET:MODE. The last group is the option z or Z, which relabels the
+// source.
+var bindSyntax = regexp.MustCompile(`^(/[^:]*):/[^:]*:(ro|rw)(?:,r?(?:private|shared|slave))?(,[zZ])?$`)
 
 func (g *Grant) checkMounts(host *container.HostConfig) error {
 	var errs []error
 	for _, bind := range host.Binds {
 		if m := bindSyntax.FindStringSubmatch(bind); m != nil {
-			errs = append(errs, g.checkBind(m[1], m[2] == "ro"))
+			errs = append(errs, g.checkBind(m[1], m[2] == "ro" && m[3] == "")) // relabelling modifies the source
 		} else {
 			errs = append(errs, refuse("bind %q is not of the form SOURCE:TARGET:MODE", bind))
 		}

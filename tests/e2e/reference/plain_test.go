@@ -25,7 +25,7 @@ func plain(r request, beside string) request {
 	}
 	if check, ok := r["Healthcheck"].(map[string]any); ok {
 		delete(check, "StartInterval") // JACO sets this to check a replica right after it starts
-		if check["StartPeriod"] == check["Interval"] {
+		if check["StartPeriod"] == check["Interval"] || check["Interval"] == nil && check["StartPeriod"] == 30e9 {
 			delete(check, "StartPeriod") // StartInterval only applies during a start period
 		}
 		for name, usual := range map[string]float64{"Interval": 30e9, "Timeout": 30e9, "Retries": 3} {
