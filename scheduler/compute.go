@@ -144,6 +144,7 @@ func Compute(in Input) Result {
 	p.growMesh()
 	p.releaseMesh()
 	p.recordVolumes()
+	p.retryPulls()
 	p.converge()
 	p.rebalance()
 	p.out.omit(in.frozen)

@@ -13,9 +13,8 @@ func (p *pass) heldReasons() map[string]string {
 	reasons := map[string]string{}
 	for _, d := range p.in.Deployments {
 		if a := p.accepted.Deployments[d.Name]; a.TakenBack(d) {
-			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; "+
-				"to fix or retry it, push a commit that changes a file in deployments/%s (an empty commit has no effect)",
-				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), d.Name)
+			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; %s",
+				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), retryAdvice(a, d))
 		}
 	}
 	return reasons

@@ -102,6 +102,7 @@ func (p *pass) rollBack(s *service, why string) {
 		return
 	}
 	status.TakenBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
+	status.PullCredentials = p.failedCredentials(s)
 	p.out.plan.Deployments = append(p.out.plan.Deployments, status.ForFormat(p.in.Format))
 	p.expectStatus(a.Name, &p.in.Deployments[i])
 	p.recordRollbackEvent(a, status, "")

@@ -265,7 +265,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica) Deploym
 		}
 	}
 	setSyncAxis(&state, in.View, accepted)
-	if state.Sync == AxisOutOfSync && accepted.TakenBack(recorded) {
+	if state.Sync == AxisOutOfSync && accepted.TakenBack(recorded) && !in.View.RetriesPull(recorded) {
 		state.Sync = AxisHeld
 	}
 	return state

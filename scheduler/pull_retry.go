@@ -1,0 +1,92 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// failedCredentials returns the value of DeploymentStatus.PullCredentials for a rollback that s
+// causes. It is "" unless every failed slot of s has failed to pull its image.
+func (p *pass) failedCredentials(s *service) string {
+	if s.refused {
+		return ""
+	}
+	credentials := ""
+	for i := range s.slots {
+		sl := &s.slots[i]
+		switch {
+		case sl.current != nil && sl.current.CreatedAt.Before(s.rec.Rollout.StartedAt):
+			continue // pauseIfFailing ignores such a replica too
+		case p.slotFailure(s, sl) != "":
+			if cmp.Or(sl.current, sl.last).Code() != cluster.ReplicaPullFailed {
+				return ""
+			}
+		case p.imageFailure(s, sl) == "":
+			continue
+		}
+		credentials = p.accepted.PullCredentials(s.spec.Container.Image)
+	}
+	return credentials
+}
+
+// retryPulls ends the rollback of each revision whose pull failed with registry credentials that
+// have changed since. The revision rolls out from the next plan on.
+func (p *pass) retryPulls() {
+	for i, status := range p.in.Deployments {
+		if !p.accepted.RetriesPull(status) || p.writesStatus(status.Name) || !p.readyForRetry(status.Name) {
+			continue
+		}
+		a := p.accepted.Deployments[status.Name]
+		p.out.plan.Deployments = append(p.out.plan.Deployments, a.Retried(status))
+		p.expectStatus(a.Name, &p.in.Deployments[i])
+		p.out.events = append(p.out.events, cluster.Event{
+			Type: cluster.EventRetried, Deployment: a.Name, Revision: a.Revision,
+			Message: fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed", a.Revision.Short(), a.Name, status.FailedService),
+		})
+	}
+}
+
+// readyForRetry reports whether a deployment's rolled-back revision can start a new rollout. Each
+// node that runs the deployment must have checked its images against the new credentials. Until
+// then, its prefetch report omits the revision's images, as if the node had them.
+//
+// The rollouts that the failure paused must also be over. A service that the revision added keeps
+// its paused rollout during the rollback, so readyForRetry resets that rollout.
+func (p *pass) readyForRetry(deployment string) bool {
+	ready := true
+	for _, s := range p.services {
+		if s.key.Deployment != deployment {
+			continue
+		}
+		failed := p.blamed[s.key]
+		if s.stored != nil && s.stored.Rollout.State == cluster.RolloutPaused && s.stored.Rollout.SpecHash == failed && (s.spec == nil || s.spec.SpecHash != failed) {
+			ready = false
+			if s.spec == nil && !slices.Contains(p.out.plan.DropService, s.key) {
+				s.rec.Rollout = cluster.Rollout{}
+				p.out.record(s)
+			}
+		}
+		for _, r := range s.replicas {
+			beat, heard := p.in.Images[r.Node]
+			if p.in.Images != nil && active(r) && p.isReady(r.Node) && (!heard || beat != nil && beat.Claim < p.accepted.Claim) {
+				ready = false
+			}
+		}
+	}
+	return ready
+}
+
+// retryAdvice describes how to retry a revision that was rolled back.
+func retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) string {
+	commit := fmt.Sprintf("push a commit that changes a file in deployments/%s (an empty commit has no effect)", d.Name)
+	switch {
+	case d.PullCredentials == "":
+		return "to fix or retry it, " + commit
+	case a.CanRetry(d):
+		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, " + commit
+	}
+	return "it is not retried automatically, because it changes or backs up a volume; once the image can be pulled, " + commit
+}
