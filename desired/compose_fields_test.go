@@ -117,7 +117,6 @@ func TestRefusedFieldsAreRefused(t *testing.T) {
 var examples = func() map[string][2]string {
 	const head = "services:\n  some:\n    image: nginx\n    "
 	out := map[string][2]string{
-		"services.*.depends_on.*.restart":     {head + "depends_on: {other: {condition: service_started, restart: true}}\n  other: {image: nginx}\n", "services.some.depends_on.other.restart"},
 		"services.*.ports.[].name":            {head + "ports: [{target: 80, name: web}]\n", "services.some.ports[0].name"},
 		"services.*.ports.[].app_protocol":    {head + "ports: [{target: 80, app_protocol: http}]\n", "services.some.ports[0].app_protocol"},
 		"services.*.volumes.[].volume.labels": {head + "volumes: [{type: volume, target: /x, volume: {labels: {a: b}}}]\n", "services.some.volumes[0].volume.labels"},

@@ -127,6 +127,7 @@ func Compute(in Input) Result {
 	p.failOver(services)
 	p.moveVolumes(services)
 	p.drain(services)
+	p.restartDependents()
 	var decided []*service
 	for _, s := range services {
 		if p.out.full() {
@@ -139,6 +140,7 @@ func Compute(in Input) Result {
 	p.resolveDeadlocks()
 	for _, s := range decided {
 		s.setReason(s.topReason())
+		s.recordMixedDigests()
 		p.out.record(s)
 	}
 	p.growMesh()
@@ -179,6 +181,7 @@ func (p *pass) reconcile(s *service) bool {
 		p.runJob(s)
 		return true
 	}
+	p.recordCompletion(s)
 	p.addWaitReasons(s)
 	p.stopWriters(s)
 	p.checkMove(s)

@@ -90,7 +90,7 @@ func (p *pass) expectStatus(name string, was *cluster.DeploymentStatus) {
 // one current, healthy replica or has completed its job. A removed service is in its desired state
 // once all its replicas have ended.
 func (p *pass) inDesiredState(s *service) bool {
-	if s.untouchable || s.refused {
+	if s.untouchable || s.refused || s.restart.pending {
 		return false
 	}
 	if s.spec == nil {

@@ -22,6 +22,9 @@ func (p *pass) addCrashLoopReason(s *service) {
 		if r == nil || r.SpecHash != s.spec.SpecHash || s.completed(sl) {
 			continue
 		}
+		if ro := &s.rec.Rollout; !active(r) && ro.State == cluster.RolloutProgressing && r.CreatedAt.Before(ro.StartedAt) {
+			continue // a commit retries the slot, which may be waiting for a fixed dependency
+		}
 		history, looping := r.CrashLoop(p.now)
 		if !looping {
 			continue

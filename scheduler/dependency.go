@@ -19,64 +19,126 @@ func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 }
 
 // unreadyDependency returns a message that names the dependency for which a new replica of s must
-// wait, or "". Only the first replica of a spec waits for its required dependencies; otherwise a
-// brief failure of a dependency would block every restart. Later replicas wait only for migrations;
-// see rerunWait, newDataWait and retiredMigrationWait.
+// wait, or "". Only the first replica of a spec and the retry of a failed start wait for their
+// required dependencies; otherwise a brief failure of a dependency would block every restart. For
+// the exceptions, see earlierRunWait, newDataWait, rerunWait and downDependency.
 func (p *pass) unreadyDependency(s *service) string {
-	if why := cmp.Or(p.retiredMigrationWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
+	if why := cmp.Or(p.earlierRunWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
 		return why
 	}
 	if s.dependencyProof() != nil {
-		return p.rerunWait(s)
+		return cmp.Or(p.rerunWait(s), p.downDependency(s))
 	}
 	for _, d := range s.spec.DependsOn {
-		if !d.Required {
-			continue
-		}
-		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
-		if on == nil || on.spec == nil {
+		switch on := p.dependency(s, d); {
+		case !d.Required:
+		case on == nil:
 			return fmt.Sprintf("waiting for dependency %s, which is not a service of this deployment", d.Service)
-		}
-		if d.Condition == desired.Completed {
-			if !slices.ContainsFunc(on.slots, func(sl slot) bool { return !on.completed(&sl) }) {
-				continue
-			}
-			return fmt.Sprintf("waiting for dependency %s to complete", d.Service)
-		}
-		healthy := d.Condition == desired.Healthy
-		if p.countUp(on, healthy) < len(on.slots) {
-			if healthy {
-				return fmt.Sprintf("waiting for dependency %s to be healthy", d.Service)
-			}
-			return fmt.Sprintf("waiting for dependency %s to start", d.Service)
+		case !p.meetsCondition(s, on, d.Condition):
+			return waitingForDependency(d)
 		}
 	}
 	return ""
+}
+
+// dependency returns the service that an entry in the depends_on of s names, or nil if that service
+// has no spec.
+func (p *pass) dependency(s *service, d desired.Dependency) *service {
+	if on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]; on != nil && on.spec != nil {
+		return on
+	}
+	return nil
+}
+
+// meetsCondition reports whether a dependency allows the first start of s. Every slot of the
+// dependency must meet the condition with its current spec. A triggered job also accepts the old
+// replicas of a dependency whose update is blocked, so that its runs are not blocked too.
+func (p *pass) meetsCondition(s, on *service, condition desired.Condition) bool {
+	if condition == desired.Completed {
+		return on.countCompleted() == len(on.slots) || p.failedAgain(on)
+	}
+	healthy := condition == desired.Healthy
+	return p.countUp(on, healthy) == len(on.slots) || s.triggered() && on.blocked() && p.anyUp(on, healthy)
+}
+
+// blocked reports whether the rollout of s is paused, or s has recorded a reason to wait.
+func (s *service) blocked() bool {
+	return s.stored != nil && (s.stored.Reason != "" || s.stored.Rollout.State == cluster.RolloutPaused)
+}
+
+// downDependency returns a reason for the job s to wait if a required dependency has no replica
+// that could serve the run, or else "". A triggered job waits only to repeat a run, or while the
+// dependency is being updated. Its other runs start and fail, which notifies the user.
+func (p *pass) downDependency(s *service) string {
+	if !s.spec.Job {
+		return ""
+	}
+	always := !s.triggered() || len(s.slots) > 0 && shouldRetryRun(s.slots[0].last)
+	for _, d := range s.spec.DependsOn {
+		on := p.dependency(s, d)
+		if !d.Required || d.Condition == desired.Completed || on == nil || len(on.slots) == 0 || p.anyUp(on, d.Condition == desired.Healthy) {
+			continue
+		}
+		if always || on.rec.Rollout.State == cluster.RolloutProgressing {
+			return waitingForDependency(d)
+		}
+	}
+	return ""
+}
+
+func waitingForDependency(d desired.Dependency) string {
+	goal := "start"
+	switch d.Condition {
+	case desired.Completed:
+		goal = "complete"
+	case desired.Healthy:
+		goal = "be healthy"
+	case desired.Started:
+	}
+	return fmt.Sprintf("waiting for dependency %s to %s", d.Service, goal)
 }
 
 // dependencyPaused reports whether a required dependency of s has a paused rollout and falls back
 // to its previous spec.
 func (p *pass) dependencyPaused(s *service) bool {
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
-		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
-		return d.Required && on != nil && on.spec != nil && on.fallback() != on.spec
+		on := p.dependency(s, d)
+		return d.Required && on != nil && on.fallback() != on.spec
 	})
 }
 
 // dependencyProof returns a replica whose existence proves that the dependencies of s were met
 // once: the newest replica of the current spec. It returns nil if s has no dependencies or no such
-// replica. A migration run on data that has since been replaced is ignored.
+// replica. A failure may be the fault of a dependency that a commit has changed since, so a retry
+// has no proof in these cases:
+//   - s runs once, and the last run in one of its slots has failed;
+//   - the replicas of s ended before the rollout in progress began, and were never stable.
 func (s *service) dependencyProof() *cluster.Replica {
 	if len(s.spec.DependsOn) == 0 {
 		return nil
 	}
 	var newest *cluster.Replica
-	for _, r := range s.replicas {
-		if r.SpecHash == s.spec.SpecHash && !s.stale(r) && (newest == nil || r.Serial > newest.Serial) {
-			newest = r
+	for i, r := range s.replicas {
+		lastInSlot := i+1 == len(s.replicas) || s.replicas[i+1].Slot != r.Slot
+		switch {
+		case r.SpecHash != s.spec.SpecHash, s.stale(r):
+		case s.triggered(), active(r), r.Phase == cluster.Lost, s.completedBy(r):
+			newest = laterReplica(newest, r)
+		case runsOnce(s.spec) && lastInSlot && !r.Stop:
+			return nil
+		case wasStable(r, s.spec), s.rec.Rollout.State != cluster.RolloutProgressing, !r.CreatedAt.Before(s.rec.Rollout.StartedAt):
+			newest = laterReplica(newest, r)
 		}
 	}
 	return newest
+}
+
+// anyUp reports whether s has a replica of any spec that runs or has completed. If the parameter
+// healthy is true, a running replica must also be healthy.
+func (p *pass) anyUp(s *service, healthy bool) bool {
+	return slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
+		return s.completedBy(r) || !r.Stop && r.Phase.Live() && !p.isDown(r.Node) && (!healthy || s.healthy(r))
+	})
 }
 
 // countUp returns the number of slots that run the current spec or have completed it. If the

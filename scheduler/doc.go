@@ -9,7 +9,8 @@
 //
 //   - current: it runs the service's spec on an eligible node. Only the spec hash matters, not the
 //     revision, so a commit never restarts an unchanged service.
-//   - old: it has to be replaced, because its spec is outdated or it must leave its node.
+//   - old: it has to be replaced, because its spec is outdated, it must leave its node, or a
+//     dependency with restart: true has changed (dependency_restart.go).
 //   - final: it has ended, and its phase will not change again. Only its record remains.
 //   - active: it is not final, so it may still have a container. That includes a replica that is
 //     starting or stopping.
@@ -45,8 +46,9 @@
 //   - New replicas are monitored like replacements. A revision has converged once all its replicas
 //     are stable.
 //   - A rollback never returns a service to an old image or volume once it has run healthy on a new
-//     one (kept.go). A running migration finishes first (migration.go), and a migration runs again
-//     when its data is replaced (migration_rerun.go).
+//     one (kept.go). The run of a one-shot service finishes first (migration.go). A migration runs
+//     again when its data is replaced (migration_rerun.go), and so does a one-shot service whose
+//     spec returns after another spec has run (job_rerun.go).
 //   - No plan takes a service or a slot above cluster.LimitOf. A replica that would exceed the
 //     limit is not created, and the service records why.
 //   - A plan that creates a replica also allocates the address slices that its networks need on the

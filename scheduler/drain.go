@@ -24,7 +24,7 @@ func (p *pass) drain(services []*service) {
 			sl := &s.slots[i]
 			switch {
 			case sl.old != nil:
-				sl.drains = sl.old.SpecHash == s.spec.SpecHash && p.canDrain(s, sl, sl.old)
+				sl.drains = sl.old.SpecHash == s.spec.SpecHash && !s.outdated(sl.old) && p.canDrain(s, sl, sl.old)
 			case sl.current != nil && p.canDrain(s, sl, sl.current) && p.hasPlaceElsewhere(s, sl):
 				sl.old, sl.current, sl.drains = sl.current, nil, true
 			}

@@ -11,7 +11,7 @@ import (
 // then, each failed run counts as a failed start.
 
 // completedSpec returns a function that reports whether a replica ran the given spec to completion.
-// A migration run on data that has since been replaced does not qualify.
+// A stale run does not qualify.
 func (s *service) completedSpec(spec *desired.Service) func(*cluster.Replica) bool {
 	return func(r *cluster.Replica) bool {
 		return r != nil && r.SpecHash == spec.SpecHash && r.Completed(spec) && !s.stale(r)
@@ -33,9 +33,10 @@ func (s *service) countCompleted() int {
 }
 
 // neededForRollback reports whether r completed the previous spec and a rollback to that spec is
-// still possible. The record of r then prevents the job from running again after the rollback.
+// still possible. As long as no other spec has run, the record of r then prevents the job from
+// running again after the rollback.
 func (p *pass) neededForRollback(s *service, r *cluster.Replica) bool {
-	if s.previous == nil || r.SpecHash != s.previous.SpecHash || !r.Completed(s.previous) {
+	if s.previous == nil || r.SpecHash != s.previous.SpecHash || !r.Completed(s.previous) || s.superseded[r] {
 		return false
 	}
 	return !slices.ContainsFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool {

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,13 +9,15 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// A migration gate is a one-shot service that other services wait for. An interrupted run can leave
-// a schema half changed. Neither a commit nor a rollback therefore stops a running migration, or
-// replaces the services that the migration uses.
+// A migration gate is a one-shot service that other services wait for. Any other one-shot service
+// may be a migration too, and an interrupted run can leave a schema half changed. Neither a commit
+// nor a rollback therefore stops the run of a one-shot service, or replaces the services that the
+// run uses.
 
-// migration is an unfinished run of a migration gate.
+// migration is an unfinished run of a one-shot service.
 type migration struct {
 	run  *cluster.Replica
+	gate bool     // the service is a migration gate
 	uses []string // the services that it depends on, or whose data it migrates
 }
 
@@ -25,40 +28,47 @@ func isGate(d *desired.Deployment, spec *desired.Service) bool {
 	})
 }
 
-// gateRevision returns the revision for which r runs a migration gate, or nil if r is not a
-// migration. A run that predates every revision in the view is attributed to the newest revision.
-func (p *pass) gateRevision(r *cluster.Replica) *cluster.Accepted {
+// revisionOfRun returns the revision for which r runs, or nil if r is a triggered run or its
+// deployment was removed. A run that predates every revision in the view is attributed to the
+// newest revision.
+func (p *pass) revisionOfRun(r *cluster.Replica) *cluster.Accepted {
 	newest := p.accepted.Deployments[r.Deployment]
-	a := revisionOfReplica(newest, r)
-	if a == nil {
-		a = newest
-	}
-	if a == nil || a.Desired == nil || !r.Due.IsZero() || !isGate(a.Desired, a.Desired.Service(r.Service)) {
+	a := cmp.Or(revisionOfReplica(newest, r), newest)
+	if a == nil || a.Desired == nil || !r.Due.IsZero() {
 		return nil
 	}
 	return a
 }
 
-// indexMigrations finds the unfinished runs of migration gates. A run is included as soon as it is
+// runsGate reports whether r is the run of a migration gate.
+func (p *pass) runsGate(r *cluster.Replica) bool {
+	a := p.revisionOfRun(r)
+	return a != nil && isGate(a.Desired, a.Desired.Service(r.Service))
+}
+
+// indexMigrations finds the unfinished runs of one-shot services. A run is included as soon as it is
 // assigned to a node, because its container may start before the node's report reaches the log.
 func (p *pass) indexMigrations() {
 	for _, s := range p.services {
-		if s.spec != nil && !s.spec.Job && (s.previous == nil || !s.previous.Job) {
+		if s.spec != nil && !s.spec.Job && !s.rec.Completes && (s.previous == nil || !s.previous.Job) {
 			continue
 		}
 		for _, r := range s.replicas {
 			if !active(r) || r.Stop || cannotStart(r) {
 				continue
 			}
-			a := p.gateRevision(r)
-			if a == nil {
+			a := p.revisionOfRun(r)
+			if a == nil || !s.isOneShot(a.Desired, a.Desired.Service(r.Service)) {
 				continue
+			}
+			m := migration{run: r, gate: p.runsGate(r), uses: dependenciesOf(a.Desired, r.Service)}
+			if m.gate {
+				m.uses = append(m.uses, dataServicesOf(a.Desired, r.Service)...)
 			}
 			if p.migrations == nil {
 				p.migrations = map[string][]migration{}
 			}
-			uses := append(dependenciesOf(a.Desired, r.Service), dataServicesOf(a.Desired, r.Service)...)
-			p.migrations[r.Deployment] = append(p.migrations[r.Deployment], migration{run: r, uses: uses})
+			p.migrations[r.Deployment] = append(p.migrations[r.Deployment], m)
 		}
 	}
 }
@@ -108,10 +118,10 @@ func dataServicesOf(d *desired.Deployment, gate string) []string {
 func (p *pass) migrationWait(r *cluster.Replica) string {
 	for _, m := range p.migrations[r.Deployment] {
 		if m.run == r {
-			return waitingForMigration(r)
+			return waitingForRun(r, m.gate)
 		}
 		if spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash); slices.Contains(m.uses, r.Service) && r.Serving(spec) && p.isReady(m.run.Node) {
-			return waitingForMigration(m.run)
+			return waitingForRun(m.run, m.gate)
 		}
 	}
 	return ""
@@ -125,21 +135,29 @@ func (p *pass) keepsForMigration(s *service, r *cluster.Replica) bool {
 	return why != ""
 }
 
-// retiredMigrationWait returns a reason for the job s to wait if a migration gate that was removed
-// or renamed is still running. Otherwise it returns "".
-func (p *pass) retiredMigrationWait(s *service) string {
+// earlierRunWait returns a reason for the one-shot service s to wait for a run of an earlier
+// revision, or else "". That is a run of another spec of s in any slot, or a run of a service that
+// was removed or renamed.
+func (p *pass) earlierRunWait(s *service) string {
 	for _, m := range p.migrations[s.key.Deployment] {
-		if s.spec.Job && !s.triggered() && s.accepted.Desired.Service(m.run.Service) == nil {
-			return waitingForMigration(m.run)
+		d := s.accepted.Desired
+		outdated := m.run.Service == s.key.Service && m.run.SpecHash != s.spec.SpecHash && p.isReady(m.run.Node)
+		if (outdated || d.Service(m.run.Service) == nil) && s.isOneShot(d, s.spec) {
+			return waitingForRun(m.run, m.gate)
 		}
 	}
 	return ""
 }
 
-func waitingForMigration(run *cluster.Replica) string {
-	text := fmt.Sprintf("waiting for the migration %s of revision %s to finish on node %s", run.Service, run.Revision.Short(), run.Node)
+// waitingForRun describes the wait for a run, and how to end a run that hangs.
+func waitingForRun(run *cluster.Replica, gate bool) string {
+	kind := "job"
+	if gate {
+		kind = "migration"
+	}
+	text := fmt.Sprintf("waiting for the %s %s of revision %s to finish on node %s", kind, run.Service, run.Revision.Short(), run.Node)
 	if run.ContainerID != "" {
-		text += fmt.Sprintf(" (if it hangs, run docker stop %.12s on that node)", run.ContainerID)
+		text += fmt.Sprintf(" (if it hangs, run docker stop %.12s on that node, or push a commit that sets its x-jaco-timeout)", run.ContainerID)
 	}
 	return text
 }
@@ -147,7 +165,7 @@ func waitingForMigration(run *cluster.Replica) string {
 // isUnconvergedRun reports whether r is a migration that started for a revision newer than the last
 // converged revision. A rollback does not undo that migration.
 func (p *pass) isUnconvergedRun(r *cluster.Replica) bool {
-	if _, open := p.kept[r.Deployment]; !open || r.StartedAt.IsZero() || p.gateRevision(r) == nil {
+	if _, open := p.kept[r.Deployment]; !open || r.StartedAt.IsZero() || !p.runsGate(r) {
 		return false
 	}
 	newest := p.accepted.Deployments[r.Deployment]

@@ -24,8 +24,11 @@ type gateState struct {
 	firstValid uint64
 }
 
-// stale reports whether r is a migration that ran on data that has since been replaced.
-func (s *service) stale(r *cluster.Replica) bool { return r.Serial < s.gate.firstValid }
+// stale reports whether the run r no longer counts. Either it is a migration that ran on data that
+// has since been replaced, or a later run has superseded it (job_rerun.go).
+func (s *service) stale(r *cluster.Replica) bool {
+	return r.Serial < s.gate.firstValid || s.superseded[r]
+}
 
 // indexGates checks, for each migration gate, whether the data in use is still the data that the
 // gate migrated. A gate with no recorded data, as after an upgrade of JACO, records the current

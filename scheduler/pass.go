@@ -42,7 +42,7 @@ type pass struct {
 	// kept lists, by deployment, the services that are exempt from a rollback. It has an entry for
 	// each deployment whose newest revision has a predecessor and has not converged.
 	kept map[string][]cluster.KeptService
-	// migrations are the unfinished runs of migration gates, by deployment.
+	// migrations are the unfinished runs of one-shot services, by deployment.
 	migrations map[string][]migration
 	// usersByOwner maps a service to the other services that use its network namespace.
 	usersByOwner map[cluster.ServiceKey][]*service
@@ -125,6 +125,12 @@ type service struct {
 	gate    gateState         // only for a migration gate
 	move    *cluster.SlotMove // the rebalancing move in progress, or nil
 	booked  []int             // node indexes of the replicas that this plan creates
+	// superseded holds the successful runs that a later run has replaced (job_rerun.go).
+	superseded map[*cluster.Replica]bool
+	// restart tracks the dependencies with restart: true, and restartsOthers is set for such a
+	// dependency (dependency_restart.go).
+	restart        restartState
+	restartsOthers bool
 
 	quota    quota      // set by reconcile
 	requests []*request // at most one each for the current and the previous spec
@@ -155,7 +161,9 @@ func newPass(in Input) *pass {
 	p.indexMesh()
 	p.indexReplicas()
 	p.indexMigrations()
+	p.indexSupersededRuns()
 	p.indexGates()
+	p.indexRestartDependencies()
 	for _, s := range p.services {
 		s.sharesNetwork = len(p.networkUsers(s)) > 0
 		s.noFallback = s.previous != nil && p.previousEndangersData(s)

@@ -137,9 +137,10 @@ func (p *pass) nextMoveTime() time.Time {
 }
 
 // canRebalance reports whether the replicas of s may be rebalanced. The service must be steady,
-// have no data on its nodes, and stay available during the move.
+// have no data on its nodes, and stay available during the move. The move must not restart other
+// services.
 func (p *pass) canRebalance(s *service) bool {
-	if s.spec == nil || s.needsWork || s.spec.NoRebalance || s.spec.Mode == desired.Global || s.spec.Placement.Strategy == desired.Pack ||
+	if s.spec == nil || s.needsWork || s.spec.NoRebalance || s.restartsOthers || s.spec.Mode == desired.Global || s.spec.Placement.Strategy == desired.Pack ||
 		runsOnce(s.spec) || s.triggered() || s.unnamed || p.volumes.unnamed[s.key] != nil ||
 		s.order() == desired.StopFirst && len(s.replicas) < 2 {
 		return false

@@ -49,7 +49,7 @@ func (p *pass) fillSlots(s *service) {
 			s.addReason(reasonGate, otherReason(gate))
 			continue
 		}
-		if slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
+		if spec != s.spec && p.skipsFallback(s) || slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
 			continue
 		}
 		v := p.decideRestart(s, spec, sl.last)
@@ -84,12 +84,13 @@ func (p *pass) awaitStop(s *service, sl *slot) {
 // While dependencies block the first start of the current spec, a slot that has had a replica runs
 // the previous spec if that spec may run, and a new slot waits. A slot whose replica was stopped
 // for the update also waits for the current spec, unless a dependency has also fallen back to its
-// previous spec.
+// previous spec. So does a service that runs once.
 func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 	switch spec := s.fallback(); {
 	case gate == "", spec != s.spec:
 		return spec
 	case s.dependencyProof() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
+	case runsOnce(s.spec), s.rec.Completes:
 	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.dependencyPaused(s)):
 		return s.rollbackSpec()
 	}

@@ -59,7 +59,7 @@ func (p *pass) describeRollback(a *cluster.Accepted, d cluster.DeploymentStatus)
 		switch {
 		case last == nil:
 		case active(last) && !last.Stop:
-			parts = append(parts, waitingForMigration(last))
+			parts = append(parts, waitingForRun(last, true))
 		default:
 			parts = append(parts, fmt.Sprintf("the migration %s of revision %s has run, and its changes are not undone (see jaco status jobs)",
 				s.key.Service, last.Revision.Short()))

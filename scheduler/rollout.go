@@ -35,7 +35,7 @@ func (p *pass) rollOut(s *service) {
 	if s.rec.Rollout.State != cluster.RolloutProgressing {
 		return
 	}
-	if why := p.unreadyDependency(s); why != "" {
+	if why := cmp.Or(p.unreadyDependency(s), s.restart.wait); why != "" {
 		s.addReason(reasonGate, otherReason(why))
 		return
 	}
@@ -45,7 +45,7 @@ func (p *pass) rollOut(s *service) {
 
 // beginRollout starts a rollout in these cases:
 //   - the service has a new spec;
-//   - a replica must move to another node;
+//   - a replica must move to another node, or restart for a dependency;
 //   - the service is a migration gate whose data was replaced;
 //   - a commit leaves the spec unchanged, but adds slots or gives failed slots another try.
 func (p *pass) beginRollout(s *service) {

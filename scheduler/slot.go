@@ -54,7 +54,7 @@ type slot struct {
 
 // classify sorts the slot's replicas into the fields current, old, extra, stopping and last. Two
 // exceptions apply to sl.last:
-//   - A migration that ran on replaced data is skipped.
+//   - A stale run is skipped.
 //   - A replica that has completed the current spec remains sl.last even if later replicas have
 //     ended, unless s is a triggered job.
 func (p *pass) classify(s *service, sl *slot) {
@@ -66,7 +66,7 @@ func (p *pass) classify(s *service, sl *slot) {
 			}
 		case r.Stop:
 			sl.stopping++
-		case r.SpecHash == s.spec.SpecHash && !s.isMoveSource(sl, r) && !p.misplaced(s, sl, r):
+		case r.SpecHash == s.spec.SpecHash && !s.outdated(r) && !s.isMoveSource(sl, r) && !p.misplaced(s, sl, r):
 			sl.current = p.keepBetter(s, sl, sl.current, r)
 		default:
 			sl.old = p.keepBetter(s, sl, sl.old, r)
@@ -170,13 +170,13 @@ func (p *pass) steady(s *service) bool {
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {
 		return false
 	}
-	if !p.volumesInPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 {
+	if !p.volumesInPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 || !s.restartRecorded() {
 		return false
 	}
 	admitted := p.eligibleNodes(s.spec)
 	for i, r := range s.replicas {
 		switch {
-		case r.Stop, r.SpecHash != s.spec.SpecHash, !s.healthy(r),
+		case r.Stop, r.SpecHash != s.spec.SpecHash, s.outdated(r), !s.healthy(r),
 			i > 0 && s.replicas[i-1].Slot == r.Slot:
 			return false
 		case admitted != nil:

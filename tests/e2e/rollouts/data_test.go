@@ -67,8 +67,8 @@ func databaseStays(t *testing.T, c *stage.Cluster) {
 		return err == nil && strings.Contains(out, kept), fmt.Sprint(out, err)
 	}, c)
 	c.Quiet(settleTime)
-	if jobs := c.Any().Status().Jobs; len(jobs) != 1 || len(jobs[0].Runs) != 2 || jobs[0].Runs[0].Revision != held {
-		t.Errorf("status jobs lacks the run of the held revision: %+v", jobs)
+	if jobs := c.Any().Status().Jobs; len(jobs) != 1 || len(jobs[0].Runs) != 2 || jobs[0].Runs[1].Revision != held {
+		t.Errorf("status jobs lacks the run of the held revision, or the older version's run after it: %+v", jobs)
 	}
 
 	// The agent must accept a new replica of the spec that was not rolled back, and `jaco audit

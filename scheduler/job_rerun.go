@@ -1,0 +1,52 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// A completed run counts only until another version runs in its slot, because that version may have
+// overwritten the run's results. If a rollback or a revert then brings the older spec back, the
+// service runs again.
+
+// indexSupersededRuns finds the successful runs after which another run has started in the same
+// slot. pruneRecords removes their records no later than the record of the newer run.
+func (p *pass) indexSupersededRuns() {
+	for _, s := range p.services {
+		if len(s.replicas) < 2 || s.triggered() {
+			continue
+		}
+		ranLater := 0 // the number of the slot in which a later replica may have run
+		for _, r := range slices.Backward(s.replicas) {
+			if r.Slot == ranLater && r.Succeeded() {
+				if s.superseded == nil {
+					s.superseded = map[*cluster.Replica]bool{}
+				}
+				s.superseded[r] = true
+			}
+			if !r.StartedAt.IsZero() || r.Phase == cluster.Lost {
+				ranLater = r.Slot
+			}
+		}
+	}
+}
+
+// skipsFallback reports whether an empty slot of s must stay empty instead of running the previous
+// spec. Only a rollback or a commit repeats an older job. If this plan rolls the deployment back, a
+// spec that waits for a job is left to the rollback, which runs the job first.
+func (p *pass) skipsFallback(s *service) bool {
+	waitsForJob := slices.ContainsFunc(s.previous.DependsOn, func(d desired.Dependency) bool { return d.Condition == desired.Completed })
+	return s.previous.Job || waitsForJob && p.writesStatus(s.key.Deployment)
+}
+
+// failedAgain reports whether a job that has completed under a converged revision has failed in a
+// later run. The services that wait for the job then start without it. Otherwise an old migration
+// that rejects the newer schema would keep them down after a rollback.
+func (p *pass) failedAgain(job *service) bool {
+	if ro := &job.rec.Rollout; !job.converged || ro.SpecHash != job.spec.SpecHash {
+		return false
+	}
+	return job.rec.Rollout.State == cluster.RolloutPaused || slices.ContainsFunc(job.slots, func(sl slot) bool { return p.slotFailure(job, &sl) != "" })
+}
