@@ -59,8 +59,10 @@ func (p *player) wantAsked(first, end int) {
 	asked := func() bool {
 		done := map[string]bool{}
 		for _, r := range p.runs {
-			const killed = 137 // exit code after a brief power failure; the run counts as failed and is not repeated
-			if r.Request != nil && (r.Phase == cluster.Complete || r.Phase == cluster.Failed && r.ExitCode != nil && *r.ExitCode == killed) {
+			// The exit codes after a brief power failure and after an orderly shutdown. The run counts as
+			// failed and is not repeated.
+			const killed, terminated = 137, 143
+			if r.Request != nil && (r.Phase == cluster.Complete || r.Phase == cluster.Failed && r.ExitCode != nil && (*r.ExitCode == killed || *r.ExitCode == terminated)) {
 				done[r.Request.Tag] = true
 			}
 		}

@@ -20,14 +20,16 @@ import (
 
 // simEngine is a machine's simulated container engine. It survives restarts of jacod.
 type simEngine struct {
-	name  string
-	watch func(*container, engine.EventAction) // called with the lock held when a container starts or exits
+	name   string
+	watch  func(*container, engine.EventAction) // called with the lock held when a container starts or exits
+	subnet func(bridge string) netip.Prefix
 
 	mu         sync.Mutex    // guards the fields below and everything that they refer to
 	away       bool          // the daemon is down
 	dark       bool          // the machine has no power
 	offline    bool          // registries are unreachable
 	hung       chan struct{} // non-nil while the engine hangs; closed when it recovers
+	crashing   string        // the image whose containers are in a crash loop, or ""
 	images     map[string]bool
 	serial     int
 	changes    int // number of container starts and exits, excluding jobs
@@ -42,8 +44,9 @@ type simEngine struct {
 // container is a container on an engine.
 type container struct {
 	engine.Container
-	spec  engine.ContainerSpec
-	since int // number of starts, so that timers of an earlier run can be ignored
+	spec       engine.ContainerSpec
+	since      int  // number of starts, so that timers of an earlier run can be ignored
+	portClosed bool // the process has stopped listening
 }
 
 type events struct {
@@ -308,8 +311,8 @@ func (c *client) Start(ctx context.Context, id string) error {
 func (e *simEngine) runLocked(c *container) {
 	c.Status, c.StartedAt, c.ExitCode = engine.StatusRunning, time.Now(), 0
 	c.since++
-	for i, n := range c.spec.Networks {
-		c.Networks[n.Network] = netip.AddrFrom4([4]byte{10, 200, byte(i), byte(2 + len(e.containers))})
+	for _, n := range c.spec.Networks {
+		c.Networks[n.Network] = e.freeAddressLocked(n.Network)
 	}
 	run := c.since
 	later := func(wait time.Duration, then func()) {
@@ -339,6 +342,7 @@ func (e *simEngine) runLocked(c *container) {
 	if strings.HasSuffix(c.spec.Container.Image, "-job") {
 		later(jobTime, func() { e.endLocked(c, 0) })
 	}
+	later(crashLoopInterval, func() { e.crashLocked(c) })
 	if strings.HasSuffix(c.spec.Container.Image, "-crash") {
 		later(crashTime, func() { e.endLocked(c, 1) })
 	}

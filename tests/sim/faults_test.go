@@ -9,6 +9,7 @@ type fault func(p *player, m, other *machine)
 func faults() []fault {
 	return []fault{
 		stopped, killed, unpowered, cutOff, slowNetwork, engineAway, engineHangs, noRegistry, noArchive, diskFull, wrongClock, unsigned, takenOver,
+		crashLoop, closedPort, shutDown,
 	}
 }
 
@@ -19,6 +20,7 @@ func (p *player) disturb() {
 		return
 	}
 	p.calm = time.Now()
+	p.forgetCrashes()
 	all := faults()
 	all[p.dice.IntN(len(all))](p, p.machines[p.dice.IntN(len(p.machines))], p.machines[p.dice.IntN(len(p.machines))])
 }
@@ -112,6 +114,7 @@ func takenOver(p *player, m, _ *machine) {
 // repair ends every fault.
 func (p *player) repair() {
 	p.calm = time.Now()
+	p.clients.looping = false
 	p.network.heal()
 	p.reachArchive(true)
 	for _, m := range p.machines {
@@ -122,6 +125,8 @@ func (p *player) repair() {
 		m.engine.answer(true)
 		m.engine.hang(false)
 		m.engine.registry(true)
+		m.engine.closePorts("")
+		m.engine.setCrashing("")
 		m.disk.fill(false)
 		// Restart jacod when its clock is set back. A real process would still have a monotonic
 		// clock, which the simulation cannot provide.

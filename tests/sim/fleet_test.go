@@ -26,7 +26,8 @@ type fleet struct {
 	// it, because no container may start or stop once the cluster has converged.
 	rebalances string
 	// small is used instead for clusters that lack some of the nodes that this fleet's files name.
-	small *fleet
+	small  *fleet
+	routed bool // web has a route
 }
 
 // step is a commit of the branch.
@@ -85,6 +86,7 @@ type extras struct {
 	data    string // lines of the database's service
 	cluster string // appended to cluster.yaml
 	nodes   string // further entries of nodes in cluster.yaml, each after a comma
+	routed  bool   // web has a route
 	rotates bool   // a commit before each step rotates the CA and the cluster secret
 	moves   bool   // each step pins the database's volume to a node from homes
 }
@@ -105,7 +107,7 @@ func (e extras) at(home, more string) extras {
 func newFleet(t *testing.T, more extras) *fleet {
 	t.Helper()
 	ctx, git := t.Context(), rig.StartGit(t)
-	f := &fleet{bare: filepath.Join(t.TempDir(), "fleet.git")}
+	f := &fleet{bare: filepath.Join(t.TempDir(), "fleet.git"), routed: more.routed}
 	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(ctx, "alice", "ed25519"))
 	if err := git.InitBare(ctx, f.bare); err != nil {
 		t.Fatal(err)
@@ -186,7 +188,7 @@ func newFleet(t *testing.T, more extras) *fleet {
 
 // shop returns the files of the only deployment.
 func shop(web string, replicas int, db string, more extras) map[string]string {
-	return map[string]string{"deployments/shop/compose.yaml": fmt.Sprintf(`services:
+	files := map[string]string{"deployments/shop/compose.yaml": fmt.Sprintf(`services:
   web:
     image: %s
     deploy: {replicas: %d}
@@ -197,6 +199,10 @@ func shop(web string, replicas int, db string, more extras) map[string]string {
     volumes: ["data:/data"]
 %svolumes: {data: {%s}}
 `, web, replicas, db, more.data, more.volume) + more.compose}
+	if more.routed {
+		files["deployments/shop/jaco.yaml"] = webRoute
+	}
+	return files
 }
 
 // copy copies the repository to a path and resets its branch to the anchor.

@@ -39,6 +39,7 @@ type player struct {
 	gone map[string]bool
 	// intruded is true if a forger has taken over a node.
 	intruded bool
+	clients  clients
 }
 
 // settleTime limits how long the cluster may take to converge after the last fault. It includes the
@@ -89,6 +90,10 @@ func (p *player) play(rounds int) {
 		p.pass(time.Duration(1+p.dice.IntN(30)) * time.Second)
 	}
 	p.settle()
+	if all := lastingFaults(); p.failed() == "" && p.fleet.routed && p.dice.IntN(3) == 0 {
+		p.endure(all[p.dice.IntN(len(all))])
+		p.settle()
+	}
 	if p.failed() == "" {
 		p.calm = time.Now().Add(-settleTime) // the cluster has converged, so enable the strict checks now
 		p.update()
@@ -159,6 +164,7 @@ func (p *player) look() {
 		p.next = now.Add(lookEvery)
 		p.runs.look(p)
 	}
+	p.checkClients()
 	writers, homes := map[string]string{}, map[string]string{}
 	for _, m := range p.machines {
 		for _, volume := range m.engine.data() {
@@ -263,8 +269,11 @@ func (p *player) settle() {
 	p.repair()
 	p.move(p.fleet.steps[p.at].commit)
 	p.say("all faults have ended")
-	wrong := "not checked yet"
-	for end := time.Now().Add(settleTime); wrong != "" && time.Now().Before(end) && p.failed() == ""; {
+	wrong, limit := "not checked yet", settleTime
+	if p.clients.looped {
+		limit += crashRecoveryTime
+	}
+	for end := time.Now().Add(limit); wrong != "" && time.Now().Before(end) && p.failed() == ""; {
 		p.pass(time.Second)
 		wrong = p.wrong()
 		if p.misplaced() != "" {

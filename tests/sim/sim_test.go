@@ -25,10 +25,10 @@ func number(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// TestSimulation injects random faults into a cluster with a scheduled job, backups, and a volume
-// that commits move between nodes.
+// TestSimulation injects random faults into a cluster with a route, a scheduled job, backups, and a
+// volume that commits move between nodes.
 func TestSimulation(t *testing.T) {
-	all := extras{compose: tick, volume: backedUp, cluster: somewhere}
+	all := extras{compose: tick, volume: backedUp, cluster: somewhere, routed: true}
 	small := newFleet(t, all)
 	all.moves = true
 	f := newFleet(t, all)

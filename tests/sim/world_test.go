@@ -31,9 +31,11 @@ type world struct {
 	log      buffer
 	calm     atomic.Bool // the cluster has converged and no faults are being injected
 
-	mu      sync.Mutex // guards the fields below
-	story   []string
-	problem string
+	mu            sync.Mutex // guards the fields below
+	story         []string
+	problem       string
+	crashes       map[string]int // consecutive crashes, by slot
+	repeatedCrash string         // see takeRepeatedCrash
 }
 
 // buffer holds what the nodes log.
@@ -83,7 +85,7 @@ func (w *world) failed() string {
 
 // newWorld creates machines that do not form a cluster yet. It must be called inside a bubble.
 func newWorld(t *testing.T, f *fleet, machines int) *world {
-	w := &world{t: t, began: time.Now(), dir: t.TempDir(), fleet: f, network: newNetwork(), archive: &archive{}}
+	w := &world{t: t, began: time.Now(), dir: t.TempDir(), fleet: f, network: newNetwork(), archive: &archive{}, crashes: map[string]int{}}
 	w.repo = filepath.Join(w.dir, "fleet.git")
 	if err := f.copy(w.repo); err != nil {
 		t.Fatal(err)
@@ -99,10 +101,14 @@ func newWorld(t *testing.T, f *fleet, machines int) *world {
 			if action == engine.ActionStart && c.spec.Container.Image == unsignedImage {
 				w.fail("%s started an unsigned image", name)
 			}
+			if action == engine.ActionDie {
+				w.recordExit(c)
+			}
 			if action == engine.ActionDie && w.calm.Load() {
 				w.missed(c)
 			}
 		})
+		m.engine.subnet = m.edge.subnet
 		w.machines = append(w.machines, m)
 	}
 	return w
