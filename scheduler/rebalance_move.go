@@ -11,7 +11,8 @@ import (
 // record names the slot and the target node. The move is optional, so it is abandoned at the first
 // problem and the replica stays on its original node.
 
-// moveDeadline is how long the replacement may take to become healthy on the target node.
+// moveDeadline is how long the replacement may take to become healthy on the target node, in
+// addition to the start period of its healthcheck.
 const moveDeadline = progressDeadline
 
 // readMove loads the move in progress from the rollout record. A commit that changes the spec ends
@@ -74,7 +75,11 @@ func (p *pass) moveFailure(s *service, sl *slot) string {
 	case !p.canMoveTo(s, sl, to):
 		return "the target node can no longer run the replica"
 	}
-	at := p.deadline(ro.StartedAt, moveDeadline+s.spec.Update.Monitor)
+	timeout := moveDeadline
+	if sl.current != nil {
+		timeout += sl.current.StartPeriod
+	}
+	at := p.deadline(ro.StartedAt, timeout+s.spec.Update.Monitor)
 	if p.now.Before(at) {
 		p.out.wakeAt(at)
 		return ""
@@ -85,7 +90,7 @@ func (p *pass) moveFailure(s *service, sl *slot) string {
 	} else if text := p.targetImageWait(s, s.move.To); text != "" {
 		why = ": " + text
 	}
-	return fmt.Sprintf("the new replica did not become healthy within %s%s", moveDeadline, why)
+	return fmt.Sprintf("the new replica did not become healthy within %s%s", timeout, why)
 }
 
 // canMoveTo reports whether the named node can take the replacement for the slot's old replica.

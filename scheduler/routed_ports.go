@@ -76,7 +76,7 @@ func (p *pass) portFailure(s *service, r *cluster.Replica) string {
 	if r.Ports.Open != "" || r.Ports.Loopback != "" || r.Ports.Other != "" {
 		timeout = wrongPortTimeout
 	}
-	timeout = max(timeout, startAllowance(s.spec))
+	timeout = max(timeout, startAllowance(s.spec), r.StartPeriod)
 	for _, user := range p.networkUsers(s) {
 		if user.triggered() || user.spec.Job || user.spec.Mode != desired.Global && user.spec.Replicas == 0 {
 			continue
@@ -87,7 +87,7 @@ func (p *pass) portFailure(s *service, r *cluster.Replica) string {
 		if i < 0 {
 			return "" // that service reports its own problem
 		}
-		since, timeout = latest(since, user.replicas[i].HealthyAt), max(timeout, startAllowance(user.spec))
+		since, timeout = latest(since, user.replicas[i].HealthyAt), max(timeout, startAllowance(user.spec), user.replicas[i].StartPeriod)
 	}
 	if at := p.deadline(since, timeout); p.now.Before(at) {
 		p.out.wakeAt(at)
