@@ -369,6 +369,7 @@ func (f *fakeEngine) startLocked(id string) error {
 	c.Status, c.StartedAt = engine.StatusRunning, time.Now().UTC()
 	if !f.unchecked {
 		c.Health, c.HealthDue = engine.HealthStarting, time.Now().Add(fakeInterval)
+		c.StartPeriod = fakeInterval
 	}
 	f.emitLocked(c, engine.Event{Action: engine.ActionStart})
 	if code, ok := strings.CutPrefix(f.starting[c.image], "exit "); ok {

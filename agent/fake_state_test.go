@@ -232,6 +232,9 @@ func (s *fakeState) applyLocked(reports []cluster.ReplicaReport) {
 		if !rep.StartedAt.IsZero() {
 			rec.StartedAt = rep.StartedAt
 		}
+		if rep.StartPeriod != 0 {
+			rec.StartPeriod = rep.StartPeriod
+		}
 		if rep.Ports.Reported {
 			rec.Ports = rep.Ports
 		}

@@ -158,6 +158,9 @@ func TestMountPoints(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if got, want := describeFile(t, site, "tmp"), "0:0 dtrwxrwxrwx"; got != want {
+		t.Errorf("the mount point of a tmpfs is %s, want %s", got, want)
+	}
 	for directory, want := range map[string]map[string]bool{
 		site:    {".": true, "conf": true, "conf/app.conf": false, "data": true, "host-file": false, "key": false, "tmp": true},
 		volume:  {".": true, "link": false, "motd": false},
