@@ -105,7 +105,9 @@ func (m *member) publishAddressChange(ctx context.Context, change *liveness.Addr
 		t.handleAddressChange(ctx, m.info.Node, *change)
 		return
 	}
-	if m.state.Read().Format() < cluster.FormatServing { // an older leader would take the report for a heartbeat
+	// An older leader would take the report for a heartbeat. The format comes from the data
+	// directory, because the state of a restarted node is empty until a leader reaches the node.
+	if data, err := datadir.LoadFormat(m.config.DataDir, m.config.Version); err != nil || data.Format < cluster.FormatServing {
 		return
 	}
 	for _, peer := range m.knownMembers() {
