@@ -16,9 +16,9 @@ var errHelperTimeout = errors.New("the credential helper in Docker's config.json
 // a helper, so a goroutine waits for a hung helper until the bot exits.
 type dockerKeychain struct{}
 
-// Resolve implements authn.Keychain.
-func (k dockerKeychain) Resolve(target authn.Resource) (authn.Authenticator, error) {
-	return k.ResolveContext(context.Background(), target)
+// Resolve implements authn.Keychain. The registry client calls ResolveContext instead.
+func (dockerKeychain) Resolve(target authn.Resource) (authn.Authenticator, error) {
+	return authn.DefaultKeychain.Resolve(target)
 }
 
 // ResolveContext implements authn.ContextKeychain.
