@@ -20,9 +20,12 @@
 //     they are aborted, as in a program without graceful shutdown.
 //   - END_AFTER, such as "20s", makes it shut down in the same way after that time, and exit with
 //     an error.
+//   - HTTP_ADDRESS replaces the HTTP server's address, ":8080".
+//   - HTTP_AFTER, such as "20s", delays the opening of the HTTP port.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +129,14 @@ func serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	web, err := listen.Listen(ctx, "tcp", httpAddress)
+	if delay, err := time.ParseDuration(os.Getenv("HTTP_AFTER")); err == nil {
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	web, err := listen.Listen(ctx, "tcp", cmp.Or(os.Getenv("HTTP_ADDRESS"), httpAddress))
 	if err != nil {
 		return err
 	}
