@@ -137,7 +137,7 @@ func (s *service) dependencyProof() *cluster.Replica {
 // healthy is true, a running replica must also be healthy.
 func (p *pass) anyUp(s *service, healthy bool) bool {
 	return slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		return s.completedBy(r) || !r.Stop && r.Phase.Live() && !p.isDown(r.Node) && (!healthy || s.healthy(r))
+		return s.completedBy(r) || !r.Stop && r.Phase.Live() && !p.isDown(r.Node) && (!healthy || r.Serving(s.specOf(r)))
 	})
 }
 
@@ -151,7 +151,7 @@ func (p *pass) countUp(s *service, healthy bool) int {
 		case s.completed(sl):
 			n++
 		case sl.current == nil || !sl.current.Phase.Live() || p.isDown(sl.current.Node):
-		case !healthy || s.healthy(sl.current):
+		case !healthy || sl.current.Serving(s.spec): // as in Docker, only the healthcheck counts
 			n++
 		}
 	}

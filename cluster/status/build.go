@@ -356,13 +356,13 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 		case current && r.Completed(own):
 			s.Healthy++
 			s.Updated++
-		// The last reports from a node that is Down are stale. The scheduler ignores them too.
-		case r.Phase.Live() && !r.Stop && !isDown(in.Snapshot, r.Node):
+		// The last reports from a node with an outage are stale. The scheduler ignores them too.
+		case r.Phase.Live() && !r.Stop && outageOf(in.Snapshot, r.Node) == "":
 			s.Running++
 			if current {
 				s.Updated++
 			}
-			if r.Serving(own) {
+			if r.Serving(own) && closedPort(in, r) == 0 {
 				s.Healthy++
 			}
 		}
@@ -371,6 +371,7 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 		}
 		if r.Phase != cluster.Lost || !hasLiveReplacement(replicas[i+1:], r.Slot) {
 			status := replicaStatus(r, own)
+			correctPhase(in, r, &status)
 			status.Reason = cmp.Or(status.Reason, record.Rollout.DescribeMove(r))
 			s.Replicas = append(s.Replicas, status)
 		}
@@ -409,12 +410,6 @@ func countSlots(replicas []cluster.Replica) int {
 		slots[replicas[i].Slot] = true
 	}
 	return len(slots)
-}
-
-// isDown reports whether the named node is Down.
-func isDown(s *cluster.Snapshot, name string) bool {
-	n, known := s.Node(name)
-	return known && n.State == cluster.NodeDown
 }
 
 // hasLiveReplacement reports whether any of the given replicas is running in the given slot.

@@ -339,11 +339,11 @@ func TestStatusListsLostReplica(t *testing.T) {
 		}
 		return out
 	}
-	if got, want := replicas(), []string{"node-1 Lost", "node-2 Assigned", "node-1 Healthy"}; !slices.Equal(got, want) {
+	if got, want := replicas(), []string{"node-1 Lost", "node-2 Assigned", "node-1 Unknown"}; !slices.Equal(got, want) {
 		t.Errorf("before it is replaced: %q, want %q", got, want)
 	}
 	r.Must(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: next.ID, Phase: cluster.Running}}})
-	if got, want := replicas(), []string{"node-2 Running", "node-1 Healthy"}; !slices.Equal(got, want) {
+	if got, want := replicas(), []string{"node-2 Running", "node-1 Unknown"}; !slices.Equal(got, want) {
 		t.Errorf("after: %q, want %q", got, want)
 	}
 }
