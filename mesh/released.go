@@ -35,8 +35,8 @@ func appendReleased(released []netip.Prefix, before, after *edgestate.State) []n
 		}
 		for _, subnet := range old.Members {
 			if !slices.Contains(now, subnet) {
-				others := slices.DeleteFunc(slices.Clone(released), func(p netip.Prefix) bool { return p == subnet })
-				released = append(others, subnet)
+				released = slices.DeleteFunc(slices.Clone(released), func(p netip.Prefix) bool { return p == subnet })
+				released = append(released, subnet)
 			}
 		}
 	}

@@ -7,13 +7,12 @@
 package jacov1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1207,7 +1206,7 @@ func (x *UsageRequest) GetDeployment() string {
 
 type UsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One status.Usage as JSON.
+	// One cluster.Usage as JSON.
 	UsageJson     []byte `protobuf:"bytes,1,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
