@@ -79,7 +79,7 @@ func (p *pass) indexRestartDependencies() {
 
 // restartsWith reports whether s can be restarted for a dependency. A job is never interrupted or
 // repeated for one, and a service ends with the owner of its network namespace anyway. A rollback
-// that mixes revisions can create a cycle, whose services would restart each other for ever.
+// that mixes revisions can create a cycle, whose services would restart each other forever.
 func (p *pass) restartsWith(s, on *service) bool {
 	return !s.spec.Job && p.networkOwner(s) != on && !slices.Contains(dependenciesOf(s.accepted.Desired, on.key.Service), s.key.Service)
 }

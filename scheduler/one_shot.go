@@ -8,7 +8,7 @@ import (
 )
 
 // A service with restart: "no" or on-failure that is not declared as a job can be a server or a
-// one-shot service. Waiting for a server to finish would block its updates for ever. Such a service
+// one-shot service. Waiting for a server to finish would block its updates forever. Such a service
 // therefore counts as a one-shot service only after it has completed a run, which its record stores
 // in cluster.Service.Completes.
 
@@ -18,8 +18,8 @@ func (s *service) isOneShot(d *desired.Deployment, spec *desired.Service) bool {
 	return spec != nil && !spec.Triggered() && (spec.Job || s.rec.Completes && mayBeOneShot(d, spec))
 }
 
-// mayBeOneShot reports whether a service of d is left alone after a success, and has nothing that
-// marks it as a server.
+// mayBeOneShot reports whether a service of d is not restarted after a success, and has no
+// port, route or healthcheck, which would mark it as a server.
 func mayBeOneShot(d *desired.Deployment, spec *desired.Service) bool {
 	return spec.Restart.Condition != desired.RestartAny && len(spec.Container.Ports) == 0 && !cluster.HasHealthcheck(spec) &&
 		!slices.ContainsFunc(d.Routes, func(r desired.Route) bool { return r.Service == spec.Name })
