@@ -130,9 +130,18 @@ func (d *Daemon) stopEdgeWith(ctx context.Context, sig syscall.Signal) error {
 	defer cancel()
 	// The edge is usually not a child of this process, so poll its state. Its parent reaps it.
 	return WaitFor(ctx, "the edge to exit on "+d.Node.Name, func(context.Context) (bool, string) {
-		state := processState(pid)
-		return state == 0 || state == 'Z', fmt.Sprintf("process state %q", state)
+		return exited(pid), fmt.Sprintf("process state %q", processState(pid))
 	}, d)
+}
+
+// exited reports whether all threads of a process have exited. A process is a zombie as soon as its
+// main thread exits, but it holds its locks and sockets until its last thread exits.
+func exited(pid int) bool {
+	if !zombie(pid) {
+		return false
+	}
+	threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // fails if the process was reaped
+	return len(threads) <= 1
 }
 
 // CleanUpEdge runs "jacod edge cleanup" and returns its output. Operators run this command when
