@@ -98,6 +98,29 @@ func TestDataFolderOwner(t *testing.T) {
 	}
 }
 
+// The engine copies the image's directory into an empty volume, including its owner. That must not
+// take a shared folder away from a writer whose user is set in its image.
+func TestSharedFolderIsNotCopiedInto(t *testing.T) {
+	for name, c := range map[string]struct {
+		owner    int
+		readOnly bool
+	}{"reader before the writer": {0, true}, "reader after the writer": {472, true}, "root after the writer": {472, false}} {
+		e, directory := withVolume(t, "")
+		if err := os.Chown(directory, c.owner, 0); err != nil {
+			t.Fatal(err)
+		}
+		before := describeFile(t, directory)
+		mounts := []desired.Mount{{Kind: desired.VolumeMount, Volume: "v", Target: "/data", ReadOnly: c.readOnly}}
+		spec := engine.ContainerSpec{Container: desired.Container{Image: "app", Mounts: mounts}, Volumes: map[string]string{"v": "jaco_shop_v"}}
+		if err := e.PrepareMounts(t.Context(), &spec, map[string]engine.DataFolder{"v": {OtherUsers: []string{""}}}); err != nil {
+			t.Fatal(err)
+		}
+		if got, noCopy := describeFile(t, directory), spec.Container.Mounts[0].NoCopy; got != before || !noCopy {
+			t.Errorf("%s: the folder is %s and NoCopy is %t, want %s and true", name, got, noCopy, before)
+		}
+	}
+}
+
 func TestWritableCopyOwner(t *testing.T) {
 	e, directory := withVolume(t, "472:473")
 	inside, single, readOnly := writeEmptyFile(t, directory, "app.ini"), writeEmptyFile(t, t.TempDir(), "a"), writeEmptyFile(t, t.TempDir(), "b")

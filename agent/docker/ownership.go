@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/moby/moby/client"
 
@@ -49,12 +50,12 @@ func (e *Engine) prepareMount(ctx context.Context, spec *engine.ContainerSpec, m
 		return nil //nolint:nilerr // jacod cannot access the volume's files
 	}
 	if isEmpty(res.Volume) && !remapped {
-		changed, err := ownEmptyFolder(res.Volume.Mountpoint, spec, m.Volume, folder, user)
+		noCopy, err := ownEmptyFolder(res.Volume.Mountpoint, spec, m.Volume, folder, user)
 		if err != nil {
 			return err
 		}
 		// The engine would copy the image's directory into the empty volume, including its owner.
-		m.NoCopy = m.NoCopy || changed
+		m.NoCopy = m.NoCopy || noCopy
 	}
 	if !m.ReadOnly {
 		return nil
@@ -70,8 +71,8 @@ const (
 )
 
 // ownEmptyFolder makes the empty directory of a data folder writable for all services that write to
-// it, and reports whether they needed that. It must also provide for the other services, because
-// the folder may no longer be empty when they start.
+// it. It must also provide for the other services, because the folder may no longer be empty when
+// they start. It reports whether a copy of the image's directory would undo that.
 func ownEmptyFolder(directory string, spec *engine.ContainerSpec, volume string, folder engine.DataFolder, user func() (owner, error)) (bool, error) {
 	var to owner
 	writes := slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Volume == volume && !m.ReadOnly })
@@ -82,7 +83,8 @@ func ownEmptyFolder(directory string, spec *engine.ContainerSpec, volume string,
 		}
 	}
 	if to.uid == 0 && !slices.ContainsFunc(folder.OtherUsers, func(other string) bool { return other != "" }) {
-		return false, nil
+		// The image of another writer may set a USER, which owns the folder or gets it later.
+		return len(folder.OtherUsers) > 0 && (!writes || !isOwnedByRoot(directory)), nil
 	}
 	mode := fs.FileMode(privateFolderMode)
 	if slices.ContainsFunc(folder.OtherUsers, func(other string) bool { return !writes || other == "" || other != spec.Container.User }) {
@@ -94,6 +96,12 @@ func ownEmptyFolder(directory string, spec *engine.ContainerSpec, volume string,
 		}
 	}
 	return true, os.Chmod(directory, mode)
+}
+
+// isOwnedByRoot reports whether a path exists and belongs to root.
+func isOwnedByRoot(path string) bool {
+	var stat syscall.Stat_t
+	return syscall.Stat(path, &stat) == nil && stat.Uid == 0
 }
 
 // ownCopy gives a replica's new, writable copy of repository files to the container's user.
