@@ -116,7 +116,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		if config.MaxBody > 0 {
 			r.Body = http.MaxBytesReader(w, r.Body, config.MaxBody)
 		}
-		r.Body = &requestBody{ReadCloser: r.Body, exchange: x}
+		r.Body = &requestBody{ReadCloser: r.Body, exchange: x, request: r}
 		x.uploading.Store(true)
 	}
 	if len(found.pool.backends) == 0 {
@@ -124,6 +124,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, next caddyhttp.H
 		return nil
 	}
 	removeSpoofedHeaders(r.Header, fromTrustedProxy(r))
+	removeSpoofedTrailers(r)
 	if !isGRPC(r) {
 		keepUserAgents(r.Header)
 	} else if body, _ := caddyhttp.IdleTimeoutsFromContext(r.Context()); body != nil {

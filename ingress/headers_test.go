@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 )
 
@@ -57,6 +58,24 @@ func TestUnencryptedHTTP2IsChecked(t *testing.T) {
 	} {
 		if status, err := test.request.send(w.http, 2, nil); status != test.status {
 			t.Errorf("%+v: status %d, %v; want %d", test.request, status, err, test.status)
+		}
+	}
+}
+
+func TestForwardingTrailersAreRemoved(t *testing.T) {
+	w := start(t, nil)
+	received := make(chan *wireRequest, 1)
+	w.set(Config{Routes: []Route{plain("a.example", "/", recorder(t, nil, received))}})
+	for version := 1; version <= 2; version++ {
+		r := wireRequest{method: "POST", target: "/", host: "a.example", body: []byte("x"), chunked: true, trailers: []field{
+			{"Checksum", "1"}, {"X-Forwarded-For", "192.0.2.9"}, {"X_Real_IP", "192.0.2.9"},
+		}}
+		if status, err := r.send(w.http, version, nil); status != http.StatusOK {
+			t.Fatalf("status %d, %v", status, err)
+		}
+		got := <-received
+		if announced := headerSetOf(got.headers)["trailer"]; !slices.Equal(got.trailers, r.trailers[:1]) || !slices.Equal(announced, []string{"Checksum"}) {
+			t.Errorf("HTTP/%d: trailers %q, announced as %q; want only Checksum", version, got.trailers, announced)
 		}
 	}
 }

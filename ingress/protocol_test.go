@@ -18,6 +18,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 	"golang.org/x/net/websocket"
 
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -330,4 +331,41 @@ func TestWebhookDomain(t *testing.T) {
 		problem := w.server.Problem()
 		return problem != nil && strings.Contains(problem.Error(), "hook.example/webhook of deployment shop is not served")
 	})
+}
+
+// signallingCache is a TLS session cache that signals when it stores a session.
+type signallingCache struct {
+	tls.ClientSessionCache
+	stored chan struct{}
+}
+
+func (c *signallingCache) Put(key string, session *tls.ClientSessionState) {
+	c.ClientSessionCache.Put(key, session)
+	if session != nil { // nil removes the session
+		wait.Wake(c.stored)
+	}
+}
+
+// A client that resumes an HTTP/3 session cannot send a request before the handshake is complete.
+func TestEarlyDataIsRefused(t *testing.T) {
+	w := start(t, nil)
+	w.set(Config{Routes: []Route{encrypted("a.example", replica(t, "a", identify("a")))}, Certificates: []Certificate{w.certificate("a.example")}})
+	cache := &signallingCache{tls.NewLRUClientSessionCache(1), make(chan struct{}, 1)}
+	settings := &tls.Config{RootCAs: w.roots, ServerName: "a.example", NextProtos: []string{http3.NextProtoH3}, ClientSessionCache: cache}
+	for _, resumed := range []bool{false, true} {
+		conn, err := quic.DialAddrEarly(t.Context(), w.https, settings, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-cache.stored:
+		case <-conn.Context().Done():
+			t.Fatalf("no session ticket: %v", context.Cause(conn.Context()))
+		}
+		<-conn.HandshakeComplete()
+		if state := conn.ConnectionState(); state.Used0RTT || state.TLS.DidResume != resumed {
+			t.Errorf("early data: %t, resumed: %t; want false, %t", state.Used0RTT, state.TLS.DidResume, resumed)
+		}
+		conn.CloseWithError(0, "")
+	}
 }

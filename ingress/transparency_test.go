@@ -112,7 +112,6 @@ var permittedDifferences = []struct {
 			c.direct["cache-control"] = []string{"no-cache"}
 		}
 	}},
-	{[]string{"Early-Data"}, func(*comparison, []string) {}}, // HTTP/3 only
 }
 
 // The table in docs/ingress.md has exactly the rows of permittedDifferences.

@@ -31,16 +31,20 @@ type exchange struct {
 }
 
 // requestBody records in its exchange how a request body ended. net/http's transport does not always
-// return the body's read error.
+// return the body's read error. requestBody also filters the trailers that follow the body.
 type requestBody struct {
 	io.ReadCloser
 	exchange *exchange
+	request  *http.Request
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err != nil {
 		b.exchange.uploading.Store(false)
+	}
+	if errors.Is(err, io.EOF) {
+		removeSpoofedTrailers(b.request)
 	}
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		b.exchange.tooLarge.Store(true)
