@@ -438,6 +438,9 @@ func (d *differ) reportOutcome(r cluster.Replica, c *engine.Container, o outcome
 		ID: r.ID, Phase: o.phase, Reason: o.reason, ReasonCode: o.code, ExitCode: o.exitCode,
 		Drift: o.blameless || o.event == cluster.EventDriftCorrected, StartedAt: d.memory[r.ID].startedAt,
 	}
+	if rep.Drift && rep.ExitCode == 0 {
+		rep.ExitCode = exitInterrupted
+	}
 	if c != nil {
 		rep.ContainerID = c.ID
 		rep.ImageDigest = d.memory[r.ID].digest

@@ -218,13 +218,13 @@ func TestDiffDrift(t *testing.T) {
 			s.assign(running)
 		}, `
 			outcome a Failed "the container was removed manually" event=drift-corrected
-			report a Failed "the container was removed manually"`},
+			report a Failed exit=137 "the container was removed manually"`},
 		{"removed manually before it was reported running", func(s *scene) {
 			s.assign(replica("a", cluster.Starting))
 			s.remember("a", memory{events: eventSummary{diedAt: noon}})
 		}, `
 			outcome a Failed "the container was removed manually" event=drift-corrected
-			report a Failed "the container was removed manually"`},
+			report a Failed exit=137 "the container was removed manually"`},
 		{"found paused", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) { c.Status = engine.StatusPaused }))
@@ -236,19 +236,19 @@ func TestDiffDrift(t *testing.T) {
 			s.remember("a", memory{events: eventSummary{drift: "the container was paused manually"}})
 		}, `
 			outcome a Failed "the container was paused manually" event=drift-corrected
-			report a Failed container=c-a "the container was paused manually"`},
+			report a Failed container=c-a exit=137 "the container was paused manually"`},
 		{"renamed manually", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) { c.Name = "mine" }))
 		}, `
 			outcome a Failed "the container was renamed manually to mine" event=drift-corrected
-			report a Failed container=c-a "the container was renamed manually to mine"`},
+			report a Failed container=c-a exit=137 "the container was renamed manually to mine"`},
 		{"disconnected manually", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) { c.Networks = nil }))
 		}, `
 			outcome a Failed "the container was manually disconnected from network jaco_shop_default" event=drift-corrected
-			report a Failed container=c-a "the container was manually disconnected from network jaco_shop_default"`},
+			report a Failed container=c-a exit=137 "the container was manually disconnected from network jaco_shop_default"`},
 		{"connected manually", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) {
@@ -256,14 +256,14 @@ func TestDiffDrift(t *testing.T) {
 			}))
 		}, `
 			outcome a Failed "the container was manually connected to network jaco_bank_default" event=drift-corrected
-			report a Failed container=c-a "the container was manually connected to network jaco_bank_default"`},
+			report a Failed container=c-a exit=137 "the container was manually connected to network jaco_bank_default"`},
 		{"restarted manually", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) { c.StartedAt = noon }))
 			s.remember("a", memory{events: eventSummary{diedAt: noon.Add(-time.Second)}})
 		}, `
 			outcome a Failed "the container was restarted manually" event=drift-corrected
-			report a Failed container=c-a "the container was restarted manually"`},
+			report a Failed container=c-a exit=137 "the container was restarted manually"`},
 		{"waits while the engine removes the container", func(s *scene) {
 			s.assign(running)
 			s.runs(altered(func(c *engine.Container) { c.Status = engine.StatusRemoving }))
@@ -397,4 +397,28 @@ func TestDiffVolumes(t *testing.T) {
 			s.runs(altered(func(c *engine.Container) { c.Networks = map[string]netip.Addr{"host": {}} }))
 		}, ``},
 	})
+}
+
+func TestInterruptedReplicaDoesNotSucceed(t *testing.T) {
+	for name, setup := range map[string]func(*scene){
+		"removed":      func(*scene) {},
+		"lost network": func(s *scene) { s.runs(altered(func(c *engine.Container) { c.Labels[engine.LabelJoins] = "gone" })) },
+		"changed": func(s *scene) {
+			s.runs(altered(func(*engine.Container) {}))
+			s.remember("a", memory{events: eventSummary{drift: "the container was updated manually"}})
+		},
+	} {
+		s, r := newScene(), recorded()
+		r.StartedAt = noon
+		s.assign(r)
+		s.peers = s.assigned
+		setup(s)
+		reports := diff(&s.input).reports
+		if len(reports) != 1 {
+			t.Fatalf("%s: reports = %+v, want one", name, reports)
+		}
+		if r = cluster.WithReport(r, reports[0], noon); r.Phase != cluster.Failed || r.Succeeded() {
+			t.Errorf("%s: the replica is %s with exit code %d, want a failure", name, r.Phase, r.ExitCode)
+		}
+	}
 }

@@ -25,6 +25,10 @@ const (
 	terminateSlack = 5 * time.Second
 )
 
+// exitInterrupted replaces exit code 0 for a process that did not finish its work, because code 0
+// would count as a success. It is the exit code after SIGKILL.
+const exitInterrupted = 137
+
 // exitOutcome determines why a replica's container exited. It distinguishes a crash from a manual
 // stop by the preceding engine events, because a crash produces no signal event. byShutdown is true
 // if the container ended because the engine or the machine shut down.
@@ -54,9 +58,7 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 		o.reason = fmt.Sprintf("exited with code %d", code)
 	}
 	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
-		// The process did not finish its work, so an on-failure restart policy must not treat it as
-		// a success. 137 is the exit code after SIGKILL.
-		o.exitCode = 137
+		o.exitCode = exitInterrupted
 	}
 	o.reason = clip(sanitize(o.reason), maxReasonBytes)
 	return o

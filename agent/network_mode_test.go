@@ -52,6 +52,6 @@ func TestDiffJoined(t *testing.T) {
 			s.runs(joined)
 		}, `
 			outcome a Failed "the container whose network this replica shared (network_mode) has stopped" event=
-			report a Failed container=c-a "the container whose network this replica shared (network_mode) has stopped"`},
+			report a Failed container=c-a exit=137 "the container whose network this replica shared (network_mode) has stopped"`},
 	})
 }

@@ -293,7 +293,7 @@ func TestDiffSlices(t *testing.T) {
 	drifted := func(what string) string {
 		return fmt.Sprintf(`
 			outcome a Failed %[1]q event=drift-corrected
-			report a Failed container=c-a %[1]q`, what)
+			report a Failed container=c-a exit=137 %[1]q`, what)
 	}
 	checkPlans(t, []diffCase{
 		{"the second bridge", func(s *scene) {
