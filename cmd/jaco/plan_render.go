@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -78,7 +79,7 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	for _, u := range p.Units {
 		name, change := u.Unit, string(u.Change)
 		for _, n := range u.Needs {
-			needs := strconv.Itoa(n.Need) + " of " + strings.Join(n.Eligible, ", ")
+			needs := strconv.Itoa(n.Need) + " of " + cmp.Or(strings.Join(n.Eligible, ", "), "(none)")
 			colour := noColour
 			if len(n.Eligible) < n.Need {
 				colour = red

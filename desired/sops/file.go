@@ -1,6 +1,7 @@
 package sops
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path"
@@ -77,6 +78,8 @@ func Parse(name string, data []byte) (*File, error) {
 		return nil, fmt.Errorf("%w: INI; use *.sops.env, *.sops.yaml or *.sops.json", ErrUnsupported)
 	case len(data) > MaxBytes:
 		return nil, fmt.Errorf("%w: %d bytes, more than the limit of %d", ErrMalformed, len(data), MaxBytes)
+	case format == Binary && !bytes.Contains(data, []byte("ENC[")) && !bytes.Contains(data, []byte(`"`+metadataKey+`"`)):
+		return nil, ErrNotEncrypted // the plaintext of a single value need not be JSON
 	}
 	f := &File{format: format}
 	var err error
