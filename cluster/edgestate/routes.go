@@ -124,7 +124,7 @@ func (b *builder) routes() []Route {
 		pools := b.pools(a)
 		for i := range a.Desired.Routes {
 			route := &a.Desired.Routes[i]
-			out = append(out, Route{Deployment: name, Route: *route, Backends: pools.backendsFor(route)})
+			out = append(out, Route{Deployment: name, Route: *route, Backends: pools.keepEarlierPorts(route, pools.backendsFor(route))})
 		}
 	}
 	return out
@@ -135,13 +135,8 @@ type candidate struct {
 	backend  Backend // Address is not set yet
 	address  netip.Addr
 	outdated bool // the replica runs an earlier spec
+	specHash string
 	ports    cluster.PortState
-}
-
-// mayUsePreviousPort reports whether the replica may have to serve a route on the port that the
-// route had in the previous revision.
-func (c *candidate) mayUsePreviousPort(port uint16) bool {
-	return c.outdated || c.ports.Open != "" && !c.ports.Open.Has(port)
 }
 
 // pools computes and caches the backends for the routes of one deployment.
@@ -150,8 +145,10 @@ type pools struct {
 	candidates map[string][]candidate // by service
 	// backends caches the results of backendsFor. A result depends only on the service and on the
 	// route's port and scheme in the current and the previous revision.
-	backends       map[poolKey][]Backend
-	previousRoutes map[string]*desired.Route // the previous revision's routes by key; nil until first needed
+	backends map[poolKey][]Backend
+	// earlierRoutes caches the routes of earlier revisions, by key.
+	earlierRoutes map[*cluster.Accepted]map[string]*desired.Route
+	status        cluster.DeploymentStatus
 }
 
 type poolKey struct {
@@ -162,20 +159,23 @@ type poolKey struct {
 
 // pools collects the replicas of a deployment that have an address.
 func (b *builder) pools(a *cluster.Accepted) *pools {
-	p := &pools{accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]Backend{}}
+	status, _ := b.snapshot.DeploymentStatus(a.Name)
+	p := &pools{
+		accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]Backend{},
+		earlierRoutes: map[*cluster.Accepted]map[string]*desired.Route{}, status: status,
+	}
 	for _, r := range b.replicas(a.Name) {
 		address := b.addressOf(&r)
 		if !address.IsValid() {
 			continue
 		}
-		spec := a.Desired.Service(r.Service)
 		backend := Backend{Replica: r.ID, Slot: r.Slot, Node: r.Node, Ready: b.ready(&r), Stopping: r.Ending()}
 		if backend.Stopping {
 			own, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
 			backend.Drain = own.DrainTime()
 		}
 		p.candidates[r.Service] = append(p.candidates[r.Service], candidate{
-			backend: backend, address: address, ports: r.Ports, outdated: spec == nil || spec.SpecHash != r.SpecHash,
+			backend: backend, address: address, specHash: r.SpecHash, ports: r.Ports, outdated: !a.HasSpec(r.Service, r.SpecHash),
 		})
 	}
 	for _, list := range p.candidates {
@@ -187,13 +187,12 @@ func (b *builder) pools(a *cluster.Accepted) *pools {
 }
 
 // backendsFor returns the backends of a route. A replica with an earlier spec uses the route's port
-// and scheme from the previous revision, so both ports serve during a rollout. So does a replica on
-// which only that port is open, which keeps the route serving if a commit names a wrong port.
+// and scheme from the previous revision, so both ports serve during a rollout.
 func (p *pools) backendsFor(route *desired.Route) []Backend {
 	list := p.candidates[route.Service]
 	key := poolKey{route.Service, route.Port, route.Port, route.HTTPS, route.HTTPS}
-	if slices.ContainsFunc(list, func(c candidate) bool { return c.mayUsePreviousPort(route.Port) }) {
-		if before := p.previousRoute(route); before != nil {
+	if slices.ContainsFunc(list, func(c candidate) bool { return c.outdated }) {
+		if before := p.routeIn(p.accepted.Previous, route); before != nil {
 			key.previousPort, key.previousHTTPS = before.Port, before.HTTPS
 		}
 	}
@@ -204,7 +203,7 @@ func (p *pools) backendsFor(route *desired.Route) []Backend {
 	for i, c := range list {
 		out[i] = c.backend
 		out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.port), key.https
-		if c.outdated || c.mayUsePreviousPort(key.port) && c.ports.Open.Has(key.previousPort) {
+		if c.outdated {
 			out[i].Address, out[i].HTTPS = netip.AddrPortFrom(c.address, key.previousPort), key.previousHTTPS
 		}
 		out[i].Ready = c.backend.Ready && !c.ports.Closed.Has(out[i].Address.Port())
@@ -213,17 +212,57 @@ func (p *pools) backendsFor(route *desired.Route) []Backend {
 	return out
 }
 
-// previousRoute returns the previous revision's route with the same key and service, or nil.
-func (p *pools) previousRoute(route *desired.Route) *desired.Route {
-	if p.previousRoutes == nil {
-		p.previousRoutes = map[string]*desired.Route{}
-		if previous := p.accepted.Previous; previous != nil && previous.Desired != nil {
-			for i := range previous.Desired.Routes {
-				p.previousRoutes[previous.Desired.Routes[i].Key()] = &previous.Desired.Routes[i]
-			}
+// keepEarlierPorts returns the result of backendsFor, with an earlier port of the route for each
+// replica that has never opened the new port. That keeps the route serving if a commit names a wrong
+// port.
+func (p *pools) keepEarlierPorts(route *desired.Route, backends []Backend) []Backend {
+	if p.accepted.Revision == p.status.Converged {
+		return backends
+	}
+	shared := true
+	for i, c := range p.candidates[route.Service] {
+		if port := backends[i].Address.Port(); c.ports.Open == "" || c.ports.Open.Has(port) || c.ports.Dropped.Has(port) {
+			continue
+		}
+		before := p.openEarlierRoute(route, &c)
+		if before == nil {
+			continue
+		}
+		if shared {
+			backends, shared = slices.Clone(backends), false
+		}
+		backends[i].Address, backends[i].HTTPS, backends[i].Ready = netip.AddrPortFrom(c.address, before.Port), before.HTTPS, c.backend.Ready
+	}
+	return backends
+}
+
+// openEarlierRoute returns the newest earlier version of a route whose port is open on a replica, or
+// nil. It searches back to the last converged revision, and only in revisions that have the replica's
+// spec. Under another spec, the same port may serve something that the route must not expose.
+func (p *pools) openEarlierRoute(route *desired.Route, c *candidate) *desired.Route {
+	for a := p.accepted; a.Revision != p.status.Converged && a.Previous != nil; {
+		a = a.Previous
+		if before := p.routeIn(a, route); before != nil && c.ports.Open.Has(before.Port) && a.HasSpec(route.Service, c.specHash) {
+			return before
 		}
 	}
-	if before := p.previousRoutes[route.Key()]; before != nil && before.Service == route.Service {
+	return nil
+}
+
+// routeIn returns the route with the same key and service in an earlier revision, or nil.
+func (p *pools) routeIn(a *cluster.Accepted, route *desired.Route) *desired.Route {
+	if a == nil || a.Desired == nil {
+		return nil
+	}
+	routes := p.earlierRoutes[a]
+	if routes == nil {
+		routes = make(map[string]*desired.Route, len(a.Desired.Routes))
+		for i := range a.Desired.Routes {
+			routes[a.Desired.Routes[i].Key()] = &a.Desired.Routes[i]
+		}
+		p.earlierRoutes[a] = routes
+	}
+	if before := routes[route.Key()]; before != nil && before.Service == route.Service {
 		return before
 	}
 	return nil
