@@ -70,12 +70,12 @@ func (a *Accepted) RoutedPorts(service string) []uint16 {
 }
 
 // ClosedPort returns a routed port on which r refuses connections, or 0. The receiver is the
-// revision in force. A replica with an earlier spec is checked against the previous revision's routes.
+// revision in force. The ports are taken from the newest revision that has the spec of r.
 func (a *Accepted) ClosedPort(r *Replica) uint16 {
 	if r.Ports.Closed == "" || a == nil || a.Desired == nil {
 		return 0
 	}
-	if spec := a.Desired.Service(r.Service); (spec == nil || spec.SpecHash != r.SpecHash) && a.Previous != nil {
+	for a.Previous != nil && !a.HasSpec(r.Service, r.SpecHash) {
 		a = a.Previous
 	}
 	for _, port := range a.RoutedPorts(r.Service) {
@@ -84,6 +84,15 @@ func (a *Accepted) ClosedPort(r *Replica) uint16 {
 		}
 	}
 	return 0
+}
+
+// HasSpec reports whether the revision defines the service with the given spec.
+func (a *Accepted) HasSpec(service, specHash string) bool {
+	if a.Desired == nil {
+		return false
+	}
+	spec := a.Desired.Service(service)
+	return spec != nil && spec.SpecHash == specHash
 }
 
 // Describe explains why a closed port refuses connections, and what to do.

@@ -72,7 +72,8 @@ func (p *pass) portFailure(s *service, r *cluster.Replica) string {
 	if port == 0 || !r.Serving(s.specOf(r)) || !p.isReady(r.Node) {
 		return ""
 	}
-	since, timeout := latest(r.PortsAt, r.HealthyAt), portTimeout
+	// A node that has just become Ready may not have reported the ports that opened in the meantime.
+	since, timeout := latest(latest(r.PortsAt, r.HealthyAt), p.node(r.Node).since), portTimeout
 	if r.Ports.Open != "" || r.Ports.Loopback != "" || r.Ports.Other != "" {
 		timeout = wrongPortTimeout
 	}

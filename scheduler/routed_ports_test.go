@@ -231,3 +231,37 @@ func TestHealthDuringNodeOutage(t *testing.T) {
 		})
 	}
 }
+
+// TestStalePortReportDoesNotRollBack covers a port that opens while jacod is stopped.
+func TestStalePortReportDoesNotRollBack(t *testing.T) {
+	m := newPortSim(t, svc("web", "v1", 1))
+	m.ports["v2-web"] = cluster.PortState{Closed: "80", Other: "9010"}
+	m.push(80, svc("web", "v2", 1))
+	m.run(30 * time.Second)
+	for _, state := range []cluster.NodeState{cluster.NodeNotReady, cluster.NodeReady} {
+		for _, name := range []string{"n1", "n2"} {
+			node := readyNode(name)
+			node.State = state
+			m.must(&cluster.UpdateNode{Node: node})
+		}
+		m.run(40 * time.Second)
+	}
+	m.wantRolledBack(false)
+	m.ports["v2-web"] = cluster.PortState{Open: "80"}
+	m.run(10 * time.Second)
+	m.wantRuns("v2-web:1")
+}
+
+// TestOldReplicaKeepsItsOwnPort covers a commit that follows an unfinished move to another port.
+func TestOldReplicaKeepsItsOwnPort(t *testing.T) {
+	m := newPortSim(t, svc("web", "v1", 1))
+	m.ports["v1-web"] = cluster.PortState{Open: "80", Closed: "81"}
+	for _, version := range []string{"v2", "v3"} {
+		m.ports[version+"-web"] = cluster.PortState{Closed: "80,81"}
+		m.push(81, svc("web", version, 1))
+		m.run(20 * time.Second)
+		if h := Health(m.input())[0].Services[0]; h.Healthy != 1 {
+			t.Errorf("during the rollout of %s, %d replicas are healthy, want the old replica", version, h.Healthy)
+		}
+	}
+}
