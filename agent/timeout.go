@@ -18,11 +18,13 @@ import (
 // not part of the spec hash, so a commit can change it during a run. If that commit also changes
 // the spec, its limit applies only to a run that had none.
 func (d *differ) timeoutOf(r cluster.Replica) time.Duration {
-	if own, _ := specOf(d.view, r); d.view == nil || own != nil && own.Restart.Condition == desired.RestartAny {
+	own, _ := specOf(d.view, r)
+	if d.view == nil || own != nil && own.Restart.Condition == desired.RestartAny {
 		return 0
 	}
 	view := d.view.InForce(d.deployments)
-	if s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash); s != nil && s.Timeout > 0 {
+	current, _ := view.Spec(r.Deployment, r.Service, r.SpecHash) // nil once a commit follows the spec's rollback
+	if s := cmp.Or(current, own); s != nil && s.Timeout > 0 {
 		return s.Timeout
 	}
 	if a := view.Deployments[r.Deployment]; a != nil && a.Desired != nil && a.Revision == d.view.Deployments[r.Deployment].Revision { // not rolled back

@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // limited returns a deployment whose only service is a job with a time limit.
@@ -71,5 +72,17 @@ func TestTimeoutAfterCommit(t *testing.T) {
 		if got := (&differ{input: &s.input}).timeoutOf(recorded()); got != tt.want {
 			t.Errorf("%s: the limit is %s, want %s", name, got, tt.want)
 		}
+	}
+}
+
+// TestTimeoutOutlivesRollback checks the limit of a run whose revision was rolled back and then
+// replaced by a revision without a limit.
+func TestTimeoutOutlivesRollback(t *testing.T) {
+	s, good, next := newScene(), signing.Hash{0xa}, signing.Hash{0xb}
+	failed := accepted(rev1, limited("1", time.Hour), accepted(good, limited("0", 0), nil).Deployments["shop"])
+	s.view = accepted(next, limited("2", 0), failed.Deployments["shop"])
+	s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: good, TakenBack: rev1}}
+	if got := (&differ{input: &s.input}).timeoutOf(recorded()); got != time.Hour {
+		t.Errorf("the limit is %s, want 1h", got)
 	}
 }
