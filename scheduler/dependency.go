@@ -38,7 +38,7 @@ func (p *pass) unreadyDependency(s *service) string {
 			return waitingForDependency(d)
 		}
 	}
-	return ""
+	return p.indirectDependencyWait(s)
 }
 
 // dependency returns the service that an entry in the depends_on of s names, or nil if that service

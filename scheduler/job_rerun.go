@@ -18,19 +18,32 @@ func (p *pass) indexSupersededRuns() {
 		if len(s.replicas) < 2 || s.triggered() {
 			continue
 		}
-		ranLater := 0 // the number of the slot in which a later replica may have run
+		var later *cluster.Replica // the last visited replica that may have run
 		for _, r := range slices.Backward(s.replicas) {
-			if r.Slot == ranLater && r.Succeeded() {
+			if later != nil && r.Slot == later.Slot && r.Succeeded() && !p.rolledBackWithoutRerun(s, r, later) {
 				if s.superseded == nil {
 					s.superseded = map[*cluster.Replica]bool{}
 				}
 				s.superseded[r] = true
 			}
 			if !r.StartedAt.IsZero() || r.Phase == cluster.Lost {
-				ranLater = r.Slot
+				later = r
 			}
 		}
 	}
+}
+
+// rolledBackWithoutRerun reports whether a rollback to the spec of the run r has finished without
+// repeating r, although another spec ran later. Only earlier versions of JACO did that. The run stays
+// valid until the next commit, so that an upgrade starts no migration.
+func (p *pass) rolledBackWithoutRerun(s *service, r, later *cluster.Replica) bool {
+	ro := &s.rec.Rollout
+	if ro.State != cluster.RolloutDone || ro.SpecHash != r.SpecHash || later.SpecHash == r.SpecHash || later.Stop {
+		return false
+	}
+	return slices.ContainsFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool {
+		return d.Name == s.key.Deployment && p.accepted.Deployments[d.Name].TakenBack(d)
+	})
 }
 
 // skipsFallback reports whether an empty slot of s must stay empty instead of running the previous

@@ -13,9 +13,11 @@ import (
 // in cluster.Service.Completes.
 
 // isOneShot reports whether a spec of s runs to completion once per version. The spec must be from
-// the deployment d, or nil.
+// the deployment d, or nil. A commit that sets restart: always declares the service a server, which
+// also applies to its running replicas.
 func (s *service) isOneShot(d *desired.Deployment, spec *desired.Service) bool {
-	return spec != nil && !spec.Triggered() && (spec.Job || s.rec.Completes && mayBeOneShot(d, spec))
+	server := s.spec != nil && s.spec.Restart.Condition == desired.RestartAny
+	return spec != nil && !spec.Triggered() && (spec.Job || s.rec.Completes && !server && mayBeOneShot(d, spec))
 }
 
 // mayBeOneShot reports whether a service of d is not restarted after a success, and has no

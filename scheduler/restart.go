@@ -46,7 +46,9 @@ func (p *pass) fillSlots(s *service) {
 		}
 		spec := p.specToFill(s, sl, gate)
 		if spec == nil {
-			s.addReason(reasonGate, otherReason(gate))
+			if !s.completed(sl) {
+				s.addReason(reasonGate, otherReason(gate))
+			}
 			continue
 		}
 		if spec != s.spec && p.skipsFallback(s) || slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
