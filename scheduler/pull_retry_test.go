@@ -13,7 +13,7 @@ import (
 func (m *rollbackSim) setPassword(prefix, password string) {
 	m.view.Claim++
 	others := slices.DeleteFunc(slices.Clone(m.view.Cluster.Registries), func(r desired.Registry) bool { return r.Prefix == prefix })
-	m.view.Cluster.Registries = append(others, desired.Registry{Prefix: prefix, Username: "deploy", Password: password})
+	m.view.Cluster.Registries = slices.Concat(others, []desired.Registry{{Prefix: prefix, Username: "deploy", Password: password}})
 }
 
 // reportImages makes n1 report that it has checked the newest claim, and that the registry refuses
