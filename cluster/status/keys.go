@@ -106,16 +106,16 @@ func rotationReason(p cluster.KeyPlan, s *cluster.Snapshot) string {
 // again.
 func reencryptCommand(f *cluster.StaleFile) string {
 	if f.Field != "" {
-		return `: "${SECRET:?}" && printf %s "$SECRET" | age -a -r ` + shellQuote(f.Recipient)
+		return `: "${SECRET:?}" && printf %s "$SECRET" | age -a -r ` + ShellQuote(f.Recipient)
 	}
 	return fmt.Sprintf("sops rotate --in-place --add-age %s --rm-age %s %s",
-		shellQuote(f.Recipient), shellQuote(strings.Join(f.OldRecipients, ",")), shellQuote(f.Path))
+		ShellQuote(f.Recipient), ShellQuote(strings.Join(f.OldRecipients, ",")), ShellQuote(f.Path))
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_,./-]+$`)
 
-// shellQuote quotes text for a POSIX shell, if it needs quoting.
-func shellQuote(text string) string {
+// ShellQuote quotes text for a POSIX shell, if it needs quoting.
+func ShellQuote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
 	}

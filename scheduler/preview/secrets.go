@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -110,15 +111,7 @@ func (p *planner) refuseSecret(name, file, recipient string) {
 
 func wrongRecipient(name, file, recipient string) string {
 	return fmt.Sprintf("the file is not encrypted to the recipient of deployment %s, so the cluster cannot decrypt it\n"+
-		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s", name, recipient, shellWord(file))
-}
-
-// shellWord quotes a path for a POSIX shell, unless it needs no quotes.
-func shellWord(s string) string {
-	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s", name, recipient, status.ShellQuote(file))
 }
 
 // recipientsByFile returns the sorted age recipients of each encrypted file that d uses.
