@@ -200,6 +200,29 @@ func TestMoveOntoUnusedCopy(t *testing.T) {
 	}
 }
 
+// TestMoveOntoSupersededUnusedCopy moves a volume twice. The first move supersedes the unused copy
+// on the target of the second. That copy may be overwritten unless a lost replica could have
+// written to it.
+func TestMoveOntoSupersededUnusedCopy(t *testing.T) {
+	for written, want := range map[bool]string{false: "shop/db.1@n3", true: "shop/db.1@n2"} {
+		m, d := newDataSim(t, "n1", "n2", "n3")
+		m.accept("shop", svc("db", "v1", 1, volume("data")))
+		for _, node := range []string{"n1", "n2", "n3"} {
+			m.options("shop", desired.Volume{Name: "data", Node: node})
+			if node == "n2" {
+				m.found("n3", "jaco_shop_data", "db", 1)
+				m.volumes.records[cluster.VolumeKey("n3", "jaco_shop_data")].Lineage = cluster.Lineage{Origin: cluster.OriginEmpty, Written: written}
+			}
+			if err := m.settleData(d); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := strings.Join(m.places(), " "); got != want {
+			t.Errorf("written %t: got %s, want %s: %s", written, got, want, m.reasonOf("shop/db"))
+		}
+	}
+}
+
 // TestMovesLoseNoWrites requests random moves while nodes and copy passes fail. No write may be
 // lost, and the data must end up on the node that x-jaco-node names.
 func TestMovesLoseNoWrites(t *testing.T) {
