@@ -206,7 +206,8 @@ func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ agent.Data
 // thingsFile is the file in a volume's directory that holds its value of engine.written.
 const thingsFile = "things"
 
-// VolumePath implements engine.DataEngine. It writes the volume's contents to thingsFile.
+// VolumePath implements engine.DataEngine. It writes the volume's contents to thingsFile. A volume
+// without writes is an empty directory, as it is on a real engine.
 func (c *client) VolumePath(ctx context.Context, name string) (string, error) {
 	directory := filepath.Join(c.files, name)
 	err := c.call(ctx, 0, func() error {
@@ -215,6 +216,9 @@ func (c *client) VolumePath(ctx context.Context, name string) (string, error) {
 		}
 		if err := os.MkdirAll(directory, 0o700); err != nil {
 			return err
+		}
+		if c.written[name] == 0 {
+			return os.RemoveAll(filepath.Join(directory, thingsFile))
 		}
 		return os.WriteFile(filepath.Join(directory, thingsFile), []byte(strconv.Itoa(c.written[name])), 0o600)
 	})
@@ -235,6 +239,9 @@ func (c *client) MarkVolume(ctx context.Context, name string, mark engine.CopyMa
 	return c.call(ctx, 0, func() error {
 		if mark.Copied {
 			data, err := os.ReadFile(filepath.Join(c.files, name, thingsFile))
+			if errors.Is(err, os.ErrNotExist) {
+				data, err = []byte("0"), nil
+			}
 			if err == nil {
 				c.written[name], err = strconv.Atoi(string(data))
 			}

@@ -33,7 +33,7 @@ func (p *player) until(otherwise string, holds func() bool) {
 			return
 		}
 		if time.Now().After(end) {
-			p.fail("%s: %s", otherwise, p.differs())
+			p.fail("%s: %s\nstatus: %s", otherwise, p.differs(), p.reasons())
 		}
 	}
 }
