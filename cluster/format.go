@@ -40,8 +40,11 @@ const (
 	// FormatServing adds the facts that show whether replicas serve their clients, such as restart
 	// counts and the state of routed ports.
 	FormatServing uint32 = 12
+	// FormatDelivery adds environments, and the requests to restart a service, retry a revision or
+	// run a one-off command.
+	FormatDelivery uint32 = 13
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatServing
+	FormatNewest = FormatDelivery
 )
 
 // KindSetFormat is the kind of SetFormat.
