@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -186,7 +187,7 @@ func (g *genesis) openRepository(ctx context.Context) (cluster.Repo, signing.Sou
 		repo.Branch = "main"
 	}
 	if request.Repo == "" {
-		files, err := firstFiles(request)
+		files, err := scaffold.TrustFiles(request)
 		if err != nil {
 			return repo, nil, signing.Hash{}, err
 		}
@@ -333,6 +334,9 @@ func trustLines(trust *signing.Trust) []string {
 }
 
 func (g *genesis) nextSteps() []string {
+	if g.result.Anchor != g.repository.Head().String() {
+		return []string{"The cluster now verifies and deploys the commits after the anchor. To wait for it, run: jaco status --wait"}
+	}
 	if g.request.Repo != "" {
 		return []string{"Nothing is deployed yet. Push a signed commit to the branch to deploy."}
 	}
@@ -341,4 +345,19 @@ func (g *genesis) nextSteps() []string {
 		"  git clone -b " + g.result.Branch + " " + g.result.Repo,
 		"If you are not root, run this first: git config --global --add safe.directory " + g.result.Repo,
 	}, mergeSteps(g.request.Merges)...)
+}
+
+// mergeSteps returns instructions for merge workflows that differ from git's default.
+func mergeSteps(merges rpc.Merges) []string {
+	switch merges {
+	case rpc.SignedMerges:
+		return []string{"To accept a branch from someone else, merge it with a signed merge commit: git merge -S --no-ff BRANCH"}
+	case rpc.MergeButton:
+		return []string{
+			"Push the repository to the forge, then point the cluster at it: jaco bootstrap repo --url URL --token-file FILE",
+			"Allow only merge commits on the forge. Squash and rebase merges drop the authors' signatures, so the cluster refuses them.",
+		}
+	case rpc.SignedCommits:
+	}
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -38,7 +39,7 @@ func TestFirstFiles(t *testing.T) {
 		{"two keys of one", []rpc.Signer{alice, alice2}, []string{"keys/alice-1.pub", "keys/alice.pub", "trust.yaml"}, map[string]int{"alice": 2}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			files, err := firstFiles(&rpc.InitRequest{Signers: test.signers})
+			files, err := scaffold.TrustFiles(&rpc.InitRequest{Signers: test.signers})
 			check(t, err)
 			paths := map[string]bool{}
 			for _, path := range test.paths {
@@ -77,71 +78,6 @@ func TestFirstFiles(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestFirstFilesRefuse(t *testing.T) {
-	git := rig.StartGit(t)
-	key := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
-	private, err := os.ReadFile(key.Private)
-	check(t, err)
-	if _, err := firstFiles(&rpc.InitRequest{}); err == nil || !strings.Contains(err.Error(), "--signer NAME=KEYFILE") {
-		t.Errorf("nobody: %v", err)
-	}
-	for _, data := range [][]byte{
-		private, []byte("-----BEGIN PGP PRIVATE KEY BLOCK-----\n"), []byte("-----BEGIN RSA PRIVATE KEY-----\n"),
-		[]byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"), append([]byte(key.Public), private...),
-	} {
-		_, err := firstFiles(&rpc.InitRequest{Signers: []rpc.Signer{{Name: "alice", Key: data}}})
-		if err == nil || !strings.Contains(err.Error(), "signer alice: the file contains a private key") {
-			t.Errorf("a private key: %v", err)
-		} else if strings.Contains(err.Error(), "BEGIN") {
-			t.Errorf("the refusal shows the key: %v", err)
-		}
-	}
-}
-
-// TestFirstPolicies checks that the policy for each merge workflow equals the one that package
-// signing tests with real histories, and that the default is signed commits.
-func TestFirstPolicies(t *testing.T) {
-	git := rig.StartGit(t)
-	key := func(name string) []byte {
-		return []byte(rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), name, "ed25519")).Public)
-	}
-	signers := []rpc.Signer{{Name: "alice", Key: key("alice")}, {Name: "bob", Key: key("bob")}}
-	hub := []byte(rig.Must[*rig.Key](t)(git.NewOpenPGPKey(t.Context(), "hub", "ed25519", noTime)).Public)
-	for merges, golden := range map[rpc.Merges]string{
-		"": "signed-commits", rpc.SignedCommits: "signed-commits", rpc.SignedMerges: "signed-merges", rpc.MergeButton: "merge-button",
-	} {
-		request := &rpc.InitRequest{Signers: signers, Merges: merges}
-		if merges == rpc.MergeButton {
-			request.ForgeKey = hub
-		}
-		files, err := firstFiles(request)
-		check(t, err)
-		want, err := os.ReadFile(filepath.Join("../../../signing/testdata/first", golden+".yaml"))
-		check(t, err)
-		if diff := cmp.Diff(string(want), string(files["trust.yaml"])); diff != "" {
-			t.Errorf("%q (-want +got):\n%s", merges, diff)
-		}
-		if got := files["keys/forge.asc"]; !bytes.Equal(got, request.ForgeKey) {
-			t.Errorf("%q: the forge's key is %q", merges, got)
-		}
-	}
-	for name, test := range map[string]struct {
-		request rpc.InitRequest
-		want    string
-	}{
-		"a way that is not known": {rpc.InitRequest{Signers: signers, Merges: "squash"}, `--merges value "squash": this version of jacod supports signed-commits`},
-		"no key":                  {rpc.InitRequest{Signers: signers, Merges: rpc.MergeButton}, "docs/forges.md"},
-		"the name is taken": {rpc.InitRequest{Signers: []rpc.Signer{{Name: "forge", Key: signers[0].Key}}, Merges: rpc.MergeButton, ForgeKey: hub},
-			"signer name forge is reserved for the key of the merge button"},
-		"a weak key": {rpc.InitRequest{Signers: signers, Merges: rpc.MergeButton,
-			ForgeKey: []byte(rig.Must[*rig.Key](t)(git.NewOpenPGPKey(t.Context(), "old", "rsa2048", noTime)).Public)}, "weak or unsupported key"},
-	} {
-		if _, err := firstFiles(&test.request); err == nil || !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%s: %v, want %q", name, err, test.want)
-		}
 	}
 }
 

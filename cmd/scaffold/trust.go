@@ -1,4 +1,5 @@
-package node
+// Package scaffold generates the first files of a fleet repository, for `jaco bootstrap init`.
+package scaffold
 
 import (
 	"errors"
@@ -13,9 +14,9 @@ import (
 // forgeSigner is the signer name of the forge's merge key in the initial trust.yaml.
 const forgeSigner = "forge"
 
-// firstFiles returns the files of an embedded repository's first commit: the keys, and a trust
+// TrustFiles returns the files of a repository's first commit, by path: the keys, and a trust
 // policy for the requested merge workflow.
-func firstFiles(request *rpc.InitRequest) (map[string][]byte, error) {
+func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 	if err := checkMerges(request); err != nil {
 		return nil, err
 	}
@@ -94,19 +95,4 @@ func keySuffix(key []byte) string {
 		return ".asc"
 	}
 	return ".pub"
-}
-
-// mergeSteps returns instructions for merge workflows that differ from git's default.
-func mergeSteps(merges rpc.Merges) []string {
-	switch merges {
-	case rpc.SignedMerges:
-		return []string{"To accept a branch from someone else, merge it with a signed merge commit: git merge -S --no-ff BRANCH"}
-	case rpc.MergeButton:
-		return []string{
-			"Push the repository to the forge, then point the cluster at it: jaco bootstrap repo --url URL --token-file FILE",
-			"Allow only merge commits on the forge. Squash and rebase merges drop the authors' signatures, so the cluster refuses them.",
-		}
-	case rpc.SignedCommits:
-	}
-	return nil
 }
