@@ -361,7 +361,7 @@ func openBundle(cmd *cobra.Command, global *globalFlags, file string, options *c
 	}
 	var buffer bytes.Buffer
 	err := withClient(global, func(client *rpc.Client) error {
-		if options.Anchor == nil && global.server == "" {
+		if options.Anchor == nil && global.isLocal() {
 			status, err := client.Status(cmd.Context())
 			if err != nil {
 				return err

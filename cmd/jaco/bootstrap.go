@@ -30,7 +30,8 @@ func newBootstrap(global *globalFlags) *cobra.Command {
 		Args:  usageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global), newRestore(global), newBackup(global), newCheck(), newImages())
+	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global), newRestore(global), newBackup(global), newCheck(global), newImages())
+	cmd.AddCommand(newContext(global))
 	return cmd
 }
 

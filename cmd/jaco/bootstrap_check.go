@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newCheck() *cobra.Command {
+func newCheck(global *globalFlags) *cobra.Command {
 	var server, tokenFile, config, output string
 	cmd := &cobra.Command{
 		Use:   "check",
@@ -30,6 +30,9 @@ The exit code is 1 if a check reports an error.`,
 			}
 			if tokenFile != "" && server == "" {
 				return usagef("--token-file requires --server")
+			}
+			if err := global.requireLocal(); err != nil {
+				return err
 			}
 			program, err := findJacod()
 			if err != nil {

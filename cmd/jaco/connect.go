@@ -14,7 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
-// withClient calls fn with a client for the local daemon, or for the remote node given by --server.
+// withClient calls fn with a client for the selected endpoint.
 func withClient(global *globalFlags, fn func(*rpc.Client) error) (err error) {
 	client, err := global.dial()
 	if err != nil {
@@ -24,41 +24,54 @@ func withClient(global *globalFlags, fn func(*rpc.Client) error) (err error) {
 	return fn(client)
 }
 
-// withLocalClient is like withClient but rejects --server. It is for commands that only the local
-// daemon accepts.
+// withLocalClient is like withClient but fails if a remote server is selected. It is for commands
+// that only the local daemon accepts.
 func withLocalClient(global *globalFlags, fn func(*rpc.Client) error) error {
-	if global.server != "" {
-		return withHint(usagef("this command does not support --server"), "Run it on the node itself.")
+	if err := global.requireLocal(); err != nil {
+		return err
 	}
 	return withClient(global, fn)
 }
 
 func (g *globalFlags) dial() (*rpc.Client, error) {
-	if g.server == "" {
+	selected, err := g.selectEndpoint()
+	if err != nil {
+		return nil, err
+	}
+	if selected.server == "" {
 		if g.tokenFile != "" || g.caHash != "" {
 			return nil, usagef("--token-file and --ca-hash require --server")
 		}
 		return rpc.DialSocket(g.socket)
 	}
-	if g.tokenFile == "" {
-		return nil, withHint(usagef("--server requires --token-file"), "To create a read token, run `jaco bootstrap token --read` on a node.")
+	token, err := g.checkRemote(selected)
+	if err != nil {
+		return nil, err
 	}
-	if err := rpc.CheckServer(g.server); err != nil {
-		return nil, usagef("--server: %v", err)
+	return rpc.DialServer(selected.server, token, time.Now)
+}
+
+// checkRemote validates a remote endpoint and --ca-hash, and returns the endpoint's read token.
+func (g *globalFlags) checkRemote(e endpoint) (rpc.Token, error) {
+	if _, err := rpc.ParseToken(e.server); err == nil {
+		return rpc.Token{}, usagef("%s: the server is a token: it must be an address", e.origin)
+	}
+	if err := rpc.CheckServer(e.server); err != nil {
+		return rpc.Token{}, usagef("%s: %v", e.origin, err)
 	}
 	want, err := parseHash(g.caHash)
 	if err != nil {
-		return nil, err
+		return rpc.Token{}, err
 	}
-	token, err := readToken(g.tokenFile, g.stdin(), cluster.TokenRead)
+	token, err := g.tokenFor(e)
 	if err != nil {
-		return nil, err
+		return rpc.Token{}, err
 	}
 	if want != nil && *want != token.Authority {
-		return nil, withHint(fmt.Errorf("--ca-hash does not match the CA in the token, which is sha256:%x", token.Authority),
+		return rpc.Token{}, withHint(fmt.Errorf("--ca-hash does not match the CA in the token, which is sha256:%x", token.Authority),
 			"Check that the token belongs to the right cluster. If the CA was rotated, issue a new token or omit --ca-hash.")
 	}
-	return rpc.DialServer(g.server, token, time.Now)
+	return token, nil
 }
 
 // parseHash parses --ca-hash: 64 hexadecimal digits with an optional "sha256:" prefix. It returns

@@ -47,8 +47,10 @@ type globalFlags struct {
 	server    string
 	tokenFile string
 	caHash    string
+	context   string
 
-	stdin func() io.Reader
+	stdin   func() io.Reader
+	changed func(flag string) bool // reports whether the command line has the global flag
 }
 
 func main() {
@@ -96,10 +98,11 @@ command does not deploy anything: to change what runs, push a signed commit.`,
 		Args:          usageArgs(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	global.stdin = root.InOrStdin
+	global.stdin, global.changed = root.InOrStdin, root.PersistentFlags().Changed
 	root.PersistentFlags().StringVar(&global.socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
-	root.PersistentFlags().StringVar(&global.server, "server", "", "read from the node at `HOST:PORT` (requires --token-file)")
-	root.PersistentFlags().StringVar(&global.tokenFile, "token-file", "", "read token `file` for --server, or - for stdin")
+	root.PersistentFlags().StringVar(&global.server, "server", "", "read from the node at `HOST:PORT` (default $JACO_SERVER)")
+	root.PersistentFlags().StringVar(&global.tokenFile, "token-file", "", "read token `file` for --server, or - for stdin (default: the token in $JACO_TOKEN)")
+	root.PersistentFlags().StringVar(&global.context, "context", "", "use the server and token of the context with this `name` (default $JACO_CONTEXT)")
 	root.PersistentFlags().StringVar(&global.caHash, "ca-hash", "", "expected SHA-256 `hash` of the cluster's CA, for --server or --bundle")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return &exitCodeError{exitUsage, withHelpHint(cmd, err)} })
 	root.AddCommand(newStatus(&global), newAudit(&global), newBootstrap(&global), newVersion())

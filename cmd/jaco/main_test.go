@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -35,6 +36,7 @@ func TestMain(m *testing.M) {
 //	bundle FILE          write the bundle of a cluster with a signed history
 //	flip FILE N          flip one bit of byte N; a negative N counts from the end
 //	anchor NAME          set the environment variable NAME to that cluster's anchor
+//	envfile NAME FILE    set the environment variable NAME to the line in FILE
 //	listen               open the control port for remote readers
 //
 // The listen command sets $SERVER to the port's address and $CA_HASH to the CA's hash. It writes
@@ -57,6 +59,9 @@ func TestScripts(t *testing.T) {
 			"asked": func(ts *testscript.TestScript, _ bool, _ []string) { <-memberOf(ts).asked },
 			"bundle": func(ts *testscript.TestScript, _ bool, args []string) {
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), signed.bundle, 0o600))
+			},
+			"envfile": func(ts *testscript.TestScript, _ bool, args []string) {
+				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile(args[1])))
 			},
 			"anchor": func(ts *testscript.TestScript, _ bool, args []string) { ts.Setenv(args[0], signed.anchor.String()) },
 		},

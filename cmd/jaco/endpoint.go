@@ -1,0 +1,118 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+)
+
+// Environment variables that replace the flags for remote access.
+const (
+	envServer  = "JACO_SERVER"
+	envToken   = "JACO_TOKEN"
+	envContext = "JACO_CONTEXT"
+)
+
+// endpoint is the daemon that the flags, the environment or the current context select. The zero
+// value is the local socket.
+type endpoint struct {
+	server  string // empty for the local socket
+	origin  string // the setting that selected the server, for messages
+	context string // the name of the context, if the server comes from a context
+	token   string // the context's token
+}
+
+// selectEndpoint applies the first of these settings that is present: --server or --context,
+// --socket, JACO_SERVER or JACO_CONTEXT, and the current context.
+func (g *globalFlags) selectEndpoint() (endpoint, error) {
+	server, context := os.Getenv(envServer), os.Getenv(envContext)
+	switch {
+	case g.server != "" && g.context != "":
+		return endpoint{}, usagef("--server cannot be combined with --context")
+	case g.server != "":
+		return endpoint{server: g.server, origin: "--server"}, nil
+	case g.context != "":
+		return contextEndpoint(g.context, "--context "+g.context)
+	case g.changed("context"):
+		// An unset shell variable must not select another cluster.
+		return endpoint{}, usagef("--context is empty: it must be a name from `jaco bootstrap context ls`")
+	case g.changed("server"), g.changed("socket"):
+		return endpoint{}, nil
+	case server != "" && context != "":
+		return endpoint{}, withHint(usagef("%s and %s are both set", envServer, envContext), "Unset one of them, or use --context.")
+	case server != "":
+		return endpoint{server: server, origin: envServer}, nil
+	case context != "":
+		return contextEndpoint(context, envContext+"="+context)
+	}
+	contexts, err := loadContexts()
+	if err != nil {
+		return endpoint{}, err
+	}
+	return contextEndpoint(cmp.Or(contexts.Current, localContext), "the current context "+contexts.Current)
+}
+
+// contextEndpoint returns the endpoint of the named context.
+func contextEndpoint(name, origin string) (endpoint, error) {
+	if name == localContext {
+		return endpoint{}, nil
+	}
+	contexts, err := loadContexts()
+	if err != nil {
+		return endpoint{}, err
+	}
+	stored, err := contexts.find(name)
+	return endpoint{server: stored.Server, origin: origin, context: name, token: stored.Token}, err
+}
+
+// requireLocal returns an error if a remote server is selected. Commands that act on this machine
+// call it, so that they never run here when the user meant another cluster.
+func (g *globalFlags) requireLocal() error {
+	selected, err := g.selectEndpoint()
+	switch {
+	case err != nil || selected.server == "":
+		return err
+	case g.server != "":
+		return withHint(usagef("this command does not support --server"), "Run it on the node itself.")
+	}
+	return withHint(usagef("this command acts only on the local node, but %s selects a remote server", selected.origin),
+		"Run it on the node itself. To act on this machine, use `--context local`.")
+}
+
+// isLocal reports whether commands use the local socket.
+func (g *globalFlags) isLocal() bool { return g.requireLocal() == nil }
+
+// tokenFor returns the read token for a remote endpoint. A context's server gets only the context's
+// token. If JACO_SERVER is set, JACO_TOKEN belongs to that server and no other server gets it.
+func (g *globalFlags) tokenFor(e endpoint) (rpc.Token, error) {
+	token, owner := os.Getenv(envToken), os.Getenv(envServer)
+	switch {
+	case e.context != "" && g.tokenFile != "":
+		return rpc.Token{}, withHint(usagef("--token-file requires --server: context %s has its own token", e.context),
+			"To replace that token, run `jaco bootstrap context create --force`.")
+	case e.context != "":
+		return parseReadToken(e.token, "the token of context "+e.context)
+	case g.tokenFile != "":
+		return readToken(g.tokenFile, g.stdin(), cluster.TokenRead)
+	case token == "":
+		return rpc.Token{}, withHint(usagef("%s requires --token-file or %s", e.origin, envToken), "To create a read token, run `jaco bootstrap token --read` on a node.")
+	case owner != "" && owner != e.server:
+		return rpc.Token{}, withHint(usagef("%s belongs to %s, which differs from --server", envToken, envServer), "Use --token-file, or unset "+envServer+".")
+	}
+	return parseReadToken(token, envToken)
+}
+
+// parseReadToken parses a read token. Errors start with origin, and never contain the token.
+func parseReadToken(text, origin string) (rpc.Token, error) {
+	token, err := rpc.ParseToken(text)
+	if err == nil {
+		err = token.WantKind(cluster.TokenRead)
+	}
+	if err != nil {
+		return rpc.Token{}, fmt.Errorf("%s: %w", origin, err)
+	}
+	return token, nil
+}
