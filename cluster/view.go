@@ -110,6 +110,9 @@ type Accepted struct {
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
 	Signers    []signing.Approval
+	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
+	// applies. Both are empty if the revision has no environment.
+	Folder, Environment string
 	// Desired is nil if no accepted revision of the deployment has ever compiled.
 	Desired *desired.Deployment
 	// Outdated is set if the current trust policy would no longer approve Revision, or if it was

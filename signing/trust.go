@@ -95,13 +95,18 @@ type Trust struct {
 	MaxAge time.Duration
 	// ClusterKeys holds the counters that request a rotation of the cluster's own keys.
 	ClusterKeys KeyGenerations
+	// Environments lists the names that env/ folders may use, in file order.
+	Environments []string
+	// Clusters are sorted by name.
+	Clusters []Cluster
 
+	environment string // selects the rules and grants; see In
 	rules       []rule
-	sections    map[string]*rule    // cluster_sections, by SectionPath; nil if the field is absent
-	privileges  map[string][]string // by deployment, sorted
-	owners      map[string]int      // fingerprint to index in Signers
-	revoked     map[string]int      // fingerprint of a signer's key to index in Revoked
-	selfRevoked map[string]bool     // fingerprints of keys that are revoked by their own key blocks
+	sections    map[string]*rule   // cluster_sections, by SectionPath; nil if the field is absent
+	grants      map[string][]grant // by folder
+	owners      map[string]int     // fingerprint to index in Signers
+	revoked     map[string]int     // fingerprint of a signer's key to index in Revoked
+	selfRevoked map[string]bool    // fingerprints of keys that are revoked by their own key blocks
 	keyring     *Keyring
 }
 
@@ -110,6 +115,8 @@ type rule struct {
 	patterns  []pattern
 	signers   []string // sorted; nil means every person
 	approvals int      // at least 1
+
+	environments []string // nil means every environment
 }
 
 // LoadTrust reads the trust policy of a commit: trust.yaml and the key files that it references.
@@ -230,7 +237,7 @@ func (t *Trust) rule(path string) *rule {
 		return t.sections[path]
 	}
 	for i := len(t.rules) - 1; i >= 0; i-- {
-		if t.rules[i].matches(path) {
+		if appliesIn(t.rules[i].environments, t.environment) && t.rules[i].matches(path) {
 			return &t.rules[i]
 		}
 	}

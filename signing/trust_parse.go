@@ -52,7 +52,7 @@ func parseTrust(data []byte, file func(path string) ([]byte, error)) (*Trust, er
 		rootAt: root.Line,
 		trust: &Trust{
 			RootThreshold: 1,
-			privileges:    make(map[string][]string),
+			grants:        make(map[string][]grant),
 			owners:        make(map[string]int),
 			revoked:       make(map[string]int),
 			selfRevoked:   make(map[string]bool),
@@ -80,7 +80,8 @@ type trustReader struct {
 // "rules" refer to the signers.
 func (r *trustReader) document(n *yaml.Node) error {
 	top, err := fields(n, trustFile, "version", "root", "signers", "rules", "revoked",
-		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys", "cluster_sections")
+		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys", "cluster_sections",
+		"environments", "clusters")
 	if err != nil {
 		return err
 	}
@@ -93,6 +94,12 @@ func (r *trustReader) document(n *yaml.Node) error {
 		return err
 	}
 	if err := r.settings(top); err != nil {
+		return err
+	}
+	if err := r.environments(top["environments"]); err != nil {
+		return err
+	}
+	if err := r.clusters(top["clusters"]); err != nil {
 		return err
 	}
 	if err := r.signers(top["signers"]); err != nil {
@@ -339,7 +346,7 @@ func (r *trustReader) rules(n *yaml.Node) error {
 
 // rule reads one rule.
 func (r *trustReader) rule(n *yaml.Node) error {
-	f, err := fields(n, "rule", "paths", "signers", "approvals")
+	f, err := fields(n, "rule", "paths", "signers", "approvals", "environments")
 	if err != nil {
 		return err
 	}
@@ -363,6 +370,9 @@ func (r *trustReader) rule(n *yaml.Node) error {
 			return trustError(f["paths"].Content[i].Line, "rule: %w", err)
 		}
 		made.patterns = append(made.patterns, parsed)
+	}
+	if made.environments, err = r.environmentList(f["environments"], "rule"); err != nil {
+		return err
 	}
 	if err := r.approvers(&made, f, "rule"); err != nil {
 		return err

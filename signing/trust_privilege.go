@@ -54,10 +54,34 @@ const (
 	deploymentPlaceholder = "{deployment}"
 )
 
-// Privileges returns the privileges that trust.yaml grants to the deployment, sorted, or nil if
-// there are none.
+// grant is an entry of the "allow" section.
+type grant struct {
+	environments []string // sorted; nil means every environment
+	privileges   []string
+}
+
+// Privileges returns the privileges that trust.yaml grants to a deployment that has the name of its
+// folder, sorted, or nil if there are none.
 func (t *Trust) Privileges(deployment string) []string {
-	all := slices.Concat(t.privileges[deployment], t.privileges[everyDeployment])
+	return t.FolderPrivileges(deployment, deployment)
+}
+
+// UnitPrivileges returns the privileges of a unit of the position, in the unit's environment.
+func (t *Trust) UnitPrivileges(p Position, unit string) []string {
+	folder, environment := p.Locate(unit)
+	return t.In(environment).FolderPrivileges(folder, unit)
+}
+
+// FolderPrivileges returns the privileges that trust.yaml grants to a folder that runs under the
+// given deployment name. The placeholder {deployment} expands to that name, so that the
+// environments of one cluster do not share a host path or a volume.
+func (t *Trust) FolderPrivileges(folder, deployment string) []string {
+	var all []string
+	for _, g := range slices.Concat(t.grants[folder], t.grants[everyDeployment]) {
+		if appliesIn(g.environments, t.environment) {
+			all = append(all, g.privileges...)
+		}
+	}
 	for i := range all {
 		all[i] = strings.ReplaceAll(all[i], deploymentPlaceholder, deployment)
 	}

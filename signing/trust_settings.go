@@ -182,7 +182,7 @@ func (r *trustReader) allow(n *yaml.Node) error {
 
 // allowEntry reads one entry of the "allow" section.
 func (r *trustReader) allowEntry(n *yaml.Node) error {
-	f, err := fields(n, "allow", "deployment", "privileges")
+	f, err := fields(n, "allow", "deployment", "privileges", "environments")
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,12 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 		return trustError(f["deployment"].Line, "allow: deployment %q: expected the name of a folder under deployments/, or \"*\" for all",
 			clip([]byte(deployment)))
 	}
-	if _, twice := r.trust.privileges[deployment]; twice {
+	environments, err := r.environmentList(f["environments"], "allow")
+	if err != nil {
+		return err
+	}
+	slices.Sort(environments)
+	if slices.ContainsFunc(r.trust.grants[deployment], func(g grant) bool { return slices.Equal(g.environments, environments) }) {
 		return trustError(f["deployment"].Line, "allow: duplicate deployment %q; list all its privileges in one entry", deployment)
 	}
 	privileges, err := texts(f["privileges"], "allow: privileges")
@@ -214,7 +219,6 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 			return trustError(f["privileges"].Content[i].Line, "allow: %w", err)
 		}
 	}
-	slices.Sort(privileges)
-	r.trust.privileges[deployment] = privileges
+	r.trust.grants[deployment] = append(r.trust.grants[deployment], grant{environments: environments, privileges: privileges})
 	return nil
 }

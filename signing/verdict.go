@@ -15,6 +15,9 @@ type Position struct {
 	// Units has an entry for each deployment that is approved, pending or blocked, by name. The
 	// entry for cluster.yaml is named ClusterUnit.
 	Units map[string]Unit `json:"units,omitempty"`
+	// Environments lists the cluster's pinned environments. The list only grows, by the cluster's
+	// entry in trust.yaml (see Trust.Extend), so the first environment never changes.
+	Environments []string `json:"environments,omitempty"`
 }
 
 // Names of the units that are not deployments. They are not valid deployment names.
@@ -37,8 +40,13 @@ type Unit struct {
 	// Revision is the commit at which the unit was last approved, or zero if it was never approved.
 	Revision Hash `json:"revision"`
 	// Tree is the unit's content at Revision: the folder's tree id, or the blob id of cluster.yaml.
-	// It is zero if the unit was never approved or was removed.
+	// It is zero if the unit was never approved or was removed. The tree omits the folders of other
+	// environments (see EnvironmentTree).
 	Tree Hash `json:"tree"`
+	// Folder is the entry of deployments/ that Tree comes from, and Environment is the folder of
+	// env/ that applies. Both are empty if Tree has no environment.
+	Folder      string `json:"folder,omitempty"`
+	Environment string `json:"environment,omitempty"`
 	// At is the verification time (Options.Now) at which the unit was last approved or reapproved,
 	// or zero if unknown.
 	At time.Time `json:"at,omitzero"`
@@ -254,4 +262,7 @@ type Options struct {
 	Rules Rules
 	// Sections parses cluster.yaml. RulesSections requires it.
 	Sections SectionReader
+	// ClusterID selects the entry of the "clusters" section of trust.yaml that extends
+	// Position.Environments.
+	ClusterID string
 }

@@ -169,6 +169,9 @@ func (u UnitRecord) next(pin *Pin) UnitRecord {
 type Pin struct {
 	Revision signing.Hash `json:"revision"`
 	Tree     signing.Hash `json:"tree"` // the folder's tree, or the blob of cluster.yaml
+	// Folder and Environment are empty if the revision has no environment (see signing.Unit).
+	Folder      string `json:"folder,omitempty"`
+	Environment string `json:"environment,omitempty"`
 	// Claim is the number of the claim that activated the revision, and Index is that claim's raft
 	// index.
 	Claim        uint64             `json:"claim"`
