@@ -59,17 +59,25 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 	return CompileWith(fsys, name, prefix, Options{})
 }
 
-// CompileWith is like Compile, but applies the trust policy's options for the deployment. The
-// options affect only whether compilation succeeds, not the resulting Deployment.
+// CompileWith is like Compile, but applies options. Except for Options.Environment, the options
+// affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
-	return newCompilation(fsys, name, prefix).compile(options)
+	return newCompilation(fsys, name, prefix).in(options.Environment).compile(options)
 }
 
 func newCompilation(fsys fs.FS, name, prefix string) *compilation {
 	return &compilation{
-		fsys: fsys, name: name, prefix: prefix, rep: newReport(prefix),
+		fsys: &layeredFS{folder: fsys}, name: name, folder: name, prefix: prefix, rep: newReport(prefix),
 		expander: &expander{}, envFiles: map[string][]byte{},
 	}
+}
+
+// in selects the environment to compile, and returns c.
+func (c *compilation) in(environment string) *compilation {
+	if environment != "" {
+		c.environmentName, c.folder = environment, path.Base(c.prefix)
+	}
+	return c
 }
 
 // compile implements CompileWith.
@@ -103,8 +111,14 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		c.rep.addf(0, "", "%s", err)
 		return nil, "", nil, c.rep.err()
 	}
-	if err := CheckFiles(c.fsys, ".", c.prefix); err != nil {
+	if err := CheckFiles(c.fsys.folder, ".", c.prefix); err != nil {
 		return nil, "", nil, err
+	}
+	if c.environmentName != "" {
+		if err := c.fsys.selectEnvironment(c.environmentName); err != nil {
+			c.layerReport(EnvironmentPath(c.environmentName, "")).addf(0, "", "%s", readError(err))
+			return nil, "", nil, c.rep.err()
+		}
 	}
 	over = c.readOverlay()
 	files := c.findCompose(over)
@@ -120,21 +134,25 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 
 // compilation holds the state of one call to Compile.
 type compilation struct {
-	fsys            fs.FS
+	fsys            *layeredFS
 	name            string
+	folder          string // differs from name in a further environment
+	environmentName string // "" without environments
 	prefix          string
 	rep             *report // collects the problems of the whole folder
 	expander        *expander
 	variables       map[string]string // values for ${VAR}; the host's environment is never read
-	envFiles        map[string][]byte // cached contents, since many services may use one file
+	variablesFile   string            // the file that jaco.yaml names in place of .env
+	envFiles        map[string][]byte // cached contents by real path, since many services may use one file
 	needs           []Need
-	triggers        map[string]*value // the triggers field of each job, by name
-	tags            map[string]string // contents of ImagesFile; nil until it is read
-	hasImageUpdates bool              // some service has x-jaco-update
+	triggers        map[string]*value        // the triggers field of each job, by name
+	tags            map[string]string        // contents of ImagesFile; nil until it is read
+	assignments     map[string]imageVariable // cached result of imageVariables
+	hasImageUpdates bool                     // some service has x-jaco-update
 }
 
 func (c *compilation) fileReport(name string) *report {
-	return c.rep.forFile(path.Join(c.prefix, name))
+	return c.rep.forFile(c.repositoryPath(name))
 }
 
 // exists reports whether the folder contains a regular file with the given name.
@@ -147,7 +165,7 @@ func (c *compilation) exists(name string) bool {
 // and returns nil.
 func (c *compilation) findCompose(over *overlay) []string {
 	if over.files != nil {
-		return c.listedFiles(over.files)
+		return c.listedFiles(over.files, c.overlayReport(over, over.files))
 	}
 	found := slices.DeleteFunc(composeFiles(), func(name string) bool { return !c.exists(name) })
 	if len(found) == 0 {
@@ -166,8 +184,7 @@ func (c *compilation) findCompose(over *overlay) []string {
 }
 
 // listedFiles returns the compose files that jaco.yaml lists, or nil if any entry is invalid.
-func (c *compilation) listedFiles(files *value) (names []string) {
-	rep := c.fileReport(OverlayFile)
+func (c *compilation) listedFiles(files *value, rep *report) (names []string) {
 	for i, file := range files.items {
 		field := fmt.Sprintf("files[%d]", i)
 		switch {
@@ -204,8 +221,9 @@ func (c *compilation) readVariables(over *overlay) {
 		c.variables = values
 		return
 	}
-	rep := c.fileReport(OverlayFile)
+	rep := c.overlayReport(over, over.environment)
 	name := over.environment.text
+	c.variablesFile = path.Clean(name)
 	if !c.checkInsideFolder(name, over.environment.line, "environment", rep) {
 		return
 	}
@@ -232,19 +250,17 @@ func (c *compilation) checkInsideFolder(name string, line int, field string, rep
 	return false
 }
 
-// readEnv reads and parses an env file in the folder. Problems in its content are added to the
-// report under the file's name. It returns an error only if the file cannot be read.
-func (c *compilation) readEnv(name string, from envSource) (map[string]string, error) {
-	name = path.Clean(filepath.ToSlash(name))
+// readEnvLayer reads and parses one of the files that envLayers returned.
+func (c *compilation) readEnvLayer(name string, from envSource) (map[string]string, error) {
 	data, known := c.envFiles[name]
 	if !known {
 		var err error
-		if data, err = readFile(c.fsys, name); err != nil {
+		if data, err = readFile(c.fsys.folder, name); err != nil {
 			return nil, err
 		}
 		c.envFiles[name] = data
 	}
-	rep := c.fileReport(name)
+	rep := c.layerReport(name)
 	if err := c.expander.spend(len(data)); err != nil {
 		rep.addf(0, "", "%s", err)
 		return map[string]string{}, nil
@@ -280,7 +296,10 @@ func (b *builder) failf(steps []string, format string, args ...any) {
 
 func (b *builder) deployment() *Deployment {
 	d := &Deployment{Name: b.name}
-	b.overlay.checkServices(b.project, b.fileReport(OverlayFile))
+	if b.environmentName != "" {
+		d.Folder, d.Environment = b.folder, b.environmentName
+	}
+	b.checkOverlayServices()
 	b.imageUpdates(b.tree, b.rep)
 	for _, name := range sortedKeys(b.project.Services) {
 		d.Services = append(d.Services, b.service(b.project.Services[name]))

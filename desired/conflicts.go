@@ -108,7 +108,7 @@ func (d *Deployment) exclusiveResources() map[resource]declaration {
 // precisely as it is known.
 func (d *Deployment) volumeDeclaration(v Volume) declaration {
 	if v.Engine == "" || v.Restores() && !v.takesOver() {
-		return declaration{file: "deployments/" + d.Name, field: "volumes." + v.Name, own: true}
+		return declaration{file: d.Path(), field: "volumes." + v.Name, own: true}
 	}
 	at := d.needDeclaration(privilegeVolume + cmp.Or(v.FromEngine(), v.Engine))
 	if v.From != "" {
@@ -119,7 +119,7 @@ func (d *Deployment) volumeDeclaration(v Volume) declaration {
 
 // needDeclaration returns the position of the field that needs a privilege.
 func (d *Deployment) needDeclaration(privilege string) declaration {
-	at := declaration{file: "deployments/" + d.Name}
+	at := declaration{file: d.Path()}
 	for _, n := range d.Needs {
 		if n.Privilege == privilege {
 			at = declaration{file: n.File, line: n.Line, field: n.Field}
@@ -175,7 +175,7 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 	for range len(names) + 1 {
 		settled := true
 		for _, name := range names {
-			if c.refused[name] != nil {
+			if c.refused[name] != nil || next[name] == nil {
 				continue
 			}
 			if problems := c.conflictsOf(name); problems != nil {
@@ -192,6 +192,7 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 // conflictResolver holds the state of one call to Conflicts.
 type conflictResolver struct {
 	terms        Terms
+	revisions    map[string]*Deployment              // the new revisions
 	active, next map[string]map[resource]declaration // by deployment
 	contenders   map[resource][]string               // deployments that own or want the resource, sorted
 	refused      map[string]Problems
@@ -199,7 +200,7 @@ type conflictResolver struct {
 
 func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {
 	c := &conflictResolver{
-		terms: terms, active: map[string]map[resource]declaration{}, next: map[string]map[resource]declaration{},
+		terms: terms, revisions: next, active: map[string]map[resource]declaration{}, next: map[string]map[resource]declaration{},
 		contenders: map[resource][]string{}, refused: map[string]Problems{},
 	}
 	for _, side := range []struct {
@@ -247,7 +248,7 @@ func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deploymen
 		if d == nil {
 			continue
 		}
-		rep := newReport("deployments/" + name)
+		rep := newReport(d.Path())
 		for _, v := range d.Volumes {
 			deployment, volume, _ := strings.Cut(v.From, "/")
 			had := cmp.Or(active[deployment], c.terms.Gone[deployment])
@@ -278,7 +279,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	own := c.next[name]
 	told := map[string]bool{} // domains already reported as part of a route conflict
 	var unshared []unsharedDomain
-	rep := newReport("deployments/" + name)
+	rep := newReport(c.revisions[name].Path())
 	c.checkPortConflicts(name, rep)
 	c.checkClusterDomains(name, rep)
 	for _, what := range sortedResources(own) {
@@ -329,7 +330,7 @@ func (c *conflictResolver) reportUnshared(name string, domains []unsharedDomain,
 		privileges = append(privileges, d.privilege)
 	}
 	first := domains[0]
-	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(name, c.privileges(name), privileges...), "%s", first.message)
+	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privileges...), "%s", first.message)
 	for _, d := range domains[1:] {
 		rep.forFile(d.at.file).addf(d.at.line, d.at.field, "%s, which the same `allow` entry grants", d.message)
 	}

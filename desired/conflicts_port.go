@@ -20,7 +20,7 @@ func (d *Deployment) addPortResources(held map[resource]declaration) {
 		s := &d.Services[i]
 		for _, p := range s.Container.Ports {
 			if p.Host != 0 {
-				held[resource{resourcePublishedPort, portKey(p.Host, p.Protocol)}] = declaration{file: "deployments/" + d.Name, field: "services." + s.Name + ".ports"}
+				held[resource{resourcePublishedPort, portKey(p.Host, p.Protocol)}] = declaration{file: d.Path(), field: "services." + s.Name + ".ports"}
 			}
 		}
 	}

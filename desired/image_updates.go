@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"regexp"
 	"strings"
 
@@ -52,7 +53,12 @@ var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?
 // Compile. The deployment does not have to compile, since a tag may still be missing. If no service
 // uses x-jaco-update, problems in the files are ignored. Services with `tag: manual` are omitted.
 func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
-	c := newCompilation(fsys, name, prefix)
+	return ImageUpdatesIn(fsys, name, prefix, "")
+}
+
+// ImageUpdatesIn is like ImageUpdates for one environment of a deployment. See Options.Environment.
+func ImageUpdatesIn(fsys fs.FS, name, prefix, environment string) ([]ImageUpdate, error) {
+	c := newCompilation(fsys, name, prefix).in(environment)
 	_, file, tree, err := c.read()
 	if !c.hasImageUpdates {
 		return nil, nil
@@ -154,30 +160,38 @@ func (c *compilation) imageTags() map[string]string {
 		return c.tags
 	}
 	c.tags = map[string]string{}
-	data, err := readFile(c.fsys, ImagesFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return c.tags
+	for _, layer := range c.fsys.layers(ImagesFile) {
+		maps.Copy(c.tags, c.readImageTags(layer))
 	}
-	rep := c.fileReport(ImagesFile)
+	return c.tags
+}
+
+// readImageTags returns the tags in one ImagesFile by variable.
+func (c *compilation) readImageTags(file string) map[string]string {
+	data, err := readFile(c.fsys.folder, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	rep, tags := c.layerReport(file), map[string]string{}
 	if err != nil {
 		rep.addf(0, "", "%s", readError(err))
-		return c.tags
+		return nil
 	}
 	number := 0
 	for line := range bytes.Lines(data) {
 		number++
 		variable, tag, err := parseImageLine(string(line))
-		_, twice := c.tags[variable]
+		_, twice := tags[variable]
 		switch {
 		case err != nil:
 			rep.addf(number, "", "%s", err)
 		case variable != "" && twice:
 			rep.addf(number, "", "%s is set twice", variable)
 		case variable != "":
-			c.tags[variable] = tag
+			tags[variable] = tag
 		}
 	}
-	return c.tags
+	return tags
 }
 
 // parseImageLine parses one line of ImagesFile. It returns an empty variable for a blank line or a

@@ -43,32 +43,45 @@ func (c *compilation) serviceImages(tree *value) []serviceImage {
 // interpolatesImagesFile reports whether a variable on the given line has its value from ImagesFile
 // because the deployment uses that file in place of .env.
 func (c *compilation) interpolatesImagesFile(line int, variable string) bool {
-	data, read := c.envFiles[ImagesFile]
-	if !read {
+	if !c.usesImagesFileAsEnv() {
 		return false
 	}
-	tag, set := imageVariables(data)[variable]
+	tag, set := c.imageVariables()[variable]
 	return set && c.sourceOf(line).variables[variable] == tag.value
+}
+
+// usesImagesFileAsEnv reports whether the deployment reads ImagesFile as an ordinary env file.
+func (c *compilation) usesImagesFileAsEnv() bool {
+	_, read := c.envFiles[c.fsys.resolve(ImagesFile)]
+	return read
 }
 
 // imageVariable is an assignment in ImagesFile.
 type imageVariable struct {
 	value string
+	file  string // relative to the deployment's folder
 	line  int
 }
 
-// imageVariables returns the assignments in the text of an ImagesFile. Unlike imageTags it accepts
-// any value, because an invalid file is an error only if a service has x-jaco-update.
-func imageVariables(data []byte) map[string]imageVariable {
-	variables, number := map[string]imageVariable{}, 0
-	for line := range strings.Lines(string(data)) {
-		number++
-		name, value, found := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
-		if name = strings.TrimSpace(name); found && name != "" && nameLength(name) == len(name) {
-			variables[name] = imageVariable{strings.Trim(value, ` "'`), number}
+// imageVariables returns the assignments in ImagesFile. Unlike imageTags it accepts any value,
+// because an invalid file is an error only if a service has x-jaco-update.
+func (c *compilation) imageVariables() map[string]imageVariable {
+	if c.assignments != nil {
+		return c.assignments
+	}
+	c.assignments = map[string]imageVariable{}
+	for _, layer := range c.fsys.layers(ImagesFile) {
+		data, _ := readFile(c.fsys.folder, layer) // imageTags reports an unreadable file if a service needs it
+		number := 0
+		for line := range strings.Lines(string(data)) {
+			number++
+			name, value, found := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
+			if name = strings.TrimSpace(name); found && name != "" && nameLength(name) == len(name) {
+				c.assignments[name] = imageVariable{strings.Trim(value, ` "'`), layer, number}
+			}
 		}
 	}
-	return variables
+	return c.assignments
 }
 
 // updateConflict returns the value for ImageUpdate.Conflict.
@@ -104,8 +117,7 @@ const maxUnusedVariables = 20
 // noteImageVariables adds a note for each image that does not get a variable of ImagesFile, for
 // each variable that the bot cannot update, and for each variable that no image uses.
 func (b *builder) noteImageVariables() {
-	data, _ := readFile(b.fsys, ImagesFile) // imageTags reports an unreadable file if a service needs it
-	variables, images := imageVariables(data), b.serviceImages(b.tree)
+	variables, images := b.imageVariables(), b.serviceImages(b.tree)
 	used, owners := map[string]bool{}, map[string]serviceImage{}
 	for _, image := range images {
 		if image.variable == "" {
@@ -128,12 +140,12 @@ func (b *builder) noteImageVariables() {
 			}
 		}
 	}
-	if _, read := b.envFiles[ImagesFile]; read {
-		return // the deployment also uses the file as an ordinary env file
+	if b.usesImagesFileAsEnv() {
+		return
 	}
 	unused := slices.DeleteFunc(sortedKeys(variables), func(name string) bool { return used[name] })
 	for _, name := range unused[:min(len(unused), maxUnusedVariables)] {
-		b.fileReport(ImagesFile).notef(variables[name].line, "", "%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
+		b.layerReport(variables[name].file).notef(variables[name].line, "", "%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
 			truncate(name, maxQuoted))
 	}
 }

@@ -166,7 +166,7 @@ func (b *builder) applyTriggers(s *Service, triggers *value, over *overlayServic
 		}
 	}
 	if s.Mode == Global || s.Replicas != 1 {
-		b.fileReport(OverlayFile).addf(over.at.line, "services", "job %s runs one container at a time: remove placement: global or replicas", quoted(s.Name))
+		b.failOverlayf(over.at, "job %s runs one container at a time: remove placement: global or replicas", quoted(s.Name))
 	}
 	s.Job, s.Restart, s.Update.Order = true, Restart{Condition: RestartNone}, StopFirst
 }

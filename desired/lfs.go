@@ -2,7 +2,6 @@ package desired
 
 import (
 	"errors"
-	"path"
 	"regexp"
 )
 
@@ -24,5 +23,5 @@ func isLFSPointer(data []byte) bool {
 // refuseLFSPointer refuses a mounted file that is a Git LFS pointer. The refusal is not a compile
 // error, because revisions that earlier versions accepted must keep running.
 func (b *builder) refuseLFSPointer(name string) {
-	b.needs = append(b.needs, Need{Privilege: forbidden, File: sanitize(path.Join(b.prefix, name)), Why: "this file is " + errLFSPointer.Error()})
+	b.needs = append(b.needs, Need{Privilege: forbidden, File: sanitize(b.repositoryPath(name)), Why: "this file is " + errLFSPointer.Error()})
 }

@@ -3,8 +3,6 @@ package desired
 import (
 	"fmt"
 	"slices"
-
-	"github.com/compose-spec/compose-go/v2/types"
 )
 
 // overlay is a parsed jaco.yaml. Its settings override the compose file.
@@ -14,6 +12,8 @@ type overlay struct {
 	profiles    *value // nil selects the profiles in the environment file
 	services    []*overlayService
 	routes      []*overlayRoute
+	// origins holds the file of each value, relative to the deployment's folder.
+	origins map[*value]string
 }
 
 // overlayService holds the settings for one service in jaco.yaml. Omitted fields are nil.
@@ -24,6 +24,7 @@ type overlayService struct {
 	placement   *value
 	hosts       *value
 	networks    *value
+	rebalance   *value
 	noRebalance bool // rebalance: false
 }
 
@@ -36,17 +37,50 @@ func (o *overlay) service(name string) *overlayService {
 	return &overlayService{name: name}
 }
 
-// readOverlay reads jaco.yaml, which may be missing.
+// readOverlay reads and merges the shared jaco.yaml and the environment's jaco.yaml. Both may be
+// missing.
 func (c *compilation) readOverlay() *overlay {
-	o := &overlay{}
+	o := &overlay{origins: map[*value]string{}}
 	if c.exists("jaco.yml") {
 		c.fileReport("jaco.yml").addf(0, "", "rename this file to %s", OverlayFile)
 	}
 	if !c.exists(OverlayFile) {
 		return o
 	}
-	rep := c.fileReport(OverlayFile)
-	data, err := readFile(c.fsys, OverlayFile)
+	for _, layer := range c.fsys.layers(OverlayFile) {
+		o.merge(c.readOverlayLayer(layer))
+	}
+	for _, s := range o.services { // check has already reported this conflict within one file
+		if s.replicas != nil && s.placement != nil && s.placement.text == string(Global) && o.origins[s.replicas] != o.origins[s.placement] {
+			c.overlayReport(o, s.replicas).addf(s.replicas.line, "services", "replicas of %s cannot be set: the shared %s has placement: global; add placement: spread", quoted(s.name), OverlayFile)
+		}
+	}
+	return o
+}
+
+// overlayReport returns the report for the jaco.yaml that contains v.
+func (c *compilation) overlayReport(o *overlay, v *value) *report { return c.layerReport(o.origins[v]) }
+
+// failOverlayf reports a problem at a value in the services section of jaco.yaml.
+func (b *builder) failOverlayf(v *value, format string, args ...any) {
+	b.overlayReport(b.overlay, v).addf(v.line, "services", format, args...)
+}
+
+// recordOrigin records the file of v and of all values in it.
+func (o *overlay) recordOrigin(v *value, file string) {
+	o.origins[v] = file
+	for _, e := range v.entries {
+		o.recordOrigin(e.value, file)
+	}
+	for _, item := range v.items {
+		o.recordOrigin(item, file)
+	}
+}
+
+// readOverlayLayer reads one jaco.yaml.
+func (c *compilation) readOverlayLayer(file string) *overlay {
+	o, rep := &overlay{origins: map[*value]string{}}, c.layerReport(file)
+	data, err := readFile(c.fsys.folder, file)
 	if err != nil {
 		rep.addf(0, "", "%s", readError(err))
 		return o
@@ -55,10 +89,11 @@ func (c *compilation) readOverlay() *overlay {
 	if tree == nil {
 		return o
 	}
+	o.recordOrigin(tree, file)
 	rep.fields(tree, "", map[string]func(entry, string){
 		"deployment": func(e entry, name string) {
-			if got, ok := rep.text(e.value, name); ok && got != c.name {
-				rep.addf(e.value.line, name, "%s is not the name of the folder, %s", quoted(got), quoted(c.name))
+			if got, ok := rep.text(e.value, name); ok && got != c.folder {
+				rep.addf(e.value.line, name, "%s is not the name of the folder, %s", quoted(got), quoted(c.folder))
 			}
 		},
 		"files": func(e entry, name string) {
@@ -115,7 +150,7 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 					s.networks = e.value
 				}
 			},
-			"rebalance": func(e entry, name string) { s.noRebalance = !rep.boolean(e.value, name) },
+			"rebalance": func(e entry, name string) { s.rebalance, s.noRebalance = e.value, !rep.boolean(e.value, name) },
 		})
 		switch {
 		case !ok:
@@ -159,11 +194,11 @@ func (s *overlayService) check(name string, rep *report) {
 	}
 }
 
-// checkServices reports services that the compose file does not have.
-func (o *overlay) checkServices(project *types.Project, rep *report) {
-	for _, s := range o.services {
-		if _, ok := project.Services[s.name]; !ok {
-			rep.addf(s.at.line, "services", "the compose file has no service %s", quoted(s.name))
+// checkOverlayServices reports services in jaco.yaml that the compose file does not have.
+func (b *builder) checkOverlayServices() {
+	for _, s := range b.overlay.services {
+		if _, ok := b.project.Services[s.name]; !ok {
+			b.failOverlayf(s.at, "the compose file has no service %s", quoted(s.name))
 		}
 	}
 }

@@ -13,6 +13,10 @@ import (
 
 // Options are the trust policy's settings for one deployment. The zero value grants no privileges.
 type Options struct {
+	// Environment selects the folder env/NAME/ that is laid over the deployment's shared files. It
+	// is empty for a deployment without environments. The last element of the prefix must then be
+	// the folder's name. Gate ignores this field.
+	Environment string
 	// Privileges are the deployment's entries under `allow` in trust.yaml, in the form of
 	// Need.Privilege.
 	Privileges []string
@@ -97,7 +101,7 @@ const (
 // Gate returns an error if the deployment needs anything that the options do not allow. The error
 // is of type Problems.
 func (d *Deployment) Gate(o Options) error {
-	rep := newReport("deployments/" + d.Name)
+	rep := newReport(d.Path())
 	d.gate(o, rep)
 	return rep.err()
 }

@@ -19,7 +19,7 @@ func (d *Deployment) grantAdvice(granted []string) string {
 			needed = append(needed, n.Privilege)
 		}
 	}
-	return grantAdvice(d.Name, granted, needed...)
+	return grantAdvice(d.Reference(), granted, needed...)
 }
 
 // Notes returns the deployment's notes under a trust policy that grants it the given privileges. It
@@ -32,7 +32,7 @@ func (d *Deployment) Notes(granted []string) []Note {
 			if slices.Contains(granted, n.Privilege) {
 				continue
 			}
-			n.Message += "; " + grantAdvice(d.Name, granted, n.Privilege)
+			n.Message += "; " + grantAdvice(d.Reference(), granted, n.Privilege)
 		}
 		notes = append(notes, n)
 	}
@@ -59,14 +59,20 @@ func grantAdvice(deployment string, granted []string, needed ...string) string {
 	}
 }
 
-// allowEntry formats an `allow` entry for trust.yaml.
+// allowEntry formats an `allow` entry for trust.yaml. The deployment has the form of
+// Deployment.Reference.
 func allowEntry(deployment string, privileges []string) string {
+	folder, environment, found := strings.Cut(deployment, "@")
+	subject := yamlWord(folder)
+	if found {
+		subject += ", environments: [" + yamlWord(environment) + "]"
+	}
 	words := make([]string, len(privileges))
 	for i, privilege := range privileges {
 		words[i] = yamlWord(privilege)
 	}
 	slices.Sort(words)
-	return "- {deployment: " + yamlWord(deployment) + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
+	return "- {deployment: " + subject + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
 }
 
 // yamlWord quotes text unless YAML reads it as the same string in a flow sequence.

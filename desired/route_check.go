@@ -12,7 +12,6 @@ import (
 // routes checks the routes in jaco.yaml against each other and against the deployment's services,
 // secrets and published ports. It returns them sorted by domain, path and port.
 func (b *builder) routes(d *Deployment) []Route {
-	rep := b.fileReport(OverlayFile)
 	var out []Route
 	held := map[string]*overlayRoute{}    // by key
 	domains := map[string]*overlayRoute{} // the first route of each domain
@@ -20,6 +19,8 @@ func (b *builder) routes(d *Deployment) []Route {
 		if !r.valid {
 			continue
 		}
+		rep := b.rep.forFile(r.File)
+		b.refuseSharedRoute(r)
 		b.checkRouteService(d, r, rep)
 		b.checkRoutePort(r, rep)
 		b.routeSecret(d, r, rep)
@@ -29,8 +30,8 @@ func (b *builder) routes(d *Deployment) []Route {
 		}
 		held[r.Key()] = r
 		if first := domains[r.Domain]; r.Domain != "" && first != nil && first.TLS != r.TLS {
-			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s on line %d: a domain has only one certificate, so all its routes need the same tls setting",
-				quoted(r.Domain), first.TLS, first.Line)
+			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s on %s: a domain has only one certificate, so all its routes need the same tls setting",
+				quoted(r.Domain), first.TLS, first.positionFrom(r.File))
 		} else if first == nil {
 			domains[r.Domain] = r
 		}
@@ -40,6 +41,14 @@ func (b *builder) routes(d *Deployment) []Route {
 		return cmp.Or(cmp.Compare(a.Domain, b.Domain), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Listen, b.Listen))
 	})
 	return out
+}
+
+// positionFrom returns the route's position for a message about the given file.
+func (r *overlayRoute) positionFrom(file string) string {
+	if r.File == file {
+		return fmt.Sprintf("line %d", r.Line)
+	}
+	return fmt.Sprintf("line %d of %s", r.Line, r.File)
 }
 
 // checkRouteService refuses a route to a service that does not exist or that the ingress cannot

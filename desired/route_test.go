@@ -45,17 +45,13 @@ func sealedPair(t *testing.T, names ...string) string {
 // compileRoutes compiles routeCompose with the given jaco.yaml.
 func compileRoutes(t *testing.T, overlay string) (*Deployment, error) {
 	t.Helper()
-	c := &compilation{
-		fsys: files("compose.yaml", routeCompose, OverlayFile, overlay,
-			"cert.sops.yaml", sealedPair(t, "key", "certificate"),
-			"pair.sops.json", strings.Replace(sealedFile(t, "good/json/all.sops.json"), "{", "{\"certificate_unencrypted\": \"\",", 1),
-			"token.sops.txt", sealedFile(t, "good/binary/token.sops.txt"),
-			"all.sops.yaml", sealedPair(t, "certificate"),
-			"plain.pem", "-----BEGIN CERTIFICATE-----\n"),
-		name: "shop", prefix: "deployments/shop", rep: newReport("deployments/shop"),
-		expander: &expander{}, envFiles: map[string][]byte{},
-	}
-	return c.compile(Options{Ungated: true})
+	folder := files("compose.yaml", routeCompose, OverlayFile, overlay,
+		"cert.sops.yaml", sealedPair(t, "key", "certificate"),
+		"pair.sops.json", strings.Replace(sealedFile(t, "good/json/all.sops.json"), "{", "{\"certificate_unencrypted\": \"\",", 1),
+		"token.sops.txt", sealedFile(t, "good/binary/token.sops.txt"),
+		"all.sops.yaml", sealedPair(t, "certificate"),
+		"plain.pem", "-----BEGIN CERTIFICATE-----\n")
+	return CompileWith(folder, "shop", "deployments/shop", Options{Ungated: true})
 }
 
 func TestRoutes(t *testing.T) {

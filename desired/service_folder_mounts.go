@@ -118,6 +118,9 @@ func folderPath(source string) (string, error) {
 func (b *builder) folderFiles(name string) ([]File, error) {
 	var files []File
 	err := fs.WalkDir(b.fsys, name, func(at string, entry fs.DirEntry, err error) error {
+		if name == "." && at == b.fsys.dir {
+			return fs.SkipDir // these files already appear at their shared paths
+		}
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -134,6 +137,7 @@ func (b *builder) folderFiles(name string) ([]File, error) {
 			if isLFSPointer(read) {
 				b.refuseLFSPointer(at)
 			}
+			b.noteUnmergedMount(at)
 			data = string(read)
 			b.folderData[at] = data
 		}
@@ -243,7 +247,7 @@ func hiddenDataProblems(was, is *Deployment) Problems {
 			volume := folderVolume(name)
 			if was.writes(volume) {
 				problems = append(problems, Problem{
-					File: "deployments/" + is.Name, Field: sanitize("services." + service + ".volumes"),
+					File: is.Path(), Field: sanitize("services." + service + ".volumes"),
 					Message: sanitize(fmt.Sprintf("refused: %s holds data in the volume %s, and the files that the repository now has at that path would hide it; "+
 						"remove them from the repository, or mount them from another path", quoted(name), volume)),
 				})

@@ -21,7 +21,7 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 	names := sortedKeys(svc.Networks)
 	if svc.NetworkMode != "" {
 		if over.networks != nil {
-			b.fileReport(OverlayFile).addf(over.networks.line, "services", "service %s cannot have networks, because the compose file sets its network_mode", quoted(svc.Name))
+			b.failOverlayf(over.networks, "service %s cannot have networks, because the compose file sets its network_mode", quoted(svc.Name))
 		}
 		return nil
 	}
@@ -30,13 +30,13 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 	}
 	if over.networks != nil {
 		names = sortedTexts(over.networks)
-		b.noteOverridden([]string{"services", svc.Name, "networks"}, over.networks.line)
+		b.noteOverridden([]string{"services", svc.Name, "networks"}, over.networks)
 	}
 	out := make([]Attachment, 0, len(names))
 	for _, name := range names {
 		if _, ok := b.project.Networks[name]; !ok && name != defaultNetwork {
 			if over.networks != nil {
-				b.fileReport(OverlayFile).addf(over.networks.line, "services", "the compose file has no network %s", quoted(name))
+				b.failOverlayf(over.networks, "the compose file has no network %s", quoted(name))
 			} else {
 				b.failf([]string{"services", svc.Name, "networks", name}, "network %s is not declared under networks", quoted(name))
 			}
@@ -51,10 +51,10 @@ func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []A
 	return out
 }
 
-// noteOverridden adds a note to a compose field that the given line of jaco.yaml overrides.
-func (b *builder) noteOverridden(steps []string, line int) {
+// noteOverridden adds a note to a compose field that the given value of jaco.yaml overrides.
+func (b *builder) noteOverridden(steps []string, by *value) {
 	if at := locate(b.tree, steps); at.found {
-		b.rep.notef(at.line, at.name, "overridden by %s:%d", OverlayFile, line)
+		b.rep.notef(at.line, at.name, "overridden by %s:%d", b.overlay.origins[by], by.line)
 	}
 }
 

@@ -29,11 +29,11 @@ func (b *builder) applyPlacement(s *Service, svc types.ServiceConfig, over *over
 		b.composePlacement(s, deploy, at)
 	}
 	if over.placement != nil {
-		b.noteOverridden(append(at, "mode"), over.placement.line)
+		b.noteOverridden(append(at, "mode"), over.placement)
 		s.Mode = Replicated
 		if strategy := Strategy(over.placement.text); strategy == Strategy(Global) {
 			s.Mode = Global
-			b.noteOverridden(append(at, "replicas"), over.placement.line)
+			b.noteOverridden(append(at, "replicas"), over.placement)
 		} else {
 			s.Placement.Strategy = strategy
 		}
@@ -42,11 +42,10 @@ func (b *builder) applyPlacement(s *Service, svc types.ServiceConfig, over *over
 		s.Placement.Hosts = sortedTexts(over.hosts)
 	}
 	if over.replicas != nil {
-		b.noteOverridden(append(at, "replicas"), over.replicas.line)
+		b.noteOverridden(append(at, "replicas"), over.replicas)
 		s.Replicas, _ = over.replicas.scalar.(int)
 		if s.Mode == Global {
-			b.fileReport(OverlayFile).addf(over.replicas.line, "services",
-				"replicas of %s cannot be set: its deploy.mode is global", quoted(svc.Name))
+			b.failOverlayf(over.replicas, "replicas of %s cannot be set: its deploy.mode is global", quoted(svc.Name))
 		}
 	}
 	if s.Mode == Global {

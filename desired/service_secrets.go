@@ -65,7 +65,7 @@ func (b *builder) plaintextSecret(name string) (data, source string, ok bool) {
 	}
 	source = b.resolvePathAt(declared.File, steps)
 	b.need(PrivilegeClearSecrets, "this secret file is not encrypted (to encrypt it, rename it to *.sops.env, *.sops.yaml, "+
-		"*.sops.json or *.sops.txt: "+b.encryptCommand(path.Join(b.prefix, source))+")", steps...)
+		"*.sops.json or *.sops.txt: "+b.encryptCommand(b.repositoryPath(source))+")", steps...)
 	return data, source, true
 }
 
@@ -111,20 +111,23 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 		return none, nil, false
 	}
 	name = path.Clean(filepath.ToSlash(name))
-	file := EncryptedFile{Path: path.Join(b.prefix, name)}
+	file, layer := EncryptedFile{Path: b.repositoryPath(name)}, b.fsys.resolve(name)
+	if layer != name {
+		file.SharedPath = path.Join(b.prefix, name)
+	}
 	if !isEncrypted(name) {
 		b.rep.addf(at.line, at.name, "%s", refused(notPlanned,
 			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, and encrypt it: "+b.encryptCommand(file.Path)))
 		return none, nil, false
 	}
-	data, known := b.envFiles[name]
+	data, known := b.envFiles[layer]
 	if !known {
 		var err error
 		if data, err = readFile(b.fsys, name); err != nil {
 			b.rep.addf(at.line, at.name, "%s: %s", quoted(name), readError(err))
 			return none, nil, false
 		}
-		b.envFiles[name] = data
+		b.envFiles[layer] = data
 	}
 	if err := b.expander.spend(len(data)); err != nil { // the file counts each time it is used
 		b.fileReport(name).addf(0, "", "%s", err)
@@ -146,7 +149,7 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 
 // encryptCommand returns the command that encrypts a file for this deployment.
 func (b *builder) encryptCommand(file string) string {
-	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, b.name, file)
+	return fmt.Sprintf(`sops encrypt --in-place --age "$(jaco status recipient %s)" %s`, deploymentReference(b.name, b.folder, b.environmentName), file)
 }
 
 // envSecret reads an encrypted env file and returns it with its variable names. SOPS does not
@@ -247,7 +250,7 @@ func secretEnvironmentFields(s *SecretEnvironment) (f encodedFields) {
 
 func encryptedFields(e *EncryptedFile) (f encodedFields) {
 	digest := sha256.Sum256([]byte(e.Data))
-	f.text("path", e.Path)
+	f.text("path", cmp.Or(e.SharedPath, e.Path))
 	f.add("ciphertext", digest[:])
 	return f
 }

@@ -8,7 +8,12 @@ import (
 
 // Deployment is the desired state of one folder below deployments/.
 type Deployment struct {
-	Name     string
+	Name string
+	// Folder and Environment are set only for a deployment with environments. Folder is the name of
+	// its folder below deployments/.
+	Folder      string `json:",omitempty"`
+	Environment string `json:",omitempty"`
+
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses
 	Volumes  []Volume  // sorted by name; only those that a service uses
@@ -248,6 +253,9 @@ type Accelerator struct {
 type EncryptedFile struct {
 	Path string // path inside the repository
 	Data string // the encrypted content
+	// SharedPath is set if the file is in an environment's folder. It is the path that the file
+	// would have among the shared files. The spec hash uses it, so moving the file restarts nothing.
+	SharedPath string `json:",omitempty"`
 }
 
 // Secret is an encrypted file that is decrypted and mounted in a container.

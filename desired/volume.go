@@ -144,6 +144,9 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	if !isText && wish != nil {
 		text = fmt.Sprint(wish)
 	}
+	if isVolumeReference(text) {
+		text = b.localReference(text)
+	}
 	deployment, volume, _ := strings.Cut(text, "/")
 	switch {
 	case text != FromNothing && (!isText || !isVolumeReference(text)):

@@ -148,6 +148,9 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
 		return
 	}
+	if r.Volume != "" && r.Cluster == "" {
+		r.Volume = b.localReference(r.Volume)
+	}
 	base := defaultVolumeName(b.name, v.Name)
 	if v.takesOver() {
 		base = BaseVolume(v.Engine)
@@ -224,7 +227,7 @@ func unsafeRestores(was, is *Deployment) Problems {
 		}
 		if was == nil || !slices.ContainsFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name && o.Engine == v.Engine }) {
 			problems = append(problems, Problem{
-				File: "deployments/" + is.Name, Field: sanitize("volumes." + v.Name),
+				File: is.Path(), Field: sanitize("volumes." + v.Name),
 				Message: "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node",
 			})
 		}
