@@ -21,6 +21,7 @@ type initFlags struct {
 	access  credentialFlags
 	merges  mergesFlags
 	pool    string
+	domain  string
 }
 
 func newBootstrap(global *globalFlags) *cobra.Command {
@@ -42,9 +43,15 @@ func newInit(global *globalFlags) *cobra.Command {
 		Short: "Create a cluster on this node",
 		Long: `Create a cluster with this node as its first member.
 
-With --repo, the cluster follows an existing repository, and pins the trust
-policy (trust.yaml and keys/) of the commit in --anchor. That commit is not
-deployed: the next commit is verified as if all of its files were new.
+With --repo and an empty repository, init signs and pushes trust.yaml, keys/
+and an example deployment, and the cluster follows that repository. init signs
+with the first --signer, or else with your key from git's user.signingkey, the
+SSH agent or ~/.ssh. It pushes with your own git credentials, also under sudo,
+so --ssh-key and --token-file need only read access.
+
+With --repo and --anchor, the cluster follows a repository that has commits,
+and pins the trust policy (trust.yaml and keys/) of the anchor. That commit is
+not deployed: the next commit is verified as if all of its files were new.
 
 Without --repo, init creates a bare repository in the data directory, with a
 trust.yaml that lists each --signer. Choose its merge workflow with --merges.
@@ -56,7 +63,8 @@ Without that flag, init asks in a terminal, and otherwise uses signed-commits.
 
 Squash and rebase buttons create commits that no person signed, which the
 cluster refuses.`,
-		Example: "  jaco bootstrap init --signer alice=/home/alice/.ssh/id_ed25519.pub\n" +
+		Example: "  jaco bootstrap init --repo git@git.example.com:ops/empty.git --ssh-key deploy_key --known-hosts known_hosts --domain hello.example.com\n" +
+			"  jaco bootstrap init --signer alice=/home/alice/.ssh/id_ed25519.pub\n" +
 			"  jaco bootstrap init --signer alice=alice.pub --signer bob=bob.pub --merges merge-button --forge-key web-flow.asc\n" +
 			"  jaco bootstrap init --repo git@git.example.com:ops/fleet.git --anchor tip --ssh-key deploy_key --known-hosts known_hosts",
 		Args: usageArgs(cobra.NoArgs),
@@ -66,12 +74,15 @@ cluster refuses.`,
 				return err
 			}
 			if flags.repo == "" {
-				if err := flags.merges.complete(cmd, request); err != nil {
-					return err
-				}
+				err = flags.merges.complete(cmd, request)
+			} else {
+				err = flags.merges.applyTo(request)
+			}
+			if err != nil {
+				return err
 			}
 			return withLocalClient(global, func(client *rpc.Client) error {
-				result, err := client.Init(cmd.Context(), request)
+				result, err := flags.initCluster(cmd, client, request)
 				if err != nil {
 					return err
 				}
@@ -85,10 +96,11 @@ cluster refuses.`,
 		},
 	}
 	cmd.Flags().StringVar(&flags.name, "cluster", "jaco", "display `name` of the cluster")
-	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of an existing fleet repository (HTTPS, SSH or absolute path)")
+	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository, which may be empty (HTTPS, SSH or absolute path)")
 	cmd.Flags().StringVar(&flags.anchor, "anchor", "", "`commit` whose trust policy to pin, or tip for the branch head")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` to follow")
 	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil, "signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
+	cmd.Flags().StringVar(&flags.domain, "domain", "", "`domain` on which to serve the example of an empty --repo over HTTPS")
 	flags.access.addTo(cmd)
 	flags.merges.addTo(cmd)
 	cmd.Flags().StringVar(&flags.pool, "pool", "", "private IPv4 `CIDR` for containers (default 10.64.0.0/10, unless it overlaps a host route)")
@@ -100,15 +112,15 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	switch {
 	case f.repo == "" && len(f.signers) == 0:
 		return nil, withHint(usagef("--signer or --repo is required"),
-			"Use --signer NAME=KEYFILE to create a repository, or --repo and --anchor to follow an existing one.")
+			"Use --signer NAME=KEYFILE to create a repository, or --repo to use a repository at a git host.")
 	case f.repo == "" && (f.anchor != "" || f.access != credentialFlags{}):
 		return nil, usagef("--anchor, --ssh-key, --token-file and --known-hosts require --repo")
-	case f.repo != "" && len(f.signers) > 0:
-		return nil, withHint(usagef("--signer cannot be combined with --repo"), "The repository's trust.yaml lists the signers.")
-	case f.repo != "" && f.merges != mergesFlags{}:
-		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --repo"), "Set the merge workflow in the repository's trust.yaml (docs/forges.md).")
-	case f.repo != "" && f.anchor == "":
-		return nil, withHint(usagef("--repo requires --anchor"), "Pass the full hash of the commit whose trust.yaml you trust, or `tip` for the branch head.")
+	case f.anchor != "" && len(f.signers) > 0:
+		return nil, withHint(usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
+	case f.anchor != "" && f.merges != mergesFlags{}:
+		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"), "Set the merge workflow in the repository's trust.yaml (docs/forges.md).")
+	case f.domain != "" && !f.prepares():
+		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"), "To serve a domain from another repository, add a route (docs/ingress.md).")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
 	}

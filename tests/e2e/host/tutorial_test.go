@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -12,37 +11,46 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 const (
 	// These values must match docs/tutorial.md.
 	tutorialDomain   = "hello.example.com"
+	tutorialGitHost  = "git.example.com"
+	tutorialRepo     = "alice/fleet.git"
 	tutorialImageTag = "1.37"
 	tutorialMemory   = 1 << 30
+
+	// agentSocket is the socket of the SSH agent that the reader's desktop starts.
+	agentSocket = "/run/ssh-agent.sock"
 
 	// blockTimeout is the timeout for one code block. The slowest block builds the packages.
 	blockTimeout = 15 * time.Minute
 )
 
 // TestTutorial runs every command of docs/tutorial.md, unchanged, on the machine that the page
-// names. It then checks what the page says about the failure of each node.
+// names. It starts with the installation, and fails if the quick start has too many commands. It
+// then checks what the page says about the failure of each node.
 func TestTutorial(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("on purpose: the tutorial's commands build packages for amd64")
 	}
-	blocks, err := parseTutorial(string(rig.Must[[]byte](t)(os.ReadFile("../../../docs/tutorial.md"))))
-	check(t, err)
+	blocks := readTutorial(t)
 	tut := newTutorial(t)
 	defer tut.logStateOnFailure()
 
 	// Each check runs after the last block of the section with that heading.
 	checks := map[string]func(){
-		"5. Add the second node": tut.checkNodesReady,
-		"7. Deploy it":           tut.checkDeployed,
-		"8. Open it over HTTPS":  func() { tut.checkServed("Hello") },
-		"9. Update it":           func() { tut.checkDeployed(); tut.checkServed("Welcome") },
+		quickStartSection: func() {
+			tut.checkDeployed()
+			tut.awaitResponses(tut.one, func() []string { return tut.responsesOf(tut.one, "Hello") })
+		},
+		"Update the application": tut.checkDeployed,
+		"Add a second node": func() {
+			tut.checkNodesReady()
+			tut.internet.point(tutorialDomain, tut.one.address, tut.two.address)
+		},
+		"Run two replicas": func() { tut.checkDeployed(); tut.checkServed("Welcome") },
 	}
 	for i, b := range blocks {
 		tut.runBlock(b)
@@ -57,10 +65,14 @@ func TestTutorial(t *testing.T) {
 	tut.checkNodeFailures()
 }
 
-// tutorial holds the reader's computer and the two servers.
+// tutorial holds the reader's computer, the two servers and the git host.
 type tutorial struct {
 	t                  *testing.T
+	internet           *internet
 	computer, one, two *machine
+	gitHost            *machine
+	// login is the command with which the reader opened a terminal on node-1, or "".
+	login string
 }
 
 // newTutorial creates machines that meet the tutorial's prerequisites, and nothing more.
@@ -68,11 +80,16 @@ func newTutorial(t *testing.T) *tutorial {
 	t.Helper()
 	all := newMachinesFrom(t, run(t, nil, "../../../build/server.sh", "bookworm"), netip.MustParseAddr("10.0.0.1"))
 	in := newInternet(all)
-	tut := &tutorial{t: t, one: all.add(), two: all.add(), computer: addComputer(all)}
+	tut := &tutorial{t: t, internet: in, one: all.add(), two: all.add(), computer: addComputer(all), gitHost: all.addNamed("git")}
 	in.trust(tut.computer)
 	in.publishBusybox(tutorialImageTag, filepath.Join(tut.computer.root, "bin/busybox"))
-	in.point(tutorialDomain, tut.one.address, tut.two.address)
-	loginKey := tut.computer.run(`ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/id_ed25519 && cat ~/.ssh/id_ed25519.pub`)
+	in.point(tutorialDomain, tut.one.address)
+	loginKey := tut.computer.run(`ssh-keygen -q -t ed25519 -N "" -C alice@example.com -f ~/.ssh/id_ed25519 && cat ~/.ssh/id_ed25519.pub`)
+	tut.computer.run("systemd-run --quiet --service-type=forking ssh-agent -a " + agentSocket)
+	in.point(tutorialGitHost, tut.gitHost.address)
+	tut.gitHost.run("apt-get install -y git && useradd -m git && runuser -u git -- git -C ~git init -q --bare " + tutorialRepo)
+	tut.authorize(loginKey)
+	tut.computer.run("ssh -o StrictHostKeyChecking=accept-new git@" + tutorialGitHost + " true")
 	for _, server := range []*machine{tut.one, tut.two} {
 		in.trust(server)
 		in.point(server.name, server.address)
@@ -82,6 +99,12 @@ func newTutorial(t *testing.T) *tutorial {
 		tut.computer.run("ssh -o StrictHostKeyChecking=accept-new root@" + server.name + " true")
 	}
 	return tut
+}
+
+// authorize adds a line to the authorized keys of the git host.
+func (tut *tutorial) authorize(line string) {
+	tut.t.Helper()
+	tut.gitHost.run("mkdir -p ~git/.ssh && cat >>~git/.ssh/authorized_keys <<'END'\n" + line + "\nEND")
 }
 
 // addComputer creates the reader's computer. It shares the host's Go installation and caches, so
@@ -105,13 +128,9 @@ func (tut *tutorial) runBlock(b block) {
 	targets := map[string][]*machine{
 		"your computer": {tut.computer}, "node-1": {tut.one}, "node-2": {tut.two}, "both servers": {tut.one, tut.two},
 	}
-	// As in a terminal, a block starts in the directory where the previous one ended. The askpass
-	// variables answer ssh-keygen's passphrase prompt with an empty line.
-	const before = `export SSH_ASKPASS=/bin/true SSH_ASKPASS_REQUIRE=force; cd "$(cat /run/cwd 2>/dev/null || echo ~)"` + "\n"
-	const after = "pwd >/run/cwd"
 	for _, m := range targets[b.where] {
 		start := time.Now()
-		out, err := m.tryWithin(blockTimeout, before+b.script+after)
+		out, err := tut.runInTerminal(m, b.script)
 		t.Logf("tutorial.md:%d on %s, %s:\n%s---\n%s", b.line, m.name, time.Since(start).Round(time.Second), b.script, lastLines(out, 25))
 		if err != nil {
 			t.Fatalf("tutorial.md:%d failed on %s: %v", b.line, m.name, err)
@@ -119,6 +138,32 @@ func (tut *tutorial) runBlock(b block) {
 		if b.sample != "" && !strings.HasSuffix(withoutIDs(out), withoutIDs(b.sample)) {
 			t.Fatalf("the output of tutorial.md:%d does not end with %q", b.line, b.sample)
 		}
+		// The reader adds the printed key as a read-only deploy key, on the git host's web page.
+		if strings.HasSuffix(b.script, "cat deploy_key.pub\n") {
+			tut.authorize(`restrict,command="git-upload-pack ` + tutorialRepo + `" ` + lastLines(out, 1))
+		}
+	}
+	if login := loginCommand.FindString(b.script); login != "" {
+		tut.login = login
+	}
+}
+
+// loginCommand matches a command that opens a terminal on node-1.
+var loginCommand = regexp.MustCompile(`(?m)^ssh( -\w)* root@node-1$`)
+
+// runInTerminal runs a script in the directory where the machine's previous script ended. Once the
+// reader has logged in to node-1, its scripts run through the same ssh command.
+func (tut *tutorial) runInTerminal(m *machine, script string) (string, error) {
+	const agent = "export SSH_AUTH_SOCK=" + agentSocket + "\n"
+	script = `cd "$(cat /run/cwd 2>/dev/null || echo ~)"` + "\n" + script + "pwd >/run/cwd\n"
+	switch {
+	case m == tut.computer:
+		return m.tryWithin(blockTimeout, agent+script)
+	case m == tut.one && tut.login != "":
+		m.write("root/.block.sh", script)
+		return tut.computer.tryWithin(blockTimeout, agent+tut.login+" bash -euo pipefail .block.sh")
+	default:
+		return m.tryWithin(blockTimeout, script)
 	}
 }
 
@@ -167,10 +212,10 @@ func (tut *tutorial) checkNodesReady() {
 	}
 }
 
-// checkDeployed checks that the head of the reader's clone runs, with the reader's approval.
+// checkDeployed checks that the head of the branch runs, with the reader's approval.
 func (tut *tutorial) checkDeployed() {
 	tut.t.Helper()
-	head := tut.computer.run("git -C ~/fleet rev-parse HEAD")
+	head := tut.gitHost.run("cat ~git/" + tutorialRepo + "/refs/heads/main")
 	if got, want := fmt.Sprint(tut.status().Deployments), "[{hello "+head+" Synced Healthy [alice]}]"; got != want {
 		tut.t.Fatalf("the deployments are %s, want %s", got, want)
 	}
