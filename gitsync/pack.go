@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/format/idxfile"
@@ -111,7 +112,8 @@ func storePack(ctx context.Context, file *os.File, packs string, limits Limits) 
 	if err != nil {
 		return err
 	}
-	if err := file.Sync(); err != nil {
+	// Windows cannot rename an open file.
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
 		return storeError{err}
 	}
 	base := filepath.Join(packs, "pack-"+checksum.String())
@@ -134,6 +136,9 @@ func storePack(ctx context.Context, file *os.File, packs string, limits Limits) 
 }
 
 func syncDirectory(path string) error {
+	if runtime.GOOS == "windows" { // cannot sync a directory; mirrors there are temporary
+		return nil
+	}
 	d, err := os.Open(path)
 	if err != nil {
 		return storeError{err}

@@ -6,9 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"runtime"
 	"strings"
 	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -42,6 +47,9 @@ func (g *globalFlags) dial() (*rpc.Client, error) {
 		if g.tokenFile != "" || g.caHash != "" {
 			return nil, usagef("--token-file and --ca-hash require --server")
 		}
+		if err := g.checkSocket(runtime.GOOS); err != nil {
+			return nil, err
+		}
 		return rpc.DialSocket(g.socket)
 	}
 	token, err := g.checkRemote(selected)
@@ -49,6 +57,20 @@ func (g *globalFlags) dial() (*rpc.Client, error) {
 		return nil, err
 	}
 	return rpc.DialServer(selected.server, token, time.Now)
+}
+
+// checkSocket returns an error that explains remote access if this machine has no local daemon, as on
+// a laptop or in CI. An explicit --socket may be forwarded from a node, so it is not checked.
+func (g *globalFlags) checkSocket(goos string) error {
+	_, err := os.Stat(g.socket)
+	if g.changed("socket") || goos == "linux" && !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	hint := "To read from a cluster, set " + envServer + " and " + envToken + ", or run `jaco bootstrap context create`."
+	if goos != "linux" {
+		return withHint(errors.New("no server is selected, and this machine is not a node: jacod runs only on Linux"), hint+"\nRun commands that set up a node on that node.")
+	}
+	return withHint(fmt.Errorf("cannot reach jacod at %s: the socket does not exist", g.socket), "On a node, check that jacod is running (systemctl status jacod).\n"+hint)
 }
 
 // checkRemote validates a remote endpoint and --ca-hash, and returns the endpoint's read token.
@@ -106,6 +128,10 @@ func readToken(path string, stdin io.Reader, kind cluster.TokenKind) (rpc.Token,
 	}
 	if err != nil {
 		return rpc.Token{}, fmt.Errorf("--token-file: %w", err)
+	}
+	// Windows PowerShell writes redirected output as UTF-16, and Notepad may add a byte order mark.
+	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text); err == nil {
+		text = decoded
 	}
 	token, err := rpc.ParseToken(string(text))
 	if err == nil {

@@ -56,6 +56,9 @@ type globalFlags struct {
 func main() {
 	version = buildversion.Of(version, debug.ReadBuildInfo)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	// A second signal ends the process, even if the command is blocked reading a token from stdin.
+	context.AfterFunc(ctx, stop)
+	enableEscapeSequences()
 	code := run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)

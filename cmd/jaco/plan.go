@@ -43,7 +43,7 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 			if err != nil {
 				return err
 			}
-			files, err := readTree(dir)
+			files, err := readTree(cmd.Context(), dir)
 			if err != nil {
 				return err
 			}
@@ -142,13 +142,15 @@ func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *p
 }
 
 // readTree reads the files in dir that affect a cluster.
-func readTree(dir string) ([]preview.File, error) {
+func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 	t := treeReader{dir: dir}
-	for _, top := range []string{"cluster.yaml", "deployments", "keys", "trust.yaml"} {
-		err := filepath.WalkDir(filepath.Join(dir, top), t.visit)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("plan %s: %w", dir, err)
-		}
+	tops := []string{"cluster.yaml", "deployments", "keys", "trust.yaml"}
+	staged, err := t.readStaged(ctx, tops)
+	if err == nil && !staged {
+		err = t.walk(tops...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("plan %s: %w", dir, err)
 	}
 	if len(t.files) == 0 {
 		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir), "Run the command in the fleet repository, or pass its path.")
@@ -160,6 +162,17 @@ type treeReader struct {
 	dir    string
 	files  []preview.File
 	limits preview.Limits
+}
+
+// walk reads the files below the given paths as they are on disk.
+func (t *treeReader) walk(paths ...string) error {
+	for _, path := range paths {
+		err := filepath.WalkDir(filepath.Join(t.dir, path), t.visit)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
@@ -181,7 +194,7 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		f.Mode, f.Data = preview.Symlink, []byte(target)
+		f.Mode, f.Data = preview.Symlink, []byte(filepath.ToSlash(target))
 		t.files = append(t.files, f)
 		return t.limits.Add(f.Path, int64(len(target)))
 	case !entry.Type().IsRegular():
