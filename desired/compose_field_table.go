@@ -126,7 +126,7 @@ func processFields() []field {
 		{path: s + ".x-jaco-drain", verdict: honoured, note: "how long a replica keeps serving after it stops receiving new clients; at most 10m", check: checkDrain},
 		{path: s + ".x-jaco-timeout", verdict: honoured, note: "the [time limit](jobs.md#limit-the-time-of-a-run) for each run of a job or one-shot service, such as `10m`"},
 		{path: s + ".x-jaco-update", verdict: honoured, note: "checks for newer images and applies them by a signed commit; see [images.md](images.md)"},
-		{path: s + ".x-jaco-update.tag", verdict: honoured, note: "a version range such as `semver:^1.4`, `digest` to keep the tag and follow its newest image, or `manual` to take the tag from `images.env` without the bot"},
+		{path: s + ".x-jaco-update.tag", verdict: honoured, note: "a version range such as `semver:^1.4`, `digest` to keep the tag and follow its newest image, `set` to take the tag from CI, or `manual` to take the tag from `images.env` without the bot"},
 		{path: s + ".tty", verdict: honoured, lenient: true, check: checkFlag, note: "a change applies only to replicas that start later"},
 		{path: s + ".stdin_open", verdict: honoured, lenient: true, check: checkFlag, note: "standard input stays open but receives no data; a change applies only to replicas that start later"},
 		{path: s + ".healthcheck", verdict: honoured, note: "JACO also runs the check before Docker's first interval has passed"},

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/Masterminds/semver/v3"
@@ -21,6 +22,7 @@ const ImagesFile = "images.env"
 const (
 	updateDigest  = "digest"
 	updateManual  = "manual" // the tag comes from ImagesFile, but the bot does not choose it
+	updateSet     = "set"    // CI passes the tag to the bot
 	updateVersion = "semver:"
 )
 
@@ -40,6 +42,8 @@ type ImageUpdate struct {
 	// Conflict explains why the variable must not be updated: another service uses it for a
 	// different image, or would keep the old tag. It is "" if there is no such service.
 	Conflict string
+	// Chooser is the source of new tags. ImageUpdates returns only ChosenByPolling.
+	Chooser ImageChooser
 }
 
 // imageWithVariable matches an image whose tag is a variable: NAME:$VAR, NAME:${VAR},
@@ -51,27 +55,19 @@ var imageLine = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]*)=(\w[\w.-]{0,127}(?
 
 // ImageUpdates returns the x-jaco-update settings of a deployment. It takes the same arguments as
 // Compile. The deployment does not have to compile, since a tag may still be missing. If no service
-// uses x-jaco-update, problems in the files are ignored. Services with `tag: manual` are omitted.
+// uses x-jaco-update, problems in the files are ignored. Services with `tag: manual` or `tag: set`
+// are omitted.
 func ImageUpdates(fsys fs.FS, name, prefix string) ([]ImageUpdate, error) {
 	return ImageUpdatesIn(fsys, name, prefix, "")
 }
 
 // ImageUpdatesIn is like ImageUpdates for one environment of a deployment. See Options.Environment.
 func ImageUpdatesIn(fsys fs.FS, name, prefix, environment string) ([]ImageUpdate, error) {
-	c := newCompilation(fsys, name, prefix).in(environment)
-	_, file, tree, err := c.read()
-	if !c.hasImageUpdates {
-		return nil, nil
-	}
-	if err != nil {
+	updates, err := ImageVariables(fsys, name, prefix, environment)
+	if updates = slices.DeleteFunc(updates, func(u ImageUpdate) bool { return u.Chooser != ChosenByPolling }); len(updates) == 0 {
 		return nil, err
 	}
-	updates := c.imageUpdates(tree, c.fileReport(file))
-	images := c.serviceImages(tree)
-	for i := range updates {
-		updates[i].Conflict = updateConflict(updates[i], images)
-	}
-	return updates, c.rep.err()
+	return updates, err
 }
 
 // imageUpdates reads x-jaco-update of all services.
@@ -85,17 +81,21 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 		tag, image := wish.value.child("tag"), e.value.child("image")
 		switch {
 		case tag == nil:
-			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"}, {tag: digest} or {tag: manual}")
+			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"}, {tag: digest}, {tag: set} or {tag: manual}")
 			continue
 		case image == nil || image.variable == "":
 			rep.addf(wish.line, place, "the service's image must have a variable as its tag, such as `image: \"shop/web:${WEB_TAG}\"`; %s supplies the value", ImagesFile)
 			continue
-		case tag.text == updateManual:
-			continue
 		}
 		u := ImageUpdate{Service: e.key, Variable: image.variable}
 		u.Image, u.Value = splitImage(image.text)
-		if tag.text != updateDigest {
+		switch tag.text {
+		case updateDigest:
+		case updateSet:
+			u.Chooser = ChosenByCI
+		case updateManual:
+			u.Chooser = ChosenManually
+		default:
 			var err error
 			if u.Versions, err = versionRange(tag.text); err != nil {
 				rep.addf(tag.line, place+".tag", "%s", err)
@@ -118,7 +118,7 @@ func splitImage(image string) (name, value string) {
 func versionRange(text string) (*semver.Constraints, error) {
 	wanted, found := strings.CutPrefix(text, updateVersion)
 	if !found || strings.TrimSpace(wanted) == "" {
-		return nil, fmt.Errorf("%s: want digest, or semver: followed by a version range, such as \"semver:^1.4\", or manual", quoted(text))
+		return nil, fmt.Errorf("%s: want digest, or semver: followed by a version range, such as \"semver:^1.4\", or set, or manual", quoted(text))
 	}
 	if len(wanted) > maxVersionRange {
 		return nil, fmt.Errorf("a range of %d bytes, more than the limit of %d", len(wanted), maxVersionRange)

@@ -8,6 +8,7 @@ import (
 	"net/mail"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/gitsync/images"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // imagesFlags holds the flags of "jaco bootstrap images".
@@ -25,39 +27,70 @@ type imagesFlags struct {
 	author     string
 	access     credentialFlags
 	dryRun     bool
+
+	environment   string
+	set           []string
+	order         uint64
+	promote       []string
+	revision      string
+	printRevision bool
 }
+
+// imagesAction is the work of one run: polling, --set or --promote.
+type imagesAction func(context.Context, *images.Updater) (*images.Report, error)
 
 func newImages() *cobra.Command {
 	var flags imagesFlags
 	cmd := &cobra.Command{
 		Use:   "images",
-		Short: "Check for newer images, and push signed commits that update them",
+		Short: "Update, set or promote image tags in signed commits",
 		Long: `Check the registries for newer images of the services that have x-jaco-update.
 For each deployment with updates, change its images.env and push one commit,
 signed with --signing-key.
 
 The command runs once, and needs neither a cluster nor root. It uses the
 registry credentials of "docker login". If an image cannot be checked, the
-others are still updated, and the exit code is 1.`,
+others are still updated, and the exit code is 1.
+
+With --set, write the tags of one build to services that have
+x-jaco-update: {tag: set}. With --promote, copy the tags of one environment to
+another. Both make one commit. A variable that has a newer build is skipped,
+and the exit code is still 0.`,
 		Example: "  jaco bootstrap images --repo https://git.example.com/ops/fleet.git --token-file token --signing-key bot\n" +
-			"  jaco bootstrap images --repo git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts --dry-run",
+			"  jaco bootstrap images --repo git@git.example.com:ops/fleet.git --ssh-key deploy_key --known-hosts known_hosts --dry-run\n" +
+			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --set shop@staging/WEB_TAG=sha-1a2b3c4 --order 42\n" +
+			"  jaco bootstrap images --repo $FLEET --token-file token --signing-key bot --promote shop/staging:prod",
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := flags.check(); err != nil {
 				return err
 			}
-			report, err := flags.run(cmd.Context())
+			action, err := flags.action(cmd.Flags().Changed("order"))
 			if err != nil {
 				return err
 			}
-			return flags.print(cmd.OutOrStdout(), report)
+			report, err := flags.run(cmd.Context(), action)
+			if err != nil {
+				return err
+			}
+			if !flags.printRevision {
+				return flags.print(cmd.OutOrStdout(), report)
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), report.Revision)
+			return flags.print(cmd.ErrOrStderr(), report)
 		},
 	}
 	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository (HTTPS, SSH or absolute path)")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` that the cluster follows")
 	cmd.Flags().StringVar(&flags.signingKey, "signing-key", "", "`file` with the bot's private SSH key, without a passphrase")
 	cmd.Flags().StringVar(&flags.author, "author", "jaco images <jaco@localhost>", "commit `author`")
-	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "list newer images without committing")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "list the changes without committing")
+	cmd.Flags().StringVar(&flags.environment, "environment", "", "check for newer images only in the environment with this `name`")
+	cmd.Flags().StringArrayVar(&flags.set, "set", nil, "set a tag, as `DEPLOYMENT[@ENV]/VARIABLE=TAG` (repeatable)")
+	cmd.Flags().Uint64Var(&flags.order, "order", 0, "with --set, a `number` that increases with each build")
+	cmd.Flags().StringArrayVar(&flags.promote, "promote", nil, "copy tags between environments, as `DEPLOYMENT/FROM:TO` (repeatable)")
+	cmd.Flags().StringVar(&flags.revision, "revision", "", "with --promote, copy the tags of this `commit` instead of the branch head")
+	cmd.Flags().BoolVar(&flags.printRevision, "print-revision", false, "with --set or --promote, print only the commit's hash to stdout")
 	flags.access.addTo(cmd)
 	return cmd
 }
@@ -70,13 +103,85 @@ func (f *imagesFlags) check() error {
 		return usagef("--signing-key is required, unless --dry-run is set")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return errTwoCredentials
+	case len(f.set) > 0 && len(f.promote) > 0:
+		return usagef("--set cannot be combined with --promote")
+	case f.revision != "" && len(f.promote) == 0:
+		return usagef("--revision requires --promote")
+	case f.printRevision && f.polls():
+		return usagef("--print-revision requires --set or --promote")
+	case f.printRevision && f.dryRun:
+		return usagef("--print-revision cannot be combined with --dry-run")
+	case f.environment != "" && !f.polls():
+		return usagef("--environment cannot be combined with --set or --promote, which name their environments")
 	}
 	return nil
 }
 
-// run checks for newer images and pushes the updates, using a temporary mirror of the repository.
-func (f *imagesFlags) run(ctx context.Context) (report *images.Report, err error) {
-	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun}
+// polls reports whether the command checks the registries for newer images.
+func (f *imagesFlags) polls() bool { return len(f.set)+len(f.promote) == 0 }
+
+// action parses the flags that select the work.
+func (f *imagesFlags) action(hasOrder bool) (imagesAction, error) {
+	switch {
+	case hasOrder && len(f.set) == 0:
+		return nil, usagef("--order requires --set")
+	case len(f.set) > 0 && !hasOrder:
+		return nil, withHint(usagef("--set requires --order"), "Pass a number that increases with each build, such as $GITHUB_RUN_NUMBER or $CI_PIPELINE_IID.")
+	case len(f.set) > 0:
+		return f.setAction()
+	case len(f.promote) > 0:
+		return f.promoteAction()
+	}
+	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Run(ctx) }, nil
+}
+
+func (f *imagesFlags) setAction() (imagesAction, error) {
+	var all []images.Assignment
+	for _, text := range f.set {
+		a, err := images.ParseAssignment(text)
+		if err != nil {
+			return nil, usagef("invalid --set %q: %v", text, err)
+		}
+		if slices.ContainsFunc(all, func(b images.Assignment) bool { return a.Target == b.Target && a.Variable == b.Variable }) {
+			return nil, usagef("--set names %s/%s twice", a.Target, a.Variable)
+		}
+		all = append(all, a)
+	}
+	return func(ctx context.Context, u *images.Updater) (*images.Report, error) { return u.Set(ctx, all, f.order) }, nil
+}
+
+func (f *imagesFlags) promoteAction() (imagesAction, error) {
+	var all []images.Promotion
+	for _, text := range f.promote {
+		p, err := images.ParsePromotion(text)
+		if err != nil {
+			return nil, usagef("invalid --promote %q: %v", text, err)
+		}
+		if slices.ContainsFunc(all, func(q images.Promotion) bool { return p.Folder == q.Folder && p.To == q.To }) {
+			return nil, usagef("--promote names %s twice as the target", signing.QualifiedName(p.Folder, p.To))
+		}
+		all = append(all, p)
+	}
+	var revision signing.Hash
+	if f.revision != "" {
+		var err error
+		if revision, err = signing.ParseHash(f.revision); err != nil {
+			return nil, usagef("invalid --revision %q: must be a full commit hash", f.revision)
+		}
+	}
+	return func(ctx context.Context, u *images.Updater) (*images.Report, error) {
+		return u.Promote(ctx, all, revision)
+	}, nil
+}
+
+// botLimitFactor raises the limits of a fetch. Unlike a node, the bot fetches the whole history at
+// once in every run, and each of its own commits adds five to seven objects.
+const botLimitFactor = 20
+
+// run performs the action on a temporary mirror of the repository.
+func (f *imagesFlags) run(ctx context.Context, action imagesAction) (report *images.Report, err error) {
+	updater := images.Updater{Branch: f.branch, Now: time.Now, DryRun: f.dryRun, Environment: f.environment}
+	updater.Backoff.Min, updater.Backoff.Max = 200*time.Millisecond, 3*time.Second
 	author, err := mail.ParseAddress(f.author)
 	if err != nil || strings.ContainsAny(author.Name+author.Address, "<>\r\n\x00") || author.Name == "" {
 		return nil, usagef("invalid --author %q: must be \"NAME <EMAIL>\"", f.author)
@@ -92,7 +197,9 @@ func (f *imagesFlags) run(ctx context.Context) (report *images.Report, err error
 		}
 	}
 	config := gitsync.DefaultConfig()
-	config.Shallow = true
+	config.Shallow = f.dryRun && f.polls() // all other runs check the approvals in the history
+	config.Limits.Objects *= botLimitFactor
+	config.Limits.Commits *= botLimitFactor
 	config.Repository.URL, config.Repository.Branch = f.repo, f.branch
 	credentials := &config.Repository.Credentials
 	if credentials.SSHKey, credentials.Token, credentials.KnownHosts, err = f.access.read(); err != nil {
@@ -113,7 +220,7 @@ func (f *imagesFlags) run(ctx context.Context) (report *images.Report, err error
 	if updater.Registry, err = images.NewRegistry(); err != nil {
 		return nil, err
 	}
-	return updater.Run(ctx)
+	return action(ctx, &updater)
 }
 
 // print prints the report. It returns an error that lists the images that could not be checked.
@@ -127,11 +234,16 @@ func (f *imagesFlags) print(out io.Writer, report *images.Report) error {
 			return err
 		}
 	}
+	for _, s := range report.Superseded {
+		fmt.Fprintf(out, "Superseded: %s/%s keeps %s from build %d, which is newer than build %d.\n", s.Deployment, s.Variable, s.Tag, s.NewerOrder, s.Order)
+	}
 	switch {
-	case len(report.Changes) == 0:
+	case len(report.Changes) == 0 && f.polls():
 		fmt.Fprintln(out, "No newer images found.")
 	case f.dryRun:
 		fmt.Fprintln(out, "Dry run: nothing was pushed.")
+	case len(report.Commits) == 0:
+		fmt.Fprintf(out, "Nothing to push: the tags were last changed in %s.\n", report.Revision.Short())
 	}
 	for _, commit := range report.Commits {
 		fmt.Fprintf(out, "Pushed %s to %s\n", commit.Short(), f.branch)

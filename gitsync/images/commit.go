@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -69,19 +70,21 @@ func (c *commitBuilder) add(kind signing.ObjectType, data []byte) (signing.Hash,
 	return id, nil
 }
 
-// commit adds a signed commit that writes one file.
-func (c *commitBuilder) commit(a *Author, path, text, message string, now time.Time) (*signing.Commit, error) {
+// commit adds a signed commit that writes files, given as contents by path.
+func (c *commitBuilder) commit(a *Author, files map[string]string, message string, now time.Time) (*signing.Commit, error) {
 	parent, err := signing.ReadCommit(c, c.head)
 	if err != nil {
 		return nil, err
 	}
-	blob, err := c.add(signing.BlobObject, []byte(text))
-	if err != nil {
-		return nil, err
-	}
-	tree, err := c.writeFile(parent.Tree, strings.Split(path, "/"), blob)
-	if err != nil {
-		return nil, fmt.Errorf("write %s: %w", path, err)
+	tree := parent.Tree
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		blob, err := c.add(signing.BlobObject, []byte(files[path]))
+		if err == nil {
+			tree, err = c.writeFile(tree, strings.Split(path, "/"), blob)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("write %s: %w", path, err)
+		}
 	}
 	who := fmt.Sprintf("%s <%s> %d +0000", a.Name, a.Email, now.Unix())
 	headers := fmt.Sprintf("tree %s\nparent %s\nauthor %s\ncommitter %s\n", tree, c.head, who, who)

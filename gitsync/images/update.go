@@ -1,12 +1,13 @@
 // Package images implements the image update bot. It finds newer images for services that have
-// x-jaco-update in their compose file, and pushes commits that update them, signed with the bot's
-// own key.
+// x-jaco-update in their compose file, or takes their tags from CI or from another environment. It
+// pushes commits that update the images, signed with the bot's own key.
 //
 // The bot follows these rules:
 //   - It runs outside the cluster. Nodes do not have its key or write access to the repository, and
 //     they verify its commits like any others.
 //   - It writes only desired.ImagesFile in the folders of deployments.
-//   - It never downgrades an image.
+//   - It never downgrades an image, and never replaces a build with an older build.
+//   - It never signs a file that holds another signer's unapproved change.
 //   - It updates a variable only if every image that uses the variable takes the same new value.
 package images
 
@@ -15,30 +16,36 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
-	deployments = "deployments"
-	// maxPushAttempts limits the number of attempts when the branch is updated concurrently.
-	maxPushAttempts = 5
+	// maxPushAttempts limits the number of attempts when the branch is updated concurrently. An
+	// attempt fails only if another push succeeds, so this many bots can run at once.
+	maxPushAttempts = 200
+	// maxFailedAttempts limits the attempts that fail although the branch has not moved.
+	maxFailedAttempts = 5
 	// maxParallelLookups limits the number of images that are looked up concurrently.
 	maxParallelLookups = 8
 )
 
-// Repository is the fleet repository that the bot updates. *gitsync.Mirror implements it.
+// Repository is the fleet repository that the bot updates, with its history. *gitsync.Mirror implements it.
 type Repository interface {
 	signing.Source
 	Fetch(ctx context.Context) (signing.Hash, error)
+	// Tags returns the approval tags at the last Fetch.
+	Tags() []signing.Hash
+	Contains(head signing.Hash, prefix string) (bool, error)
 	Push(ctx context.Context, from, to signing.Hash, objects []signing.Object) error
 }
 
@@ -53,11 +60,15 @@ type Updater struct {
 	Now        func() time.Time
 	// DryRun reports the changes without committing or pushing them.
 	DryRun bool
+	// Environment restricts Run to one environment. If it is empty, Run updates everything.
+	Environment string
+	// Backoff gives the longest delay before each further attempt. The actual delay is random.
+	Backoff wait.Backoff
 }
 
 // Change describes an image update.
 type Change struct {
-	Deployment string
+	Deployment string // shop or shop@prod
 	Image      string
 	Variable   string
 	From, To   string // TAG or TAG@DIGEST; From is "" if there was no tag before
@@ -74,9 +85,14 @@ type Problem struct {
 type Report struct {
 	Changes  []Change  // sorted by deployment
 	Problems []Problem // sorted by deployment
-	// Commits lists the pushed commits, oldest first. Each deployment gets its own commit, so that
-	// it can be approved, rolled out and reverted separately.
+	// Superseded lists the variables that Set or Promote skipped.
+	Superseded []Superseded
+	// Commits lists the pushed commits, oldest first. Run makes a commit for each deployment and
+	// environment, so that each can be approved, rolled out and reverted separately.
 	Commits []signing.Hash
+	// Revision is the last pushed commit. If Set or Promote had nothing to push, it is the commit
+	// that last changed their files.
+	Revision signing.Hash
 	// Waiting has one line for each deployment whose commit needs more approvals. The line names
 	// the eligible signers.
 	Waiting []string
@@ -85,55 +101,101 @@ type Report struct {
 // Run checks for newer images once, and pushes the updates. Failures for individual images and
 // deployments are listed in the report. An error means that the run as a whole failed.
 func (u *Updater) Run(ctx context.Context) (*Report, error) {
-	for attempt := 1; ; attempt++ {
-		head, err := u.Repository.Fetch(ctx)
-		if err != nil {
-			return nil, err
-		}
-		report, err := u.attempt(ctx, head)
-		if !errors.Is(err, gitsync.ErrMoved) {
+	return u.retry(ctx, func(head *snapshot) (*Report, error) { return u.poll(ctx, head) })
+}
+
+// retry fetches the branch and calls attempt with its head, until the attempt's push succeeds.
+// Repeating a push whose response was lost is safe, because the next attempt finds nothing to do.
+func (u *Updater) retry(ctx context.Context, attempt func(head *snapshot) (*Report, error)) (*Report, error) {
+	failures := 0
+	for n := 1; ; n++ {
+		report, err := u.fetchAndAttempt(ctx, attempt)
+		switch {
+		case errors.Is(err, gitsync.ErrMoved) && n >= maxPushAttempts:
+			return nil, fmt.Errorf("all %d attempts conflicted with other pushes; run the update again: %w", n, err)
+		case errors.Is(err, gitsync.ErrMoved):
+			failures = 0
+		case !mayBeTemporary(err):
 			return report, err
+		default:
+			if failures++; failures == maxFailedAttempts {
+				return nil, err
+			}
 		}
-		if attempt == maxPushAttempts {
-			return nil, fmt.Errorf("all %d attempts conflicted with other pushes; run the update again: %w", maxPushAttempts, err)
+		if !wait.Sleep(ctx, rand.N(u.Backoff.Delay(n-1)+1)) { //nolint:gosec // the delay only spreads the retries
+			return nil, ctx.Err()
 		}
 	}
 }
 
-// attempt makes one attempt to find updates and push them on top of the given branch head.
-func (u *Updater) attempt(ctx context.Context, head signing.Hash) (*Report, error) {
-	commit, err := signing.ReadCommit(u.Repository, head)
-	if err != nil {
-		return nil, fmt.Errorf("read the repository: %w", err)
+// mayBeTemporary reports whether an error may be caused by load on the git host. The host also
+// refuses a push while another push has locked the branch.
+func mayBeTemporary(err error) bool {
+	if errors.Is(err, gitsync.ErrDenied) || errors.Is(err, gitsync.ErrGone) || errors.Is(err, gitsync.ErrHostKey) {
+		return false
 	}
-	files := signing.NewTreeFS(u.Repository, commit.Tree)
-	report := &Report{}
-	tracked, err := readTrackedImages(files, report)
+	return errors.Is(err, gitsync.ErrRefused) || errors.Is(err, gitsync.ErrUnreachable)
+}
+
+func (u *Updater) fetchAndAttempt(ctx context.Context, attempt func(head *snapshot) (*Report, error)) (*Report, error) {
+	id, err := u.Repository.Fetch(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("read the repository: %w", err)
-	}
-	if err := u.findUpdates(ctx, tracked, report); err != nil {
 		return nil, err
 	}
-	if len(report.Changes) == 0 || u.DryRun {
+	head, err := readSnapshot(u.Repository, id)
+	if err != nil {
+		return nil, err
+	}
+	return attempt(head)
+}
+
+// poll makes one attempt to find updates and push them on top of the given branch head.
+func (u *Updater) poll(ctx context.Context, head *snapshot) (*Report, error) {
+	if u.Environment != "" && (head.trust == nil || !head.trust.Declares(u.Environment)) {
+		return nil, fmt.Errorf("trust.yaml does not list %s under environments", u.Environment)
+	}
+	report := &Report{}
+	tracked, err := u.readTrackedImages(head, report)
+	if err != nil {
+		return nil, fmt.Errorf("read the repository: %w", err)
+	}
+	edits, err := u.findUpdates(ctx, head, tracked, report)
+	if err != nil {
+		return nil, err
+	}
+	builder := newCommitBuilder(u.Repository, head.commit.ID)
+	for _, e := range edits {
+		if !u.DryRun {
+			signer, err := u.signer(head)
+			if err != nil {
+				return nil, err
+			}
+			if err := (approvalChecker{u, head}).checkEdit(e.target, signer); err != nil {
+				report.Problems = append(report.Problems, Problem{Deployment: e.target.String(), Err: fmt.Errorf("not updated: %w", err)})
+				continue
+			}
+			if err := u.commit(builder, head, []*edit{e}, "update", signer, report); err != nil {
+				return nil, err
+			}
+		}
+		report.Changes = append(report.Changes, e.changes...)
+	}
+	slices.SortStableFunc(report.Problems, func(a, b Problem) int { return strings.Compare(a.Deployment, b.Deployment) })
+	if len(report.Commits) == 0 {
 		return report, nil
 	}
-	builder := newCommitBuilder(u.Repository, head)
-	if err := u.commitAll(builder, files, report); err != nil {
-		return nil, err
-	}
-	return report, u.Repository.Push(ctx, head, builder.head, builder.objects)
+	return report, u.Repository.Push(ctx, head.commit.ID, builder.head, builder.objects)
 }
 
 // trackedImage is a variable in a deployment that holds an image's tag.
 type trackedImage struct {
-	deployment string
+	target Target
 	desired.ImageUpdate
 }
 
 // readTrackedImages returns the tracked images of all deployments.
-func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
-	folders, err := fs.ReadDir(files, deployments)
+func (u *Updater) readTrackedImages(head *snapshot, report *Report) ([]trackedImage, error) {
+	folders, err := fs.ReadDir(head.files, deployments)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -142,46 +204,52 @@ func readTrackedImages(files fs.FS, report *Report) ([]trackedImage, error) {
 	}
 	var tracked []trackedImage
 	for _, folder := range folders {
-		if !folder.IsDir() {
-			continue
-		}
-		in := path.Join(deployments, folder.Name())
-		below, err := fs.Sub(files, in)
-		if err != nil {
-			return nil, err
-		}
-		updates, err := desired.ImageUpdates(below, folder.Name(), in)
+		targets, err := head.targets(folder.Name())
 		if err != nil {
 			report.Problems = append(report.Problems, Problem{Deployment: folder.Name(), Err: err})
-			continue
 		}
-		tracked = append(tracked, trackVariables(folder.Name(), updates, report)...)
+		for _, t := range targets {
+			if u.Environment != "" && t.Environment != u.Environment {
+				continue
+			}
+			updates, err := head.variables(t)
+			if err != nil {
+				report.Problems = append(report.Problems, Problem{Deployment: t.String(), Err: err})
+				continue
+			}
+			tracked = append(tracked, trackVariables(t, updates, report)...)
+		}
 	}
 	return tracked, nil
 }
 
-// trackVariables returns one tracked image for each variable of a deployment. If the services that
-// share a variable need different values, it reports a problem and omits the variable.
-func trackVariables(deployment string, updates []desired.ImageUpdate, report *Report) []trackedImage {
+// trackVariables returns one tracked image for each variable that the bot polls. If the services
+// that share a variable need different values, it reports a problem and omits the variable.
+func trackVariables(t Target, updates []desired.ImageUpdate, report *Report) []trackedImage {
 	var tracked []trackedImage
 	seen := map[string]bool{}
 	for _, u := range updates {
-		if seen[u.Variable] {
+		if seen[u.Variable] || u.Chooser != desired.ChosenByPolling {
 			continue
 		}
 		seen[u.Variable] = true
-		other := slices.IndexFunc(updates, func(o desired.ImageUpdate) bool { return o.Variable == u.Variable && rangeOf(o) != rangeOf(u) })
+		other := slices.IndexFunc(updates, func(o desired.ImageUpdate) bool {
+			return o.Variable == u.Variable && o.Chooser != desired.ChosenManually && (o.Chooser != u.Chooser || rangeOf(o) != rangeOf(u))
+		})
 		switch {
 		case u.Conflict != "":
-			report.Problems = append(report.Problems, Problem{deployment, u.Image, errors.New("not updated: " + u.Conflict)})
+			report.Problems = append(report.Problems, Problem{t.String(), u.Image, errors.New("not updated: " + u.Conflict)})
 		case other >= 0:
-			report.Problems = append(report.Problems, Problem{deployment, u.Image, fmt.Errorf(
-				"not updated: services %s and %s share %s, but differ in x-jaco-update; give each service its own variable", u.Service, updates[other].Service, u.Variable)})
+			report.Problems = append(report.Problems, Problem{t.String(), u.Image, fmt.Errorf("not updated: %w", errDifferentUpdates(u, updates[other]))})
 		default:
-			tracked = append(tracked, trackedImage{deployment, u})
+			tracked = append(tracked, trackedImage{t, u})
 		}
 	}
 	return tracked
+}
+
+func errDifferentUpdates(a, b desired.ImageUpdate) error {
+	return fmt.Errorf("services %s and %s share %s, but differ in x-jaco-update; give each service its own variable", a.Service, b.Service, a.Variable)
 }
 
 func rangeOf(u desired.ImageUpdate) string {
@@ -191,9 +259,9 @@ func rangeOf(u desired.ImageUpdate) string {
 	return u.Versions.String()
 }
 
-// findUpdates queries the registries for all images, and adds the changes and problems to the
-// report.
-func (u *Updater) findUpdates(ctx context.Context, tracked []trackedImage, report *Report) error {
+// findUpdates queries the registries for all images, and returns an edit for each target that has
+// newer images. It adds problems to the report.
+func (u *Updater) findUpdates(ctx context.Context, head *snapshot, tracked []trackedImage, report *Report) ([]*edit, error) {
 	values := make([]string, len(tracked))
 	errs := make([]error, len(tracked))
 	var all errgroup.Group
@@ -206,24 +274,31 @@ func (u *Updater) findUpdates(ctx context.Context, tracked []trackedImage, repor
 	}
 	_ = all.Wait() // the goroutines always return nil
 	if err := context.Cause(ctx); err != nil {
-		return err
+		return nil, err
 	}
+	var edits []*edit
 	for i, w := range tracked {
 		switch {
 		case errs[i] != nil:
-			report.Problems = append(report.Problems, Problem{w.deployment, w.Image, errs[i]})
+			report.Problems = append(report.Problems, Problem{w.target.String(), w.Image, errs[i]})
 		case values[i] != w.Value:
-			report.Changes = append(report.Changes, Change{w.deployment, w.Image, w.Variable, w.Value, values[i]})
+			if len(edits) == 0 || edits[len(edits)-1].target != w.target {
+				e, err := newEdit(head, w.target)
+				if err != nil {
+					return nil, err
+				}
+				edits = append(edits, e)
+			}
+			edits[len(edits)-1].setTag(w.ImageUpdate, values[i])
 		}
 	}
-	slices.SortStableFunc(report.Problems, func(a, b Problem) int { return strings.Compare(a.Deployment, b.Deployment) })
-	return nil
+	return edits, nil
 }
 
 // newest returns the new value for an image's tag variable. The value always includes a digest, so
 // that every node runs exactly the signed image even if the tag is moved.
 func (u *Updater) newest(ctx context.Context, w trackedImage) (string, error) {
-	tag, _, _ := strings.Cut(w.Value, "@")
+	tag := tagOf(w.Value)
 	switch {
 	case w.Versions != nil:
 		tags, err := u.Registry.Tags(ctx, w.Image)
@@ -243,105 +318,4 @@ func (u *Updater) newest(ctx context.Context, w trackedImage) (string, error) {
 	}
 	digest, err := u.Registry.Digest(ctx, w.Image, tag)
 	return tag + "@" + digest, err
-}
-
-// commitAll makes a commit for each deployment that has changes.
-func (u *Updater) commitAll(builder *commitBuilder, files fs.FS, report *Report) error {
-	before, err := signing.ReadCommit(builder, builder.head)
-	if err != nil {
-		return err
-	}
-	trust, err := signing.LoadTrust(builder, builder.head)
-	if err != nil {
-		return fmt.Errorf("not a fleet repository: %w", err)
-	}
-	for changes := range byDeployment(report.Changes) {
-		file := path.Join(deployments, changes[0].Deployment, desired.ImagesFile)
-		text, err := fs.ReadFile(files, file)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("read %s: %w", file, err)
-		}
-		tags := map[string]string{}
-		for _, c := range changes {
-			tags[c.Variable] = c.To
-		}
-		commit, err := builder.commit(&u.Author, file, desired.SetImageTags(string(text), tags), commitMessage(changes, u.Branch), u.Now())
-		if err != nil {
-			return fmt.Errorf("commit %s: %w", file, err)
-		}
-		// Check the signature first, because a refused commit would block all later commits.
-		signer, err := trust.SignerOf(commit, u.Now())
-		if err != nil {
-			return fmt.Errorf("nothing was pushed, because the cluster would refuse the commit: %w; trust.yaml must list the bot's public key, with class: bot", err)
-		}
-		report.Commits = append(report.Commits, commit.ID)
-		waits, err := u.missingApprovals(builder, trust, before.Tree, commit.Tree, signer.Signer)
-		if err != nil {
-			return err
-		}
-		if waits != "" {
-			report.Waiting = append(report.Waiting, changes[0].Deployment+" "+waits)
-		}
-		before = commit
-	}
-	return nil
-}
-
-// missingApprovals describes the approvals that a commit needs in addition to the signer's, or
-// returns "" if it needs none.
-func (u *Updater) missingApprovals(src signing.Source, trust *signing.Trust, before, after signing.Hash, signer string) (string, error) {
-	units, err := signing.UnitsOfTree(src, before)
-	if err != nil {
-		return "", err
-	}
-	review, err := trust.Review(src, before, after, units, u.Now())
-	if err != nil {
-		return "", err
-	}
-	for _, unit := range review.Units {
-		for _, needs := range unit.Needs {
-			others := slices.DeleteFunc(slices.Clone(needs.Eligible), func(name string) bool { return name == signer })
-			if missing := needs.Need - (len(needs.Eligible) - len(others)); missing > 0 {
-				return fmt.Sprintf("waits for approval by %d of: %s", missing, strings.Join(others, ", ")), nil
-			}
-		}
-	}
-	return "", nil
-}
-
-// byDeployment yields the changes grouped by deployment. The changes must be sorted.
-func byDeployment(changes []Change) func(yield func([]Change) bool) {
-	return func(yield func([]Change) bool) {
-		for len(changes) > 0 {
-			end := slices.IndexFunc(changes, func(c Change) bool { return c.Deployment != changes[0].Deployment })
-			if end < 0 {
-				end = len(changes)
-			}
-			if !yield(changes[:end]) {
-				return
-			}
-			changes = changes[end:]
-		}
-	}
-}
-
-// commitMessage returns the message for one deployment's commit. It includes the Deploy-Target
-// trailer that require_target needs.
-func commitMessage(changes []Change, branch string) string {
-	var text strings.Builder
-	if c := changes[0]; len(changes) == 1 {
-		tag, _, _ := strings.Cut(c.To, "@")
-		fmt.Fprintf(&text, "%s: update %s to %s\n\n", c.Deployment, c.Image, tag)
-	} else {
-		fmt.Fprintf(&text, "%s: update %d images\n\n", c.Deployment, len(changes))
-	}
-	for _, c := range changes {
-		from := c.From
-		if from == "" {
-			from = "no tag"
-		}
-		fmt.Fprintf(&text, "%s\n  from %s\n  to   %s\n", c.Image, from, c.To)
-	}
-	fmt.Fprintf(&text, "\nDeploy-Target: %s\n", branch)
-	return text.String()
 }

@@ -75,10 +75,10 @@ func (f *fleet) push(key *rig.Key, files map[string]string) signing.Hash {
 	return rig.Must[signing.Hash](f.t)(signing.ParseHash(id))
 }
 
-func (f *fleet) mirror(shallow bool) *gitsync.Mirror {
+func (f *fleet) mirror() *gitsync.Mirror {
 	f.t.Helper()
 	c := gitsync.DefaultConfig()
-	c.Repository.URL, c.Directory, c.Shallow = f.server.URL("fleet.git"), filepath.Join(f.t.TempDir(), "mirror"), shallow
+	c.Repository.URL, c.Directory = f.server.URL("fleet.git"), filepath.Join(f.t.TempDir(), "mirror")
 	c.Repository.Credentials.Token = []byte(f.server.User + ":" + f.server.Password)
 	m := rig.Must[*gitsync.Mirror](f.t)(gitsync.OpenMirror(c))
 	f.t.Cleanup(func() { _ = m.Close() })
@@ -87,7 +87,7 @@ func (f *fleet) mirror(shallow bool) *gitsync.Mirror {
 
 func (f *fleet) updater(registry Registry) *Updater {
 	f.t.Helper()
-	u := &Updater{Repository: f.mirror(true), Branch: "main", Registry: registry, Now: time.Now, Author: Author{Name: "bot", Email: "bot@example.com"}}
+	u := &Updater{Repository: f.mirror(), Branch: "main", Registry: registry, Now: time.Now, Author: Author{Name: "bot", Email: "bot@example.com"}}
 	f.must(u.Author.SetKey(rig.Must[[]byte](f.t)(os.ReadFile(f.bot.Private))))
 	return u
 }
@@ -95,7 +95,7 @@ func (f *fleet) updater(registry Registry) *Updater {
 // verdict verifies the branch as a node would.
 func (f *fleet) verdict() *signing.Verdict {
 	f.t.Helper()
-	m := f.mirror(false)
+	m := f.mirror()
 	head := rig.Must[signing.Hash](f.t)(m.Fetch(f.t.Context()))
 	position, _, err := signing.Anchor(m, f.anchor)
 	f.must(err)
@@ -187,6 +187,16 @@ func (r *pushedBefore) Push(ctx context.Context, from, to signing.Hash, objects 
 	return r.Repository.Push(ctx, from, to, objects)
 }
 
+// failingPush fails every push.
+type failingPush struct {
+	Repository
+	err error
+}
+
+func (r failingPush) Push(context.Context, signing.Hash, signing.Hash, []signing.Object) error {
+	return r.err
+}
+
 func TestUpdateWhileOthersPush(t *testing.T) {
 	f := newFleet(t)
 	f.push(f.alice, map[string]string{"deployments/shop/compose.yaml": service("web:$TAG", "semver:*")})
@@ -201,7 +211,7 @@ func TestUpdateWhileOthersPush(t *testing.T) {
 	if v := f.verdict(); pushes != 2 || len(report.Commits) != 1 || v.Position.Commit != report.Commits[0] {
 		t.Errorf("%d pushes, commits %v, accepted %s", pushes, report.Commits, v.Position.Commit)
 	}
-	others.times = maxPushAttempts
+	u.Repository = failingPush{others, gitsync.ErrMoved}
 	u.Registry = tagged{"web": "1.0.1"}
 	if _, err := u.Run(t.Context()); !errors.Is(err, gitsync.ErrMoved) {
 		t.Errorf("error %v, want ErrMoved in the end", err)
