@@ -24,6 +24,8 @@ type View struct {
 	Signers      []string     // signers of Commit; empty right after the anchor was pinned
 	Anchor       signing.Hash // pinned in this node's own trust store
 	TrustVersion int
+	// Environments lists this node's pinned environments; see signing.Position.
+	Environments []string
 	// KeyRequests holds the newest requests in trust.yaml to rotate the cluster's own keys.
 	KeyRequests KeyRequests
 	// TokenOwners holds the current and former signers by name. It is nil while the node has

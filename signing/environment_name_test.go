@@ -61,7 +61,8 @@ func TestTrustEnvironments(t *testing.T) {
 		"clusters: {main: {id: 0123456789012345, environments: [staging, prod], ca: [sha256:"+strings.Repeat("a", 64)+"]}}",
 		"allow:",
 		`  - {deployment: shop, privileges: ["bind:/srv/{deployment}"]}`,
-		`  - {deployment: shop, environments: [prod], privileges: [devices]}`)
+		`  - {deployment: shop, environments: [prod], privileges: [devices]}`,
+		`  - {deployment: "*", environments: [staging], privileges: ["bind:/tmp/{deployment}"]}`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +74,7 @@ func TestTrustEnvironments(t *testing.T) {
 	if !slices.Equal(p.Environments, []string{"prod", "staging"}) || trust.Extend(nil, "fedcba9876543210") != nil {
 		t.Errorf("extended to %v", p.Environments)
 	}
-	if got := fmt.Sprint(trust.UnitPrivileges(p, "shop"), trust.UnitPrivileges(p, "shop--staging")); got != "[bind:/srv/shop devices] [bind:/srv/shop--staging]" {
+	if got := fmt.Sprint(trust.UnitPrivileges(p, "shop"), trust.UnitPrivileges(p, "shop--staging")); got != "[bind:/srv/shop devices] [bind:/tmp/shop--staging]" {
 		t.Errorf("privileges: %s", got)
 	}
 	for text, want := range map[string]string{

@@ -37,6 +37,9 @@ type history struct {
 	templates map[int]treeTemplate // by size of the tree in bytes
 
 	sections map[Hash]*clusterSections // parsed versions of cluster.yaml, by blob
+
+	environment string  // the cluster's first environment, which selects the cluster file
+	computed    Objects // the trees of units in environments
 }
 
 func newHistory(src Source) *history {
@@ -45,6 +48,7 @@ func newHistory(src Source) *history {
 		nodes:     make(map[Hash]node),
 		templates: make(map[int]treeTemplate),
 		sections:  make(map[Hash]*clusterSections),
+		computed:  Objects{},
 		raw:       generations[[]byte]{limit: rawCacheSize},
 		commits:   generations[*Commit]{limit: commitCacheSize},
 		trees:     generations[[]TreeEntry]{limit: treeCacheSize},
@@ -134,7 +138,7 @@ func (h *history) tree(id Hash) ([]TreeEntry, error) {
 	if entries, cached := h.trees.get(id); cached {
 		return entries, nil
 	}
-	data, err := ReadObject(h.src, id, TreeObject)
+	data, err := ReadObject(h.computed.Over(h.src), id, TreeObject)
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +202,7 @@ func (h *history) surface(id Hash) (surface, error) {
 	if err != nil {
 		return surface{}, err
 	}
-	return surfaceOf(root), nil
+	return h.surfaceOf(root)
 }
 
 // generations is a two-generation cache that approximates LRU. When the young generation is full,

@@ -28,7 +28,7 @@ var legacyTreeErrors = []struct{ current, stored string }{
 
 // legacyReason returns the Blocked.Reason of a unit that has this problem.
 func (c blockCause) legacyReason(unit string) string {
-	path := unitPath(unit)
+	path := c.path(unit)
 	switch c.kind {
 	case blockWrongType:
 		switch {
@@ -62,6 +62,14 @@ func (c blockCause) legacyReason(unit string) string {
 			}
 		}
 		return path + ": " + c.detail
+	case blockEnvironmentName:
+		return "environment-name"
+	case blockLongUnitName:
+		return "long-unit-name"
+	case blockUnpinned:
+		return "no-environment"
+	case blockUndeclared:
+		return "undeclared-environment"
 	case notBlocked, blockInvalidYAML:
 	}
 	return c.detail
@@ -72,7 +80,9 @@ func (b *Blocked) cause(unit string) blockCause {
 	if b == nil {
 		return blockCause{}
 	}
+	where := blockCause{folder: b.Folder, environment: b.Environment}
 	candidates := []blockCause{
+		{kind: blockEnvironmentName}, {kind: blockLongUnitName}, {kind: blockUnpinned}, {kind: blockUndeclared},
 		{kind: blockInvalidName}, {kind: blockTagName}, {kind: blockCommandName}, {kind: blockRenamed, by: b.By},
 		{kind: blockTooManyFiles}, {kind: blockTooManyEntries}, {kind: blockLongPath},
 	}
@@ -80,20 +90,22 @@ func (b *Blocked) cause(unit string) blockCause {
 		candidates = append(candidates, blockCause{kind: blockWrongType, mode: mode}, blockCause{kind: blockNoDeploymentsFolder, mode: mode})
 	}
 	for _, c := range candidates {
-		if c.legacyReason(unit) == b.Reason {
+		if c.folder, c.environment = b.Folder, b.Environment; c.legacyReason(unit) == b.Reason {
 			return c
 		}
 	}
 	if unit == ClusterUnit {
-		return blockCause{kind: blockInvalidYAML, detail: b.Reason}
+		where.kind, where.detail = blockInvalidYAML, b.Reason
+		return where
 	}
-	detail := strings.TrimPrefix(b.Reason, unitPath(unit)+": ")
+	where.kind, where.detail = blockMalformedTree, strings.TrimPrefix(b.Reason, where.path(unit)+": ")
 	for _, e := range legacyTreeErrors {
-		if start, found := strings.CutSuffix(detail, e.stored); found {
-			return blockCause{kind: blockMalformedTree, detail: start + e.current}
+		if start, found := strings.CutSuffix(where.detail, e.stored); found {
+			where.detail = start + e.current
+			break
 		}
 	}
-	return blockCause{kind: blockMalformedTree, detail: detail}
+	return where
 }
 
 func legacyKind(mode uint32) string {

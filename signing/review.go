@@ -19,6 +19,8 @@ type Review struct {
 	// Refused lists the problems that no signature can fix. A problem in a deployment or in
 	// cluster.yaml blocks only that unit.
 	Refused []PathRefusal
+	// Computed holds the trees of Units that the source may lack; see Verdict.Computed.
+	Computed Objects
 }
 
 // UnitReview describes a unit that differs from its approved content.
@@ -27,6 +29,10 @@ type UnitReview struct {
 	// Tree is the unit's content: the folder's tree id, or the blob id of cluster.yaml. It is zero
 	// for a removed unit and for TrustUnit.
 	Tree Hash
+	// Folder and Environment have the same meaning as in Unit.
+	Folder, Environment string
+	// Scope is the unit's name in approval tags and trailers, such as "shop@prod".
+	Scope string
 	// Known is set if the unit has approved content.
 	Known bool
 	// Paths lists the paths that differ, sorted.
@@ -67,10 +73,13 @@ func (t *Trust) Review(src Source, base, tree Hash, units map[string]Unit, now t
 
 // ReviewWith is like Review, but takes the time and the approval rules from opts.
 func (t *Trust) ReviewWith(src Source, base, tree Hash, units map[string]Unit, opts Options) (*Review, error) {
-	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, review: &Review{}}
-	if opts.Guards(t) {
-		r.sections = opts.Sections
-	}
+	return t.ReviewAt(src, base, tree, Position{Units: units}, opts)
+}
+
+// ReviewAt is like ReviewWith, for a cluster with the units and environments of a position. It
+// ignores Position.Commit.
+func (t *Trust) ReviewAt(src Source, base, tree Hash, at Position, opts Options) (*Review, error) {
+	r, units := t.newReviewer(src, at, opts), at.Units
 	var err error
 	if r.after, err = r.surface(tree); err != nil {
 		return nil, err
@@ -100,10 +109,21 @@ func (t *Trust) ReviewWith(src Source, base, tree Hash, units map[string]Unit, o
 type reviewer struct {
 	trust         *Trust
 	history       *history
+	layout        layout
 	now           time.Time
 	sections      SectionReader // nil under RulesWholeFile
 	before, after surface
 	review        *Review
+}
+
+func (t *Trust) newReviewer(src Source, at Position, opts Options) *reviewer {
+	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, review: &Review{}}
+	r.history.environment = firstEnvironment(at.Environments)
+	r.layout = layout{history: r.history, pinned: at.Environments, declared: t.Environments, units: unitStates(at)}
+	if opts.Guards(t) {
+		r.sections = opts.Sections
+	}
+	return r
 }
 
 func (r *reviewer) surface(tree Hash) (surface, error) {
@@ -114,7 +134,7 @@ func (r *reviewer) surface(tree Hash) (surface, error) {
 	if err != nil {
 		return surface{}, err
 	}
-	return surfaceOf(entries), nil
+	return r.history.surfaceOf(entries)
 }
 
 // names returns the sorted names of all units that are approved or present in the reviewed tree.
@@ -123,12 +143,8 @@ func (r *reviewer) names(units map[string]Unit) ([]string, error) {
 	for name := range units {
 		names[name] = true
 	}
-	folders, err := r.history.folders(r.after)
-	if err != nil {
+	if err := r.layout.addAllUnits(names, r.after); err != nil {
 		return nil, err
-	}
-	for _, entry := range folders {
-		names[unitOf(plainName(entry.Name))] = true
 	}
 	if !r.after[surfaceCluster].id.IsZero() {
 		names[ClusterUnit] = true
@@ -138,14 +154,18 @@ func (r *reviewer) names(units map[string]Unit) ([]string, error) {
 
 // blocked reports whether the unit has a problem in the reviewed tree that no signature can fix. It
 // adds the problem to Review.Refused, unless the base tree already had the same problem.
-func (r *reviewer) blocked(unit string, approved Unit) (bool, error) {
-	find := faultFinder{history: r.history, before: r.before, after: r.after}
-	now, err := find.of(unit, !approved.Tree.IsZero(), approved.Blocked)
+func (r *reviewer) blocked(unit site, here version, approved Unit) (bool, error) {
+	find := faultFinder{history: r.history, before: r.before, after: r.after, pinned: r.layout.pinned}
+	now, err := find.of(unit, here, !approved.Tree.IsZero(), approved.Blocked)
 	if err != nil || now.kind == notBlocked {
 		return false, err
 	}
 	find.after, find.before = r.before, surface{}
-	was, err := find.of(unit, !approved.Tree.IsZero(), approved.Blocked)
+	earlier, there, err := r.layout.locate(r.before, unit.unit)
+	if err != nil {
+		return false, err
+	}
+	was, err := find.of(earlier, there, !approved.Tree.IsZero(), approved.Blocked)
 	if err != nil {
 		return false, err
 	}
@@ -155,21 +175,23 @@ func (r *reviewer) blocked(unit string, approved Unit) (bool, error) {
 	return true, nil
 }
 
-func (r *reviewer) refuse(unit string, cause blockCause) {
-	r.review.Refused = append(r.review.Refused, PathRefusal{Unit: unit, Path: unitPath(unit), Reason: ReasonMalformed, Detail: cause.message(unit)})
+func (r *reviewer) refuse(at site, cause blockCause) {
+	cause = cause.at(at)
+	r.review.Refused = append(r.review.Refused, PathRefusal{Unit: at.unit, Path: cause.path(at.unit), Reason: ReasonMalformed, Detail: cause.message(at.unit)})
 }
 
 // unit reviews one deployment or cluster.yaml.
 func (r *reviewer) unit(name string, approved Unit) error {
-	if blocked, err := r.blocked(name, approved); blocked || err != nil {
-		return err
-	}
-	here, err := r.history.unitVersion(r.after, name)
+	at, here, err := r.layout.locate(r.after, name)
 	if err != nil {
 		return err
 	}
-	here = here.deployable(name)
-	u := UnitReview{Unit: name, Tree: here.id, Known: !approved.Tree.IsZero()}
+	if blocked, err := r.blocked(at, here, approved); blocked || err != nil {
+		return err
+	}
+	here, trust := here.deployable(name), r.trust.In(at.environment)
+	u := UnitReview{Unit: name, Tree: here.id, Scope: at.scope(), Known: !approved.Tree.IsZero()}
+	u.Folder, u.Environment = at.origin()
 	vouched := map[string]Vouch{}
 	for _, v := range approved.Vouched {
 		vouched[v.Path] = v
@@ -178,9 +200,9 @@ func (r *reviewer) unit(name string, approved Unit) error {
 	visit := func(path string, now version) error {
 		var have []Approval
 		if v := vouched[path]; v.Content == now.id && v.Mode == now.mode {
-			have = r.trust.validApprovals(path, v.Signers)
+			have = trust.validApprovals(path, v.Signers)
 		}
-		r.require(byRule, path, have)
+		r.require(trust, byRule, path, have)
 		u.Paths = append(u.Paths, path)
 		return nil
 	}
@@ -190,10 +212,10 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		// the error with its line number.
 		_, err = r.history.eachClusterDifference(r.sections, approved.Tree, here, visit)
 	} else {
-		fault, err = r.history.eachDifference(name, approved.Tree, here, visit)
+		fault, err = r.history.eachDifference(at, approved.Tree, here, visit)
 	}
 	if fault.kind != notBlocked {
-		r.refuse(name, fault)
+		r.refuse(at, fault)
 		return nil
 	}
 	if err != nil || len(u.Paths) == 0 {
@@ -210,24 +232,25 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		return bytes.Compare([]byte(a.Paths[0]), []byte(b.Paths[0]))
 	})
 	slices.Sort(u.Paths)
+	r.review.Computed = r.history.exportTree(u.Tree, r.review.Computed)
 	r.review.Units = append(r.review.Units, u)
 	return nil
 }
 
 // require adds a path to the Requirement of the rule that matches the path. Requirement.Have is
 // narrowed to the signers who approved all of the requirement's paths.
-func (r *reviewer) require(byRule map[*rule]*Requirement, path string, have []Approval) {
+func (r *reviewer) require(trust *Trust, byRule map[*rule]*Requirement, path string, have []Approval) {
 	var names []string
 	for _, a := range have {
 		names = append(names, a.Signer)
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	decides := r.trust.rule(path)
+	decides := trust.rule(path)
 	need := byRule[decides]
 	if need == nil {
 		byRule[decides] = &Requirement{
-			Need: r.trust.needed(path), Eligible: r.trust.approvers(path, r.now), Have: names, Paths: []string{path},
+			Need: trust.needed(path), Eligible: trust.approvers(path, r.now), Have: names, Paths: []string{path},
 			NoRule: decides == nil && !defaultsToRoot(path),
 		}
 		return
@@ -243,7 +266,7 @@ func (r *reviewer) trustFiles(src Source, tree Hash) error {
 	if err != nil {
 		return err
 	}
-	u := UnitReview{Unit: TrustUnit, Known: true}
+	u := UnitReview{Unit: TrustUnit, Scope: TrustUnit, Known: true}
 	for _, c := range changes {
 		if c.area == areaTrust {
 			u.Paths = append(u.Paths, c.path)
@@ -290,7 +313,8 @@ func LoadTreeTrust(src Source, tree Hash) (*Trust, error) {
 	return trust, nil
 }
 
-// UnitsOfTree returns the units of a tree as if all were approved. It sets only Unit.Tree.
+// UnitsOfTree returns the units of a tree as if all were approved. It sets only Unit.Tree, and
+// ignores environments; see Trust.PositionOfTree.
 func UnitsOfTree(src Source, tree Hash) (map[string]Unit, error) {
 	r := &reviewer{history: newHistory(src)}
 	at, err := r.surface(tree)

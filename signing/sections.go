@@ -242,7 +242,7 @@ func (rv *rangeVerifier) addSectionGrounds(next *Trust) error {
 	if !found || !rv.opts.Guards(next) {
 		return nil
 	}
-	state, err := rv.history.withSectionGrounds(rv.opts.Sections, rv.trust, state)
+	state, err := rv.history.withSectionGrounds(rv.opts.Sections, rv.trust.In(firstEnvironment(rv.environments)), state)
 	rv.units[ClusterUnit] = state
 	return err
 }

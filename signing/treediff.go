@@ -192,7 +192,7 @@ func same(versions []version) bool {
 
 // surface holds the versions of the root tree entries that JACO uses, indexed like surfaceNames.
 // Other entries are never read, which keeps the evidence small.
-type surface [len(surfaceNames)]version
+type surface [surfaceOwnCluster + 1]version
 
 var surfaceNames = [...]string{clusterFile, deployDir, keysDir, trustFile} // read-only
 
@@ -201,6 +201,10 @@ const (
 	surfaceDeploy
 	surfaceKeys
 	surfaceTrust
+
+	// The two candidates for surfaceCluster, which are not in surfaceNames; see history.surfaceOf.
+	surfaceSharedCluster // cluster.yaml
+	surfaceOwnCluster    // clusters/ENVIRONMENT.yaml
 )
 
 // surfaceOf extracts the entries in surfaceNames from a root tree.

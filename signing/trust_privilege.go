@@ -74,11 +74,13 @@ func (t *Trust) UnitPrivileges(p Position, unit string) []string {
 
 // FolderPrivileges returns the privileges that trust.yaml grants to a folder that runs under the
 // given deployment name. The placeholder {deployment} expands to that name, so that the
-// environments of one cluster do not share a host path or a volume.
+// environments of one cluster do not share a host path or a volume. An entry that names no
+// environment does not apply in a further environment, whose signers could otherwise reach the
+// first environment's data.
 func (t *Trust) FolderPrivileges(folder, deployment string) []string {
 	var all []string
 	for _, g := range slices.Concat(t.grants[folder], t.grants[everyDeployment]) {
-		if appliesIn(g.environments, t.environment) {
+		if appliesIn(g.environments, t.environment) && (g.environments != nil || folder == deployment) {
 			all = append(all, g.privileges...)
 		}
 	}

@@ -106,11 +106,14 @@ func showPath(path string) string {
 	return path
 }
 
+// maxDeploymentName is the length of a DNS label.
+const maxDeploymentName = 63
+
 // deploymentNameProblem returns the reason why name is not a valid deployment name, or notBlocked
 // if it is valid.
 func deploymentNameProblem(name string) blockKind {
 	const letters = lowerLetters + digits
-	if name == "" || len(name) > 63 || strings.IndexByte(letters, name[0]) < 0 || strings.Trim(name, letters+"-") != "" {
+	if name == "" || len(name) > maxDeploymentName || strings.IndexByte(letters, name[0]) < 0 || strings.Trim(name, letters+"-") != "" {
 		return blockInvalidName
 	}
 	switch name {
@@ -172,15 +175,16 @@ func (v vouches) clone() vouches {
 // unitState is the working form of a Unit. Its slices and maps are shared between copies, and must
 // not be modified in place.
 type unitState struct {
-	revision Hash
-	tree     Hash
-	at       time.Time
-	signers  []Approval
-	grounds  []Ground
-	vouched  map[string]vouch // the approvals so far, for each path that differs from the approved content
-	since    Hash             // the mainline commit that introduced the pending content
-	waits    Hash             // the pending content; zero if the unit is being removed
-	blocked  *Blocked         // why the unit cannot be approved, or nil
+	revision            Hash
+	tree                Hash
+	folder, environment string // see Unit
+	at                  time.Time
+	signers             []Approval
+	grounds             []Ground
+	vouched             map[string]vouch // the approvals so far, for each path that differs from the approved content
+	since               Hash             // the mainline commit that introduced the pending content
+	waits               Hash             // the pending content; zero if the unit is being removed
+	blocked             *Blocked         // why the unit cannot be approved, or nil
 
 	reapprovals []Approval // approvals collected so far for an incomplete reapproval
 }
@@ -190,7 +194,7 @@ func unitStates(p Position) map[string]unitState {
 	units := make(map[string]unitState, len(p.Units))
 	for name, u := range p.Units {
 		s := unitState{
-			revision: u.Revision, tree: u.Tree, at: u.At, signers: u.Signers, grounds: u.Grounds,
+			revision: u.Revision, tree: u.Tree, folder: u.Folder, environment: u.Environment, at: u.At, signers: u.Signers, grounds: u.Grounds,
 			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals,
 		}
 		if len(u.Vouched) > 0 {
@@ -212,7 +216,7 @@ func exportUnits(units map[string]unitState) map[string]Unit {
 	made := make(map[string]Unit, len(units))
 	for name, s := range units {
 		u := Unit{
-			Revision: s.revision, Tree: s.tree, At: s.at, Signers: s.signers, Grounds: s.grounds,
+			Revision: s.revision, Tree: s.tree, Folder: s.folder, Environment: s.environment, At: s.at, Signers: s.signers, Grounds: s.grounds,
 			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals,
 		}
 		for _, path := range slices.Sorted(maps.Keys(s.vouched)) {

@@ -80,6 +80,10 @@ func (s *step) evaluateUnits() error {
 	if err := rv.addSectionGrounds(trust); err != nil {
 		return err
 	}
+	defer func() { rv.history.environment = firstEnvironment(rv.environments) }() // the step may fail
+	if err := s.pinEnvironments(trust); err != nil {
+		return err
+	}
 	names, err := s.affectedUnits()
 	if err != nil {
 		return err
@@ -107,6 +111,21 @@ func (s *step) evaluateUnits() error {
 	}
 	s.apply(trust, results, approved)
 	return nil
+}
+
+// pinEnvironments sets s.layout, with the environments that the policy adds to the cluster.
+func (s *step) pinEnvironments(trust *Trust) error {
+	rv := s.verifier
+	s.layout = rv.layout()
+	s.layout.pinned, s.layout.declared = trust.Extend(rv.environments, rv.opts.ClusterID), trust.Environments
+	if len(rv.environments) > 0 || len(s.layout.pinned) == 0 {
+		return nil
+	}
+	// The first environment may have its own cluster file.
+	rv.history.environment = s.layout.pinned[0]
+	var err error
+	s.surface, err = rv.history.surface(s.commit.ID)
+	return err
 }
 
 // trustAfter returns the policy in force after the step.
@@ -141,7 +160,7 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 			if rv.passed == nil {
 				rv.passed = make(map[string][]Passed)
 			}
-			rv.passed[name] = append(slices.Clip(rv.passed[name]), Passed{before.revision, before.tree})
+			rv.passed[name] = append(slices.Clip(rv.passed[name]), Passed{before.revision, before.tree, before.folder, before.environment})
 		}
 	}
 	for name, state := range results {
@@ -163,6 +182,7 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 	}
 	rv.commits = append(rv.commits, s.commits...)
 	rv.commit, rv.surface, rv.anchor = s.commit.ID, s.surface, false
+	rv.environments = s.layout.pinned
 }
 
 // affectedUnits returns the units whose content, approvals or rules the step may have changed,
@@ -172,14 +192,20 @@ func (s *step) affectedUnits() ([]string, error) {
 	names := make(map[string]bool)
 	for path := range s.vouches[s.commit.ID] {
 		if unit := affectedUnit(path); unit != "" {
-			names[unit] = true
+			s.layout.addUnits(names, unit)
+		}
+	}
+	rearranged := !slices.Equal(s.layout.pinned, rv.environments) || !slices.Equal(s.layout.declared, rv.trust.Environments)
+	if rearranged {
+		if err := s.layout.addAllUnits(names, s.surface); err != nil {
+			return nil, err
 		}
 	}
 	for name, state := range rv.units {
-		again := rv.anchor || state.blocked != nil // always re-evaluate a blocked unit, and every unit after an anchor
+		again := rv.anchor || rearranged || state.blocked != nil // always re-evaluate a blocked unit, and every unit after an anchor
 		if len(state.vouched) > 0 && !again {
 			var err error
-			if again, err = s.mayApprovePending(name); err != nil {
+			if again, err = s.mayApprovePending(s.layout.site(name)); err != nil {
 				return nil, err
 			}
 		}
@@ -191,7 +217,7 @@ func (s *step) affectedUnits() ([]string, error) {
 		names[ClusterUnit] = true
 	}
 	if len(s.commit.Parents) > 1 && !s.revisit {
-		if err := rv.history.differingFolders(rv.surface, s.surface, names); err != nil {
+		if err := s.layout.differingFolders(rv.surface, s.surface, names); err != nil {
 			return nil, err
 		}
 	}
@@ -200,10 +226,10 @@ func (s *step) affectedUnits() ([]string, error) {
 
 // mayApprovePending reports whether the step brings a new policy or an approval that could approve
 // a pending unit. Approvals of earlier commits were already considered in their own steps.
-func (s *step) mayApprovePending(unit string) (bool, error) {
+func (s *step) mayApprovePending(unit site) (bool, error) {
 	if s.trust != nil || s.revisit ||
-		slices.ContainsFunc(s.trailers, func(c trailerApproval) bool { return inScope(c.unit, unit) }) ||
-		slices.ContainsFunc(s.mergeTags, func(o *tagOffer) bool { return inScope(o.scope, unit) }) {
+		slices.ContainsFunc(s.trailers, func(c trailerApproval) bool { return unit.inScope(c.unit) }) ||
+		slices.ContainsFunc(s.mergeTags, func(o *tagOffer) bool { return unit.inScope(o.scope) }) {
 		return true, nil
 	}
 	return s.verifier.tags.anyPointsTo(s.verifier.history, unit, s.members)
@@ -213,8 +239,8 @@ func (s *step) mayApprovePending(unit string) (bool, error) {
 // the map "names". This comparison is needed for merges, which can take content from already
 // accepted commits. No commit in the step changes such content, so the step's vouches do not list
 // it.
-func (h *history) differingFolders(before, after surface, names map[string]bool) error {
-	lists := make([][]TreeEntry, 2)
+func (l layout) differingFolders(before, after surface, names map[string]bool) error {
+	h, lists := l.history, make([][]TreeEntry, 2)
 	for i, s := range []surface{before, after} {
 		var err error
 		if lists[i], err = h.folders(s); err != nil {
@@ -224,7 +250,7 @@ func (h *history) differingFolders(before, after surface, names map[string]bool)
 	c := comparison{read: h.tree, settled: same}
 	pairs, err := c.merge(pathVersions{path: deployDir, tree: true}, lists)
 	for _, pair := range pairs {
-		names[affectedUnit(pair.path)] = true
+		l.addUnits(names, affectedUnit(pair.path))
 	}
 	return err
 }
@@ -237,18 +263,14 @@ func (h *history) folders(s surface) ([]TreeEntry, error) {
 	return h.tree(s[surfaceDeploy].id)
 }
 
-// unitVersion returns the version of a unit's folder, or of cluster.yaml. The entry may have the
-// wrong type, such as a symlink. The result is zero if there is no entry.
-func (h *history) unitVersion(s surface, unit string) (version, error) {
-	if unit == ClusterUnit {
-		return s[surfaceCluster], nil
-	}
+// entryVersion returns the version of an entry of deployments/, or zero if there is no such entry.
+func (h *history) entryVersion(s surface, name string) (version, error) {
 	entries, err := h.folders(s)
 	if err != nil {
 		return version{}, err
 	}
 	for _, entry := range entries {
-		if unitOf(plainName(entry.Name)) == unit {
+		if plainName(entry.Name) == name {
 			return version{mode: entry.Mode, id: entry.ID}, nil
 		}
 	}

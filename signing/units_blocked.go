@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -21,6 +22,10 @@ const (
 	blockLongPath                      // a path is longer than maxPath
 	blockMalformedTree                 // the folder contains a tree that DecodeTree rejects
 	blockInvalidYAML                   // cluster.yaml cannot be parsed
+	blockEnvironmentName               // the name is reserved for a unit in a further environment
+	blockLongUnitName                  // the unit's name in a further environment is too long
+	blockUnpinned                      // the folder has environments, but the cluster has none
+	blockUndeclared                    // trust.yaml no longer declares the unit's environment
 )
 
 // blockCause is the problem that blocks a unit. The zero value means that the unit is not blocked.
@@ -30,6 +35,27 @@ type blockCause struct {
 	mode   uint32 // the entry's git mode, for blockWrongType and blockNoDeploymentsFolder
 	by     string // the new entry, for blockRenamed
 	detail string // the parser's error, for blockMalformedTree and blockInvalidYAML
+
+	folder, environment string // see Blocked
+}
+
+// at returns the cause with the folder and environment of a site that has its own files.
+func (c blockCause) at(unit site) blockCause {
+	if c.kind != notBlocked && (unit.further || unit.overlay) {
+		c.folder, c.environment = unit.folder, unit.environment
+	}
+	return c
+}
+
+// path returns the path of the blocked unit in the repository.
+func (c blockCause) path(unit string) string {
+	switch {
+	case unit == ClusterUnit:
+		return ClusterFilePath(c.environment)
+	case c.folder != "":
+		return deployDir + "/" + c.folder
+	}
+	return deployDir + "/" + folderOf(unit)
 }
 
 // wrongType returns a cause for an entry with that mode. It ignores the executable bit.
@@ -44,12 +70,12 @@ func wrongType(kind blockKind, mode uint32) blockCause {
 func (b *Blocked) Message(unit string) string { return b.cause(unit).message(unit) }
 
 func (c blockCause) message(unit string) string {
-	path := unitPath(unit)
+	path := c.path(unit)
 	switch c.kind {
 	case blockWrongType:
 		switch {
 		case unit == ClusterUnit:
-			return "cluster.yaml is " + kindOf(c.mode) + ", but must be a regular file"
+			return path + " is " + kindOf(c.mode) + ", but must be a regular file"
 		case c.mode == ModeSubmodule:
 			return path + " is a submodule, probably because a git clone was added: run `git rm --cached " + path + "`, " +
 				"delete " + path + "/.git, and add the files again"
@@ -74,17 +100,19 @@ func (c blockCause) message(unit string) string {
 		return fmt.Sprintf("%s: the folder contains a path longer than %d bytes", path, maxPath)
 	case blockMalformedTree:
 		return path + ": " + c.detail
+	case blockEnvironmentName:
+		return path + ": this cluster reserves names that end in -- and one of its further environments: rename the folder"
+	case blockLongUnitName:
+		return fmt.Sprintf("%s: the name in environment %s, %s, has more than %d characters: shorten the folder's name",
+			path, c.environment, unit, maxDeploymentName)
+	case blockUnpinned:
+		return path + " has environments, but this cluster has none: a root signer must list this cluster's id and environments under clusters in trust.yaml"
+	case blockUndeclared:
+		return fmt.Sprintf("%s: trust.yaml no longer declares this cluster's environment %s: a root signer must add it to environments again, or remove %[1]s/env/%[2]s",
+			path, c.environment)
 	case notBlocked, blockInvalidYAML:
 	}
 	return c.detail
-}
-
-// unitPath returns the path of a unit in the repository.
-func unitPath(unit string) string {
-	if unit == ClusterUnit {
-		return clusterFile
-	}
-	return deployDir + "/" + folderOf(unit)
 }
 
 // kindOf describes a git mode for messages.
@@ -106,12 +134,14 @@ func kindOf(mode uint32) string {
 type faultFinder struct {
 	history       *history
 	before, after surface
+	pinned        []string
 }
 
-// of returns the problem that blocks a unit, if any. The parameter "approved" reports whether the
-// unit has approved content. The parameter "was" holds the unit's previous problem, or nil.
-func (f faultFinder) of(unit string, approved bool, was *Blocked) (blockCause, error) {
-	if unit == ClusterUnit {
+// of returns the problem that blocks a unit, if any. The unit's site and its content ("here") must
+// come from f.after. The parameter "approved" reports whether the unit has approved content. The
+// parameter "was" holds the unit's previous problem, or nil.
+func (f faultFinder) of(unit site, here version, approved bool, was *Blocked) (blockCause, error) {
+	if unit.unit == ClusterUnit {
 		if mode := f.after[surfaceCluster].mode; mode != 0 && !isFile(mode) {
 			return wrongType(blockWrongType, mode), nil
 		}
@@ -123,15 +153,15 @@ func (f faultFinder) of(unit string, approved bool, was *Blocked) (blockCause, e
 		}
 		return wrongType(blockNoDeploymentsFolder, mode), nil
 	}
-	here, err := f.history.unitVersion(f.after, unit)
+	if here.id.IsZero() && !approved {
+		return blockCause{}, nil
+	}
+	entry, err := f.history.entryVersion(f.after, unit.folder)
 	if err != nil {
 		return blockCause{}, err
 	}
-	if !here.id.IsZero() {
-		return entryProblem(unit, here.mode, approved), nil
-	}
-	if !approved {
-		return blockCause{}, nil
+	if !entry.id.IsZero() {
+		return cmp.Or(entryProblem(unit.nameProblem, entry.mode, approved), unit.problem), nil
 	}
 	by, err := f.successor(was)
 	if err != nil || by == "" {
@@ -172,7 +202,7 @@ func (f faultFinder) faulty(s surface) ([]string, error) {
 	var names []string
 	for _, entry := range entries {
 		name := plainName(entry.Name)
-		if entryProblem(unitOf(name), entry.Mode, false).kind != notBlocked {
+		if entryProblem(folderNameProblem(f.pinned, name), entry.Mode, false).kind != notBlocked {
 			names = append(names, name)
 		}
 	}
@@ -181,10 +211,10 @@ func (f faultFinder) faulty(s surface) ([]string, error) {
 
 // entryProblem returns the reason why an entry of deployments/ cannot be deployed, if any. A regular
 // file is ignored, unless it replaces an approved deployment.
-func entryProblem(unit string, mode uint32, approved bool) blockCause {
+func entryProblem(nameProblem blockKind, mode uint32, approved bool) blockCause {
 	switch {
 	case mode == ModeTree:
-		return blockCause{kind: deploymentNameProblem(folderOf(unit))}
+		return blockCause{kind: nameProblem}
 	case isFile(mode) && !approved:
 		return blockCause{}
 	}
@@ -192,33 +222,34 @@ func entryProblem(unit string, mode uint32, approved bool) blockCause {
 }
 
 // findFault returns the problem that faultFinder finds for a unit at this step, if any.
-func (s *step) findFault(name string, state unitState) (blockCause, error) {
-	find := faultFinder{history: s.verifier.history, before: s.verifier.surface, after: s.surface}
+func (s *step) findFault(at site, state unitState, here version) (blockCause, error) {
+	find := faultFinder{history: s.verifier.history, before: s.verifier.surface, after: s.surface, pinned: s.layout.pinned}
 	if s.verifier.anchor {
 		find.before = surface{}
 	}
-	return find.of(name, !state.tree.IsZero(), state.blocked)
+	return find.of(at, here, !state.tree.IsZero(), state.blocked)
 }
 
 // block returns the stored form of a unit's problem, or nil if the unit is not blocked. The
 // parameter "here" is the unit's current content. Blocked.Since is set to the step's commit, unless
 // the unit already had the same problem.
-func (s *step) block(name string, state unitState, here version, cause blockCause) *Blocked {
+func (s *step) block(at site, state unitState, here version, cause blockCause) *Blocked {
 	if cause.kind == notBlocked {
 		return nil
 	}
-	blocked := &Blocked{Since: s.commit.ID, Reason: cause.legacyReason(name), By: cause.by}
-	was := state.blocked.cause(name)
+	cause = cause.at(at)
+	blocked := &Blocked{Since: s.commit.ID, Reason: cause.legacyReason(at.unit), By: cause.by, Folder: cause.folder, Environment: cause.environment}
+	was := state.blocked.cause(at.unit)
 	// If the content is unchanged, the parse error is the same problem, even if another JACO
 	// version worded the error differently.
-	if was == cause || was.kind == cause.kind && cause.detail != "" && s.keepsContent(name, here) {
+	if was == cause || was.kind == cause.kind && cause.detail != "" && s.keepsContent(at, here) {
 		blocked.Since = state.blocked.Since
 	}
 	return blocked
 }
 
 // keepsContent reports whether the unit is known to have had the same content before the step.
-func (s *step) keepsContent(name string, here version) bool {
-	before, err := s.verifier.history.unitVersion(s.verifier.surface, name)
+func (s *step) keepsContent(at site, here version) bool {
+	before, err := at.read(s.verifier.history, s.verifier.surface)
 	return err == nil && before == here && !s.verifier.anchor
 }

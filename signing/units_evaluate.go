@@ -18,34 +18,38 @@ type difference struct {
 // its approved revision.
 func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) {
 	state := s.verifier.units[name]
-	here, err := s.verifier.history.unitVersion(s.surface, name)
+	at, here, err := s.layout.locate(s.surface, name)
 	if err != nil {
 		return state, false, err
 	}
-	cause, err := s.findFault(name, state)
+	trust = trust.In(at.environment)
+	cause, err := s.findFault(at, state, here)
 	if err != nil {
 		return state, false, err
 	}
-	if name != ClusterUnit && deploymentNameProblem(folderOf(name)) != notBlocked { // a unit with an invalid name is never approved
-		return unitState{blocked: s.block(name, state, here, cause)}, false, nil
+	// A unit with an invalid name is never approved. If a new environment has reserved the name of a
+	// running deployment, the deployment stays until its removal is approved.
+	if at.nameProblem != notBlocked && (at.nameProblem != blockEnvironmentName || !at.running) {
+		return unitState{blocked: s.block(at, state, here, cause)}, false, nil
 	}
 	since := state.since
 	if since.IsZero() || state.waits != here.id {
 		since = s.commit.ID
 	}
-	differing, fault, err := s.differences(name, trust, state, here)
+	differing, fault, err := s.differences(at, trust, state, here)
 	if err != nil {
 		return state, false, err
 	}
-	state.blocked = s.block(name, state, here, cmp.Or(fault, cause))
+	state.blocked = s.block(at, state, here, cmp.Or(fault, cause))
 	if len(differing) == 0 { // no difference, except perhaps empty folders
 		state.vouched, state.since, state.waits = nil, Hash{}, Hash{}
 		return state, false, nil
 	}
-	if err := s.addUnitApprovals(name, trust, here, since, differing); err != nil {
+	if err := s.addUnitApprovals(at, trust, here, since, differing); err != nil {
 		return state, false, err
 	}
 	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
+	approved.folder, approved.environment = at.origin()
 	waiting := state.blocked != nil
 	var grounded []difference
 	for _, d := range differing {
@@ -73,7 +77,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 // differences lists the paths of a unit that differ from the approved content, with their approvals
 // so far. If the result "fault" is not zero, the unit cannot be read completely and must not be
 // approved.
-func (s *step) differences(name string, trust *Trust, state unitState, here version) (all []difference, fault blockCause, err error) {
+func (s *step) differences(at site, trust *Trust, state unitState, here version) (all []difference, fault blockCause, err error) {
 	visit := func(path string, now version) error {
 		d := difference{path: path, now: now}
 		if before := state.vouched[path]; before.content == now {
@@ -83,36 +87,38 @@ func (s *step) differences(name string, trust *Trust, state unitState, here vers
 				}
 			}
 		}
-		d.signers = append(d.signers, s.vouches[s.commit.ID].of(path, now)...)
-		d.signers = append(d.signers, s.anchorSigners...)
+		if !s.isWithheld(at, path) {
+			d.signers = append(d.signers, s.vouches[s.commit.ID].of(path, now)...)
+			d.signers = append(d.signers, s.anchorSigners...)
+		}
 		d.signers = oneOfEach(d.signers)
 		all = append(all, d)
 		return nil
 	}
 	rv := s.verifier
-	if name == ClusterUnit && rv.opts.Guards(trust) {
+	if at.unit == ClusterUnit && rv.opts.Guards(trust) {
 		fault, err = rv.history.eachClusterDifference(rv.opts.Sections, state.tree, here, visit)
 	} else {
-		fault, err = rv.history.eachDifference(name, state.tree, here, visit)
+		fault, err = rv.history.eachDifference(at, state.tree, here, visit)
 	}
 	return all, fault, err
 }
 
 // addUnitApprovals finds the trailers and tags that approve the whole unit, and adds those
 // approvals to each differing path. It skips tags that add no new approver.
-func (s *step) addUnitApprovals(name string, trust *Trust, here version, since Hash, differing []difference) error {
+func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash, differing []difference) error {
 	rv := s.verifier
-	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !inScope(c.unit, name) })
-	tags, err := rv.tags.forUnit(rv.history, name)
+	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !at.inScope(c.unit) })
+	tags, err := rv.tags.forUnit(rv.history, at)
 	if err != nil {
 		return err
 	}
 	offers := slices.Concat(tags, s.mergeTags)
-	offers = slices.DeleteFunc(offers, func(o *tagOffer) bool { return !inScope(o.scope, name) })
+	offers = slices.DeleteFunc(offers, func(o *tagOffer) bool { return !at.inScope(o.scope) })
 	if len(trailers) == 0 && len(offers) == 0 {
 		return nil
 	}
-	covered, err := rv.newApprovalWindow(name, here, since, s.commit.ID)
+	covered, err := rv.newApprovalWindow(at, here, since, s.commit.ID)
 	if err != nil {
 		return err
 	}
@@ -168,14 +174,14 @@ func (s *step) countTag(o *tagOffer) {
 // eachDifference calls visit for every path of a unit that differs from the approved content. If
 // the folder cannot be walked completely, only some paths are visited, and the result "fault" holds
 // the reason.
-func (h *history) eachDifference(unit string, approved Hash, here version, visit func(path string, now version) error) (fault blockCause, err error) {
-	here = here.deployable(unit)
-	if here.id == approved {
-		return blockCause{}, nil
+func (h *history) eachDifference(unit site, approved Hash, here version, visit func(path string, now version) error) (fault blockCause, err error) {
+	here = here.deployable(unit.unit)
+	if approved, err = unit.baseline(h, approved); err != nil || here.id == approved {
+		return blockCause{}, err
 	}
 	at := pathVersions{path: clusterFile, versions: []version{here, {mode: here.mode, id: approved}}}
-	if unit != ClusterUnit {
-		at.path, at.tree = deployDir+"/"+unit, true
+	if unit.unit != ClusterUnit {
+		at.path, at.tree = deployDir+"/"+unit.folder, true
 	}
 	c := comparison{read: h.tree, settled: same}
 	err = c.walk([]pathVersions{at}, func(path string, versions []version) error {

@@ -29,13 +29,14 @@ func (rv *rangeVerifier) pendingUnit(name string, state unitState) (Pending, boo
 	if p.Revision.IsZero() {
 		p.Revision = rv.commit
 	}
-	lack := rv.trust.missingApprovals(&p, state.vouched, rv.opts.Now)
+	at := rv.layout().site(name)
+	lack := rv.trust.In(at.environment).missingApprovals(&p, state.vouched, rv.opts.Now)
 	if len(p.Paths) == 0 {
 		return p, false
 	}
 	p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
 	if len(p.Eligible) > 0 {
-		p.Command = tagCommand(name, p.Revision, len(p.Have)+1, "Approve "+name)
+		p.Command = tagCommand(at.scope(), p.Revision, len(p.Have)+1, "Approve "+at.scope())
 	}
 	return p, true
 }

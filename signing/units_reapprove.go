@@ -29,9 +29,11 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 		return nil, nil
 	}
 	h, units := newHistory(src), unitStates(at)
+	l := layout{history: h, pinned: at.Environments, declared: t.Environments, units: units}
 	var list []Reapproval
 	for _, name := range slices.Sorted(maps.Keys(units)) {
-		state := units[name]
+		state, unit := units[name], l.site(name)
+		t := t.In(unit.environment)
 		if name == ClusterUnit {
 			var err error
 			if state, err = h.withSectionGrounds(opts.Sections, t, state); err != nil {
@@ -45,11 +47,11 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 		r := Reapproval{Suspect: standing.Suspect, Pending: Pending{Unit: name, Revision: at.Commit}}
 		advice := "a newer change has to be approved or reverted before this can be cleared"
 		if !at.Anchor && state.current() {
-			paths, err := t.reapprovalPaths(h, name, state, standing)
+			paths, err := t.reapprovalPaths(h, unit, state, standing)
 			if err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
 			}
-			advice = t.describeReapproval(&r.Pending, state, paths, opts.Now)
+			advice = t.describeReapproval(&r.Pending, unit.scope(), state, paths, opts.Now)
 		}
 		r.Reason = standing.Reason + "; " + advice
 		list = append(list, r)
@@ -58,7 +60,7 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 }
 
 // describeReapproval fills in the signers and the command of a reapproval, and returns the advice.
-func (t *Trust) describeReapproval(p *Pending, state unitState, paths []difference, now time.Time) string {
+func (t *Trust) describeReapproval(p *Pending, scope string, state unitState, paths []difference, now time.Time) string {
 	vouched := make(map[string]vouch, len(paths))
 	for _, d := range paths {
 		vouched[d.path] = vouch{signers: t.validApprovals(d.path, d.signers)}
@@ -67,8 +69,8 @@ func (t *Trust) describeReapproval(p *Pending, state unitState, paths []differen
 	if lack.stuck != "" {
 		return lack.stuck
 	}
-	name := fmt.Sprintf("%s%s/%s-again-%d", approvePrefix, p.Unit, p.Revision.Short(), len(state.reapprovals)+1)
-	p.Command = signTagCommand(name, p.Revision, "Approve "+p.Unit+" again")
+	name := fmt.Sprintf("%s%s/%s-again-%d", approvePrefix, scope, p.Revision.Short(), len(state.reapprovals)+1)
+	p.Command = signTagCommand(name, p.Revision, "Approve "+scope+" again")
 	who := strings.Join(p.Eligible, " or ")
 	if n := p.Need - lack.counted; n > 1 {
 		who = fmt.Sprintf("%d of %s", n, strings.Join(p.Eligible, ", "))
@@ -95,7 +97,7 @@ func (t *Trust) anyCompromised(approvals []Approval, at time.Time) bool {
 // reapprovalPaths lists the paths that need enough approvals for a reapproval to succeed, with
 // their approvals so far. A path's earlier approvals still count, unless any of them used a
 // compromised key.
-func (t *Trust) reapprovalPaths(h *history, name string, state unitState, standing Standing) ([]difference, error) {
+func (t *Trust) reapprovalPaths(h *history, unit site, state unitState, standing Standing) ([]difference, error) {
 	var paths []difference
 	grounds := firstPaths(state.grounds)
 	for _, g := range grounds {
@@ -115,10 +117,11 @@ func (t *Trust) reapprovalPaths(h *history, name string, state unitState, standi
 	// The stored grounds may not cover every path of the unit. Add the other paths, whose approvers
 	// are unknown.
 	content := version{mode: ModeTree, id: state.tree}
-	if name == ClusterUnit {
+	if unit.unit == ClusterUnit {
 		content.mode = ModeFile
 	}
-	_, err := h.eachDifference(name, Hash{}, content, func(path string, _ version) error {
+	unit.running = false // there is no baseline
+	_, err := h.eachDifference(unit, Hash{}, content, func(path string, _ version) error {
 		if groundOf(grounds, path) == nil {
 			paths = append(paths, difference{path: path, signers: slices.Clip(state.reapprovals)})
 		}
@@ -178,6 +181,10 @@ func (s *step) reapprovalCandidates() ([]string, error) {
 			names = append(names, o.scope)
 		}
 	}
+	for i, scope := range names {
+		folder, environment := SplitQualifiedName(scope)
+		names[i] = UnitName(s.layout.pinned, folder, environment)
+	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }
@@ -187,20 +194,28 @@ func (s *step) reapprovalCandidates() ([]string, error) {
 // scope "all" does not count, because its signer may not know that the unit is affected.
 func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState, bool, error) {
 	rv := s.verifier
-	tags, err := rv.tags.of(rv.history, name)
+	if err := rv.tags.load(rv.history); err != nil || !state.current() {
+		return state, false, err
+	}
+	at, err := s.reapprovalSite(name, state)
 	if err != nil {
 		return state, false, err
 	}
-	offers := slices.DeleteFunc(slices.Concat(tags, s.mergeTags), func(o *tagOffer) bool { return o.scope != name })
-	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return c.unit != name })
-	if len(offers)+len(trailers) == 0 || !state.current() {
+	trust = trust.In(at.environment)
+	tags, err := rv.tags.forUnit(rv.history, at)
+	if err != nil {
+		return state, false, err
+	}
+	offers := slices.DeleteFunc(slices.Concat(tags, s.mergeTags), func(o *tagOffer) bool { return !at.isNamedBy(o.scope) })
+	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !at.isNamedBy(c.unit) })
+	if len(offers)+len(trailers) == 0 {
 		return state, false, nil
 	}
 	standing := trust.Judge(name, state.approved())
 	if standing == (Standing{}) {
 		return state, false, nil
 	}
-	paths, err := trust.reapprovalPaths(rv.history, name, state, standing)
+	paths, err := trust.reapprovalPaths(rv.history, at, state, standing)
 	if err != nil {
 		return state, false, err
 	}
@@ -208,7 +223,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 		if !trust.stillValid(who) || !trust.addsApprover(who, trust.unsatisfied(paths)) {
 			return false, nil
 		}
-		if counts, err := s.namesCurrentContent(named, name, state, standing); err != nil || !counts {
+		if counts, err := s.namesCurrentContent(named, at, state, standing); err != nil || !counts {
 			return false, err
 		}
 		who.Tree = state.tree
@@ -239,7 +254,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	if len(state.reapprovals) == 0 || len(trust.unsatisfied(paths)) > 0 {
 		return state, false, nil
 	}
-	renewed := unitState{revision: state.revision, tree: state.tree, at: rv.opts.Now.UTC()}
+	renewed := unitState{revision: state.revision, tree: state.tree, folder: state.folder, environment: state.environment, at: rv.opts.Now.UTC()}
 	for _, d := range paths {
 		good := trust.validApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)
@@ -248,6 +263,17 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	renewed.signers = distinct(renewed.signers)
 	renewed.keepGrounds(state, paths)
 	return renewed, true, nil
+}
+
+// reapprovalSite returns the site of a unit, given its state after the step.
+func (s *step) reapprovalSite(name string, state unitState) (site, error) {
+	l := s.layout
+	l.units = map[string]unitState{name: state}
+	if len(l.pinned) == 0 {
+		return l.site(name), nil
+	}
+	at, _, err := l.locate(s.surface, name)
+	return at, err
 }
 
 // unsatisfied returns the paths that have too few approvals.
@@ -263,7 +289,7 @@ func (t *Trust) unsatisfied(paths []difference) []difference {
 //   - hold the unit's current content;
 //   - hold the current trust.yaml, if the unit is suspect. That proves that the approval was signed
 //     after the key was revoked.
-func (s *step) namesCurrentContent(named Hash, unit string, state unitState, standing Standing) (bool, error) {
+func (s *step) namesCurrentContent(named Hash, unit site, state unitState, standing Standing) (bool, error) {
 	h := s.verifier.history
 	found := slices.Contains(s.members, named)
 	for id, n := s.commit.ID, 0; !found && n < approvalReach; n++ {
@@ -282,7 +308,7 @@ func (s *step) namesCurrentContent(named Hash, unit string, state unitState, sta
 	if !found {
 		return false, nil
 	}
-	here, err := h.unitVersion(s.surface, unit)
+	here, err := unit.read(h, s.surface)
 	if err != nil {
 		return false, err
 	}

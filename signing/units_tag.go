@@ -113,28 +113,30 @@ func (t *tagOffers) of(h *history, scope string) ([]*tagOffer, error) {
 }
 
 // forUnit returns the tags that may approve a unit, in the order of their ids.
-func (t *tagOffers) forUnit(h *history, unit string) ([]*tagOffer, error) {
+func (t *tagOffers) forUnit(h *history, at site) ([]*tagOffer, error) {
 	if err := t.load(h); err != nil {
 		return nil, err
 	}
-	found, known := t.units[unit]
+	scopes := at.scopes()
+	key := strings.Join(scopes, " ")
+	found, known := t.units[key]
 	if !known {
-		found = slices.Clip(t.scopes[unit])
-		if inScope(allUnits, unit) {
-			found = sortOffers(slices.Concat(found, t.scopes[allUnits]))
+		for _, scope := range scopes {
+			found = append(found, t.scopes[scope]...)
 		}
-		t.units[unit] = found
+		found = slices.Clip(sortOffers(found))
+		t.units[key] = found
 	}
 	return found, nil
 }
 
 // anyPointsTo reports whether a tag that may approve the unit points to one of the commits.
-func (t *tagOffers) anyPointsTo(h *history, unit string, commits []Hash) (bool, error) {
+func (t *tagOffers) anyPointsTo(h *history, at site, commits []Hash) (bool, error) {
 	if err := t.load(h); err != nil {
 		return false, err
 	}
 	return slices.ContainsFunc(commits, func(id Hash) bool {
-		return slices.ContainsFunc(t.objects[id], func(o *tagOffer) bool { return inScope(o.scope, unit) })
+		return slices.ContainsFunc(t.objects[id], func(o *tagOffer) bool { return at.inScope(o.scope) })
 	}), nil
 }
 
@@ -158,10 +160,4 @@ func mergeTags(c *Commit) []*tagOffer {
 		}
 	}
 	return offers
-}
-
-// inScope reports whether an approval for scope applies to the unit. The scope "all" covers every
-// deployment, but not cluster.yaml or the trust policy.
-func inScope(scope, unit string) bool {
-	return scope == unit || scope == allUnits && unit != ClusterUnit && unit != TrustUnit
 }

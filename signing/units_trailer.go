@@ -43,12 +43,12 @@ func trailerApprovals(c *Commit, who Approval, most int) []trailerApproval {
 }
 
 // unitAt returns the version of a unit in a commit.
-func (h *history) unitAt(id Hash, unit string) (version, error) {
+func (h *history) unitAt(id Hash, unit site) (version, error) {
 	at, err := h.surface(id)
 	if err != nil {
 		return version{}, err
 	}
-	return h.unitVersion(at, unit)
+	return unit.read(h, at)
 }
 
 // approvalWindow decides which commits an approval of a unit's pending content may point to. The
@@ -56,7 +56,7 @@ func (h *history) unitAt(id Hash, unit string) (version, error) {
 // content. As a result, restoring old content does not revive an old approval tag.
 type approvalWindow struct {
 	verifier *rangeVerifier
-	unit     string
+	unit     site
 	here     version
 	chain    map[Hash]bool   // the mainline commits since the content was introduced
 	merges   []mainlineMerge // the merges among the commits in chain
@@ -67,7 +67,7 @@ type approvalWindow struct {
 // newApprovalWindow returns the window for a unit's pending content. The window starts at the
 // commit that introduced the content (the parameter "since") and ends at the current mainline
 // commit (the parameter "at").
-func (rv *rangeVerifier) newApprovalWindow(unit string, here version, since, at Hash) (*approvalWindow, error) {
+func (rv *rangeVerifier) newApprovalWindow(unit site, here version, since, at Hash) (*approvalWindow, error) {
 	c := &approvalWindow{verifier: rv, unit: unit, here: here, chain: make(map[Hash]bool), known: make(map[Hash]bool)}
 	line, err := rv.history.line(since, at)
 	if err != nil {

@@ -44,7 +44,8 @@ type Unit struct {
 	// environments (see EnvironmentTree).
 	Tree Hash `json:"tree"`
 	// Folder is the entry of deployments/ that Tree comes from, and Environment is the folder of
-	// env/ that applies. Both are empty if Tree has no environment.
+	// env/ that applies. Both are empty if Tree has no environment. For ClusterUnit, Environment is
+	// set if the file is clusters/ENVIRONMENT.yaml.
 	Folder      string `json:"folder,omitempty"`
 	Environment string `json:"environment,omitempty"`
 	// At is the verification time (Options.Now) at which the unit was last approved or reapproved,
@@ -81,6 +82,9 @@ type Blocked struct {
 	// By is the entry of deployments/ to which a missing folder was probably renamed. The unit is
 	// not removed while that entry is undeployable.
 	By string `json:"by,omitempty"`
+	// Folder and Environment are set if the problem concerns one environment of a folder.
+	Folder      string `json:"folder,omitempty"`
+	Environment string `json:"environment,omitempty"`
 }
 
 // Ground records which signers approved some paths of a unit. Signers holds their names in
@@ -138,6 +142,10 @@ type Verdict struct {
 	// Passed lists, by unit, the revisions that were approved and then superseded within this
 	// range, oldest first.
 	Passed map[string][]Passed
+	// Computed holds the trees of Position and Passed that this verification computed, because they
+	// omit the folders of other environments. The repository does not contain them. The Source of a
+	// later verification must provide them.
+	Computed Objects
 	// Pending lists the units that need more approvals, sorted by name. It includes TrustUnit or
 	// ReanchorUnit if more approvals would resolve the refusal in Verdict.Refusal.
 	Pending []Pending
@@ -155,9 +163,12 @@ type Verdict struct {
 	Refusal *Refusal
 }
 
-// Passed is a revision of a unit that was superseded within the same range. Tree has the same form
-// as Unit.Tree.
-type Passed struct{ Revision, Tree Hash }
+// Passed is a revision of a unit that was superseded within the same range. Its fields have the same
+// meaning as in Unit.
+type Passed struct {
+	Revision, Tree      Hash
+	Folder, Environment string
+}
 
 // SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer
 // is the root signer who vouched.

@@ -84,13 +84,14 @@ type rangeVerifier struct {
 	ahead      []Hash // the current mainline commit and those after it
 	signatures signatures
 
-	// The next five fields hold the verification state reached so far (see Position),
+	// The next six fields hold the verification state reached so far (see Position),
 	// including the trust policy in force.
-	commit  Hash
-	anchor  bool
-	surface surface
-	trust   *Trust
-	units   map[string]unitState
+	commit       Hash
+	anchor       bool
+	surface      surface
+	trust        *Trust
+	units        map[string]unitState
+	environments []string
 
 	commits  []SignedCommit
 	giveUps  giveUps // Give-Up trailers of all visited commits, even commits that were rolled back
@@ -125,18 +126,20 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		opts.Branch = "main"
 	}
 	h := newHistory(src)
+	h.environment = firstEnvironment(from.Environments)
 	rv := &rangeVerifier{
-		history:    h,
-		opts:       opts,
-		signatures: signatures{history: h, now: opts.Now, known: make(map[Hash]signatureResult)},
-		commit:     from.Commit,
-		anchor:     from.Anchor,
-		units:      unitStates(from),
-		approved:   make(map[string]bool),
-		reapproved: make(map[string]bool),
-		counted:    make(map[Hash]bool),
-		tags:       newTagOffers(opts.Tags),
-		sides:      make(map[Hash][]Hash),
+		history:      h,
+		opts:         opts,
+		signatures:   signatures{history: h, now: opts.Now, known: make(map[Hash]signatureResult)},
+		commit:       from.Commit,
+		anchor:       from.Anchor,
+		units:        unitStates(from),
+		environments: from.Environments,
+		approved:     make(map[string]bool),
+		reapproved:   make(map[string]bool),
+		counted:      make(map[Hash]bool),
+		tags:         newTagOffers(opts.Tags),
+		sides:        make(map[Hash][]Hash),
 	}
 	c, err := rv.history.commit(from.Commit)
 	if err != nil {
@@ -149,6 +152,11 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		return nil, err
 	}
 	return rv, nil
+}
+
+// layout returns the layout at the accepted commit.
+func (rv *rangeVerifier) layout() layout {
+	return layout{history: rv.history, pinned: rv.environments, declared: rv.trust.Environments, units: rv.units}
 }
 
 // signer returns the signer of a commit, or the reason why its signature does not count.
@@ -164,7 +172,7 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		return nil, stopped
 	}
 	v := &Verdict{
-		Position:   Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units)},
+		Position:   Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments},
 		Commits:    rv.commits,
 		Approved:   slices.Sorted(maps.Keys(rv.approved)),
 		Reapproved: slices.Sorted(maps.Keys(rv.reapproved)),
@@ -172,6 +180,12 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		Pending:    rv.pending(),
 		Tags:       sortedHashes(rv.counted),
 		Reanchored: rv.reanchored,
+	}
+	for _, name := range v.Approved {
+		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)
+		for _, passed := range rv.passed[name] {
+			v.Computed = rv.history.exportTree(passed.Tree, v.Computed)
+		}
 	}
 	v.GiveUps, v.GiveUpProblems = rv.giveUps.filter(v.Commits)
 	r, refused := asRefusal(stopped)

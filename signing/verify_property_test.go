@@ -286,7 +286,7 @@ func checkInvariants(t *rapid.T, r *testRepo, chain []Hash, v *Verdict) {
 		waits[p.Unit] = true
 	}
 	for name, u := range v.Position.Units {
-		here, err := h.unitVersion(s, name)
+		_, here, err := layout{history: h}.locate(s, name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,8 +11,8 @@ import (
 const reanchorReach = 500
 
 // Reanchor returns a Position at a commit of a rewritten history, and pins that commit's trust
-// policy. Approved revisions stay approved, and pending changes are dropped. The first accepted
-// descendant is verified as if it had changed every path in its tree.
+// policy. Approved revisions and pinned environments stay, and pending changes are dropped. The
+// first accepted descendant is verified as if it had changed every path in its tree.
 //
 // Reanchor checks no authorization. Verify calls it after the root signers have ordered a reanchor.
 // An operator can also request a reanchor on a node's local socket.
@@ -21,6 +21,7 @@ func Reanchor(src Source, from Position, to Hash) (Position, *Trust, error) {
 	if err != nil {
 		return Position{}, nil, fmt.Errorf("re-%w", err)
 	}
+	at.Environments = from.Environments
 	for name, u := range from.Units {
 		if u.Revision.IsZero() {
 			continue

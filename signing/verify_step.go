@@ -25,17 +25,19 @@ type step struct {
 	trailers     []trailerApproval
 	commits      []SignedCommit
 	trust        *Trust // the new policy, if the step changes it
+	layout       layout // the layout after the step; set by evaluateUnits
 
 	mergeTags       []*tagOffer
-	counted         []Hash                 // the tags of Options.Tags that counted as approvals
-	anchorSigners   []Approval             // the signer of the anchor's first descendant, or the signers of a reanchor
-	targeted        bool                   // the mainline commit has a Deploy-Target trailer for this branch
-	untargeted      []commitChange         // changes that no Deploy-Target trailer for this branch covers
-	targets         map[string][]*tagOffer // cache for targetOffers
-	ancestors       map[Hash]map[Hash]bool // cache for ancestorsInStep
-	revisit         bool                   // the commit is already accepted, and the step only applies new tags or completes a reanchor
-	awaitedVouchers map[Hash]bool          // later mainline commits that vouch for members
-	vouchedRefusal  *refusalError          // the original refusal of the first member that depends on a commit in awaitedVouchers
+	counted         []Hash                   // the tags of Options.Tags that counted as approvals
+	anchorSigners   []Approval               // the signer of the anchor's first descendant, or the signers of a reanchor
+	targeted        bool                     // the mainline commit has a Deploy-Target trailer for this branch
+	untargeted      []commitChange           // changes that no Deploy-Target trailer for this branch covers
+	withheld        map[environmentPath]bool // changes that no approval tag covers in an environment
+	targets         map[string][]*tagOffer   // cache for targetOffers
+	ancestors       map[Hash]map[Hash]bool   // cache for ancestorsInStep
+	revisit         bool                     // the commit is already accepted, and the step only applies new tags or completes a reanchor
+	awaitedVouchers map[Hash]bool            // later mainline commits that vouch for members
+	vouchedRefusal  *refusalError            // the original refusal of the first member that depends on a commit in awaitedVouchers
 }
 
 // maxStepPaths limits the total number of paths in step.vouches and step.untargeted. Each parallel
@@ -87,7 +89,9 @@ func (s *step) load(id Hash) error {
 	if s.root, err = rv.history.tree(s.commit.Tree); err != nil {
 		return err
 	}
-	s.surface = surfaceOf(s.root)
+	if s.surface, err = rv.history.surfaceOf(s.root); err != nil {
+		return err
+	}
 	if len(s.commit.Parents) > 1 && !rv.trust.FirstParent {
 		if s.members, err = rv.history.newCommits(id, rv.opts.MaxStep-1, rv.commit); err != nil {
 			return err
@@ -354,7 +358,7 @@ func (h *history) baseSurfaces(others []Hash, one Hash) ([]surface, error) {
 func (h *history) changes(surfaces []surface, settled func([]version) bool) ([]change, error) {
 	var changes []change
 	c := comparison{read: h.tree, settled: settled}
-	err := c.walk(surfacePaths(surfaces, settled), func(path string, versions []version) error {
+	err := c.walk(surfacePaths(withoutSettledClusterFile(surfaces, settled), settled), func(path string, versions []version) error {
 		in, unit := areaOf(path)
 		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0]})
 		return nil

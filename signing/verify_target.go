@@ -3,6 +3,7 @@ package signing
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // commitChange is a change and the commit that made it.
@@ -48,32 +49,35 @@ func (s *step) checkTarget() error {
 		return nil
 	}
 	for _, n := range s.untargeted {
-		tagged, err := s.targetedByTag(n)
+		tagged, err := s.isTargeted(n)
 		if err != nil {
 			return err
 		}
 		if !tagged {
-			unit := n.change.unit
-			if n.change.area == areaTrust {
-				unit = TrustUnit
-			}
-			return &refusalError{commit: n.commit, reason: ReasonNoTarget, unit: unit, detail: fmt.Sprintf(
+			return &refusalError{commit: n.commit, reason: ReasonNoTarget, unit: s.verifier.targetScope(n.change), detail: fmt.Sprintf(
 				"the commit changes %s, but has neither a signed `Deploy-Target: %s` trailer nor an approval tag (require_target in trust.yaml)", showPath(n.change.path), s.verifier.opts.Branch)}
 		}
 	}
 	return nil
 }
 
-// targetedByTag reports whether an approval tag covers the change. The tag's signer must be allowed
-// to approve the change. The tag must point to the commit that made the change, or to a descendant
-// of that commit within the step.
-func (s *step) targetedByTag(n commitChange) (bool, error) {
-	rv, c := s.verifier, n.change
-	unit := c.unit
-	if c.area == areaTrust {
-		unit = TrustUnit
+// isTargeted reports whether an approval tag lets the change enter the history.
+func (s *step) isTargeted(n commitChange) (bool, error) {
+	switch rv := s.verifier; {
+	case n.change.area == areaTrust:
+		return s.targetedByTag(n, site{unit: TrustUnit})
+	case len(rv.trust.Environments) > 0:
+		return s.targetedInEnvironments(n)
 	}
-	offers, err := s.targetOffers(unit)
+	return s.targetedByTag(n, site{unit: n.change.unit})
+}
+
+// targetedByTag reports whether an approval tag for the site covers the change. The tag's signer
+// must be allowed to approve the change. The tag must point to the commit that made the change, or
+// to a descendant of that commit within the step.
+func (s *step) targetedByTag(n commitChange, at site) (bool, error) {
+	rv, c := s.verifier, n.change
+	offers, err := s.targetOffers(at)
 	if err != nil {
 		return false, err
 	}
@@ -82,7 +86,7 @@ func (s *step) targetedByTag(n commitChange) (bool, error) {
 			continue
 		}
 		who, valid := o.signer(rv, rv.trust)
-		if valid && (c.area == areaTrust && rv.trust.isRoot(who.Signer) || c.area != areaTrust && rv.trust.mayApprove(c.path, who.Signer)) {
+		if valid && (c.area == areaTrust && rv.trust.isRoot(who.Signer) || c.area != areaTrust && rv.trust.In(at.environment).mayApprove(c.path, who.Signer)) {
 			s.countTag(o)
 			return true, nil
 		}
@@ -91,24 +95,25 @@ func (s *step) targetedByTag(n commitChange) (bool, error) {
 }
 
 // targetOffers returns the unit's approval tags that point to a member of the step, sorted by id.
-func (s *step) targetOffers(unit string) ([]*tagOffer, error) {
-	if found, known := s.targets[unit]; known {
+func (s *step) targetOffers(at site) ([]*tagOffer, error) {
+	key := strings.Join(at.scopes(), " ")
+	if found, known := s.targets[key]; known {
 		return found, nil
 	}
-	offers, err := s.verifier.tags.forUnit(s.verifier.history, unit)
+	offers, err := s.verifier.tags.forUnit(s.verifier.history, at)
 	if err != nil {
 		return nil, err
 	}
 	var found []*tagOffer
 	for _, o := range slices.Concat(offers, s.mergeTags) {
-		if inScope(o.scope, unit) && slices.Contains(s.members, o.tag.Object) {
+		if at.inScope(o.scope) && slices.Contains(s.members, o.tag.Object) {
 			found = append(found, o)
 		}
 	}
 	if s.targets == nil {
 		s.targets = make(map[string][]*tagOffer)
 	}
-	s.targets[unit] = sortOffers(found)
+	s.targets[key] = sortOffers(found)
 	return found, nil
 }
 

@@ -173,4 +173,5 @@ func (rv *rangeVerifier) restore(saved *rangeVerifier) {
 	signatures, sides := rv.signatures, rv.sides
 	*rv = *saved
 	rv.signatures, rv.sides = signatures, sides
+	rv.history.environment = firstEnvironment(rv.environments)
 }

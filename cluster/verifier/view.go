@@ -19,6 +19,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: map[string]*cluster.Accepted{},
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
+		Environments: record.Position.Environments,
 	}
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {

@@ -1,0 +1,82 @@
+package signing
+
+import (
+	"cmp"
+	"slices"
+)
+
+// With require_target, an approval tag for any environment lets a change enter the history, so that
+// the clusters of the other environments do not stall. The signatures on the commit then count only
+// in the environments that have such a tag. Otherwise a signer of staging could release a commit to
+// production that its author signed for another branch.
+
+// environmentPath is a path as seen from one environment.
+type environmentPath struct{ environment, path string }
+
+// targetedInEnvironments is targetedByTag for a policy with environments. It records in s.withheld
+// the cluster's environments in which no tag covers the change.
+func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
+	rv, c := s.verifier, n.change
+	local := rv.environments
+	if len(local) == 0 {
+		local = []string{""}
+	}
+	candidates := rv.trust.Environments
+	if own := environmentOfPath(c.path); rv.trust.Declares(own) {
+		candidates = []string{own}
+	}
+	targeted := false
+	for i, environment := range slices.Concat(local, candidates) {
+		isLocal := i < len(local)
+		if !isLocal && (targeted || slices.Contains(local, environment)) {
+			continue
+		}
+		at := site{unit: c.unit, environment: environment, named: true}
+		if i == 0 { // a tag without an environment may count
+			l := rv.layout()
+			located, _, err := l.locate(s.surface, l.firstUnit(c.unit))
+			if err != nil {
+				return false, err
+			}
+			at.named = located.named
+		}
+		tagged := false
+		if !at.named || slices.Contains(candidates, environment) {
+			var err error
+			if tagged, err = s.targetedByTag(n, at); err != nil {
+				return false, err
+			}
+		}
+		if targeted = targeted || tagged; isLocal && !tagged {
+			if s.withheld == nil {
+				s.withheld = make(map[environmentPath]bool)
+			}
+			s.withheld[environmentPath{environment, c.path}] = true
+		}
+	}
+	return targeted, nil
+}
+
+// isWithheld reports whether the signatures on the step's commits must not count for a unit's path.
+func (s *step) isWithheld(at site, path string) bool {
+	if at.unit == ClusterUnit {
+		path = clusterFile // also for its guarded sections
+	}
+	return s.withheld[environmentPath{at.environment, path}]
+}
+
+// targetScope returns the name of an approval tag that would cover a change.
+func (rv *rangeVerifier) targetScope(c change) string {
+	if c.area == areaTrust {
+		return TrustUnit
+	}
+	if c.unit == "" || len(rv.trust.Environments) == 0 {
+		return c.unit
+	}
+	for _, environment := range []string{environmentOfPath(c.path), firstEnvironment(rv.environments)} {
+		if rv.trust.Declares(environment) {
+			return QualifiedName(c.unit, environment)
+		}
+	}
+	return QualifiedName(c.unit, cmp.Or(rv.trust.Environments...))
+}
