@@ -90,7 +90,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 // viewToPrefetch returns the view with rollbacks applied, except for the rollbacks that the
 // scheduler is about to end with a retry.
 func (in *input) viewToPrefetch() *cluster.View {
-	return in.view.InForce(in.view.WithRetries(in.deployments))
+	return in.view.InForce(in.view.WithRetries(in.deployments, in.retries))
 }
 
 // nextSpec returns the spec that will replace r's spec. It returns nil if the spec is unchanged or
@@ -127,6 +127,9 @@ func (l *loop) updatePrefetches(ctx context.Context, in *input) {
 		}
 	}
 	beat := &liveness.PrefetchStatus{Claim: in.view.Claim, Accepted: max(in.view.ClaimIndex, liveness.AcceptedNone)}
+	for _, q := range in.retries {
+		beat.Retry = max(beat.Retry, q.CreateIndex)
+	}
 	for key, image := range l.prefetches.wanted {
 		if image.present && wanted[key] {
 			beat.Here = append(beat.Here, key.reference)

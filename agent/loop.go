@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -157,6 +158,9 @@ func (l *loop) gatherInput(now time.Time) *input {
 		return in
 	}
 	l.lastConverged.update(in.view, in.deployments)
+	if slices.ContainsFunc(in.deployments, func(s cluster.DeploymentStatus) bool { return in.view.Deployments[s.Name].TakenBack(s) }) {
+		in.retries = in.view.WaitingRetries(snapshot.RunRequests(), now)
+	}
 	if claims := snapshot.ClaimsAfter(in.view.Claim); len(claims) > 0 {
 		in.nextClaim = claims[0].Index
 	}

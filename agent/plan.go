@@ -20,6 +20,7 @@ type input struct {
 	index         uint64 // raft index of the state
 	view          *cluster.View
 	deployments   []cluster.DeploymentStatus
+	retries       map[string]*cluster.RunRequest // the waiting retry tags, by deployment
 	lastConverged convergedClaims
 	history       *imageHistory     // only for prefetching
 	assigned      []cluster.Replica // this node's assignments

@@ -98,6 +98,9 @@ func (t *tx) recordEvents(c *RecordEvents) error {
 			return fmt.Errorf("%w: an event needs a type", ErrInvalid)
 		}
 	}
+	if t.needFormat(FormatDelivery) == nil && slices.ContainsFunc(c.Events, func(e Event) bool { return e.Type == EventRecovered }) {
+		return t.cancelActions()
+	}
 	if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
 		return t.needFormat(FormatTypedReasons)
 	}

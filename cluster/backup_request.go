@@ -27,6 +27,9 @@ func (q *RunRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, signing.B
 
 // checkNames validates the names in a request that was not refused.
 func (q *RunRequest) checkNames() error {
+	if q.hasActionDetails() {
+		return q.checkAction()
+	}
 	if len(q.Volumes) == 0 {
 		return checkKey(ServiceKey{q.Deployment, q.Job})
 	}

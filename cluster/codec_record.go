@@ -13,7 +13,7 @@ func (w *encoder) meta(v Meta) *jacov1.Meta {
 		Repo: &jacov1.Repo{
 			Url: v.Repo.URL, Branch: v.Repo.Branch, Owner: v.Repo.Owner, KnownHosts: v.Repo.KnownHosts,
 		},
-		Anchor: w.hash(v.Anchor), InitializedAt: w.time(v.InitializedAt),
+		Anchor: w.hash(v.Anchor), InitializedAt: w.time(v.InitializedAt), ActionsFrom: w.time(v.ActionsFrom),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Pool: w.prefix(v.Pool), Format: v.Format,
 	}
 }
@@ -25,7 +25,7 @@ func (r *decoder) meta(m *jacov1.Meta) Meta {
 			URL: m.GetRepo().GetUrl(), Branch: m.GetRepo().GetBranch(), Owner: m.GetRepo().GetOwner(),
 			KnownHosts: r.bytes(m.GetRepo().GetKnownHosts()),
 		},
-		Anchor: r.hash(m.GetAnchor()), InitializedAt: r.time(m.GetInitializedAt()),
+		Anchor: r.hash(m.GetAnchor()), InitializedAt: r.time(m.GetInitializedAt()), ActionsFrom: r.time(m.GetActionsFrom()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), Pool: r.prefix(m.GetPool()), Format: r.format(m.GetFormat()),
 	}
 }
@@ -168,7 +168,7 @@ func (w *encoder) service(v Service) *jacov1.Service {
 		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
 			return &jacov1.DataBranch{Engine: d.Engine, Branch: d.Branch}
 		}),
-		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes,
+		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes, Request: w.digest(v.Request),
 		Dependencies: each(v.Dependencies, func(d DependencyDigest) *jacov1.DependencyDigest {
 			return &jacov1.DependencyDigest{Service: d.Service, Digest: d.Digest}
 		}),
@@ -189,7 +189,7 @@ func (r *decoder) service(m *jacov1.Service) Service {
 		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
 			return DataBranch{Engine: d.GetEngine(), Branch: d.GetBranch()}
 		}),
-		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(),
+		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(), Request: r.digest(m.GetRequest()),
 		Dependencies: each(m.GetDependencies(), func(d *jacov1.DependencyDigest) DependencyDigest {
 			return DependencyDigest{Service: d.GetService(), Digest: d.GetDigest()}
 		}),
@@ -215,7 +215,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.TakenBack), Failure: w.text(v.Failure),
-		FailedService: v.FailedService, PullCredentials: v.PullCredentials,
+		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
 		}),
@@ -226,7 +226,7 @@ func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), TakenBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
-		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(),
+		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}
 		}),

@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"reflect"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 func deployments() table[DeploymentStatus] {
@@ -25,12 +27,17 @@ func (t *tx) putDeployment(d DeploymentStatus) error {
 		}
 	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
+	var retry RunID
 	if old := deployments().get(t.Txn, d.Name); old != nil {
+		retry = old.Request
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if reflect.DeepEqual(d, *old) {
 			return nil
 		}
 		d.ModifyIndex = t.index
+	}
+	if err := t.beginRollingAction(signing.ActionRetry, ServiceKey{Deployment: d.Name}, retry, d.Request); err != nil {
+		return err
 	}
 	t.changed = true
 	return deployments().put(t.Txn, d)

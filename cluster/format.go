@@ -68,6 +68,9 @@ func (t *tx) setFormat(c *SetFormat) error {
 	if c.Format <= m.format() {
 		return nil
 	}
+	if m.format() < FormatDelivery && c.Format >= FormatDelivery {
+		m.ActionsFrom = t.proposed
+	}
 	m.Format, m.ModifyIndex = c.Format, t.index
 	t.changed = true
 	return metas().put(t.Txn, m)
@@ -138,6 +141,9 @@ func FormatOf(c Command) uint32 {
 	case *ReportBackupResult:
 		return FormatLineage
 	case *RequestRun:
+		if c.Request.hasActionDetails() {
+			return FormatDelivery
+		}
 		if len(c.Request.Volumes) > 0 {
 			return FormatLineage
 		}
@@ -173,6 +179,8 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ApplyPlan) format() uint32 {
 	switch {
+	case c.hasActions():
+		return FormatDelivery
 	case c.hasPorts(), c.hasStartPeriods(), c.hasCrashCounts(), c.hasPullCredentials(), slices.ContainsFunc(c.Services, Service.hasServingFields):
 		return FormatServing
 	case c.hasTypedReasons():
@@ -196,6 +204,8 @@ func (c *ApplyPlan) format() uint32 {
 // format returns the lowest format that can store c.
 func (c *InitCluster) format() uint32 {
 	switch {
+	case !c.Meta.ActionsFrom.IsZero():
+		return FormatDelivery
 	case !c.Meta.Keys.isEmpty():
 		return max(c.Node.format(), FormatRevocation)
 	case c.Meta.Format != 0:

@@ -14,12 +14,12 @@ func (v *View) EngineVolumes(r *Replica) []string {
 	if v == nil {
 		return nil
 	}
-	s, a := v.Spec(r.Deployment, r.Service, r.SpecHash)
+	s, a := v.Spec(r.Deployment, DeclaredService(r.Service), r.SpecHash)
 	if a == nil {
 		if a = v.Deployments[r.Deployment]; a == nil || a.Desired == nil {
 			return nil
 		}
-		s = a.Desired.Service(r.Service)
+		s = a.Desired.Service(DeclaredService(r.Service))
 	}
 	var names []string
 	for _, u := range VolumesOf(a.Desired, s) {

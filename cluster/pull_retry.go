@@ -39,13 +39,17 @@ func (v *View) RetriesPull(s DeploymentStatus) bool {
 }
 
 // WithRetries returns the statuses as they will be once the scheduler has started all due retries.
-func (v *View) WithRetries(statuses []DeploymentStatus) []DeploymentStatus {
-	if !slices.ContainsFunc(statuses, v.RetriesPull) {
+// The parameter requested is the result of WaitingRetries.
+func (v *View) WithRetries(statuses []DeploymentStatus, requested map[string]*RunRequest) []DeploymentStatus {
+	due := func(s DeploymentStatus) bool {
+		return v.RetriesPull(s) || requested[s.Name] != nil && v.Deployments[s.Name].TakenBack(s)
+	}
+	if !slices.ContainsFunc(statuses, due) {
 		return statuses
 	}
 	statuses = slices.Clone(statuses)
 	for i, s := range statuses {
-		if v.RetriesPull(s) {
+		if due(s) {
 			statuses[i] = v.Deployments[s.Name].Retried(s)
 		}
 	}

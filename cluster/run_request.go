@@ -23,13 +23,13 @@ const (
 // RunID identifies a run request (signing.RunTag.ID). The zero value means no request.
 type RunID [32]byte
 
-// RunRequest is a signed tag that requests a job run or a backup. The state keeps it so that the
-// request is served once, across leader changes and repeated pushes.
+// RunRequest is a signed tag that requests a job run, a backup or a signing.Action. The state keeps
+// it so that the request is served once, across leader changes and repeated pushes.
 type RunRequest struct {
 	ID         RunID
 	Tag        string // "run/shop/report/2026-12-21" or "backup/shop/2026-12-21"
 	Deployment string
-	Job        string // empty for a backup tag
+	Job        string // only for a run tag
 	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted. It is
 	// written from FormatLineage on.
 	Volumes  []string
@@ -39,17 +39,18 @@ type RunRequest struct {
 	Content []byte
 	// Refused is why the tag was refused, with the remedy; "" if it was accepted.
 	Refused string
-	// Replica is the job's latest run for this request.
+	// Replica is the job's latest run for this request, or the replica that runs its command.
 	Replica string
+	ActionDetails
 
 	CreatedAt   time.Time
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Waits reports whether the run or backup can still begin.
+// Waits reports whether the run, backup or action can still begin.
 func (q *RunRequest) Waits(now time.Time) bool {
-	return q.Refused == "" && q.Replica == "" && !now.After(q.SignedAt.Add(RunRequestAge))
+	return q.Refused == "" && q.Replica == "" && q.BeganAt.IsZero() && !now.After(q.SignedAt.Add(RunRequestAge))
 }
 
 // KindRequestRun is the kind of RequestRun.
@@ -153,6 +154,9 @@ func (t *tx) beginRun(r *Replica) error {
 		return nil
 	}
 	known := runRequests().get(t.Txn, string(r.Request[:]))
+	if known != nil && known.Refused == "" && known.hasActionDetails() {
+		return t.beginActionReplica(r, *known)
+	}
 	if known == nil || known.Refused != "" || known.Deployment != r.Deployment || known.Job != r.Service {
 		return fmt.Errorf("%w: replica %s: nobody asked for this run of %s/%s", ErrConflict, r.ID, r.Deployment, r.Service)
 	}
@@ -185,6 +189,10 @@ func (r *AuditRecord) describeRequest(q *RunRequest) {
 		r.describeBackupRequest(q)
 		return
 	}
+	if q.Action() != "" {
+		r.describeAction(q)
+		return
+	}
 	r.Message = fmt.Sprintf("%s requested a run of %s/%s with the tag %s", q.Signer, q.Deployment, q.Job, q.Tag)
 	if q.Refused != "" {
 		r.Type = string(EventRunRefused)
@@ -196,7 +204,7 @@ func (w *encoder) runRequest(v RunRequest) *jacov1.RunRequest {
 	return &jacov1.RunRequest{
 		Id: w.digest(v.ID), Tag: w.text(v.Tag), Deployment: w.text(v.Deployment), Job: w.text(v.Job), Signer: v.Signer,
 		SignedAt: w.time(v.SignedAt), Content: v.Content, Refused: w.text(v.Refused), Replica: v.Replica, Volumes: each(v.Volumes, w.text),
-		CreatedAt: w.time(v.CreatedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
+		CreatedAt: w.time(v.CreatedAt), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Action: w.actionDetails(v.ActionDetails),
 	}
 }
 
@@ -204,6 +212,6 @@ func (r *decoder) runRequest(m *jacov1.RunRequest) RunRequest {
 	return RunRequest{
 		ID: r.digest(m.GetId()), Tag: m.GetTag(), Deployment: m.GetDeployment(), Job: m.GetJob(), Signer: m.GetSigner(),
 		SignedAt: r.time(m.GetSignedAt()), Content: r.bytes(m.GetContent()), Refused: m.GetRefused(), Replica: m.GetReplica(), Volumes: m.GetVolumes(),
-		CreatedAt: r.time(m.GetCreatedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
+		CreatedAt: r.time(m.GetCreatedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), ActionDetails: r.actionDetails(m.GetAction()),
 	}
 }

@@ -95,7 +95,7 @@ func (s *Snapshot) needsOf(node string) nodeNeeds {
 	}
 	for _, r := range s.ReplicasOnNode(node) {
 		if !r.Phase.Final() {
-			n.services[ServiceKey{r.Deployment, r.Service}] = true
+			n.services[ServiceKey{r.Deployment, DeclaredService(r.Service)}] = true
 		}
 	}
 	for _, service := range s.MovesTo(node) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // DataBranch identifies the data in one volume of a deployment.
@@ -55,7 +57,9 @@ func (t *tx) putService(s Service) error {
 		}
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
+	var restart RunID
 	if old := services().get(t.Txn, serviceKey(s.Deployment, s.Name)); old != nil {
+		restart = old.Request
 		if s.NextSerial < old.NextSerial {
 			return fmt.Errorf("%w: service %s/%s: next serial %d is below %d",
 				ErrInvalid, s.Deployment, s.Name, s.NextSerial, old.NextSerial)
@@ -65,6 +69,9 @@ func (t *tx) putService(s Service) error {
 			return nil
 		}
 		s.ModifyIndex = t.index
+	}
+	if err := t.beginRollingAction(signing.ActionRestart, ServiceKey{s.Deployment, s.Name}, restart, s.Request); err != nil {
+		return err
 	}
 	t.changed = true
 	return services().put(t.Txn, s)

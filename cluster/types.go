@@ -23,6 +23,9 @@ type Meta struct {
 	Format uint32
 	// InitializedAt is the time of the InitCluster entry.
 	InitializedAt time.Time
+	// ActionsFrom is the time of the switch to FormatDelivery, or of the last recovery since then.
+	// Read it with ActionsValidFrom.
+	ActionsFrom time.Time
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -227,7 +230,8 @@ type Replica struct {
 	CreatedAt time.Time
 	Restarts  Restarts
 	// Due is the time for which a job's run was scheduled, or at which it was requested. Request
-	// identifies the RunRequest of a requested run. Both are written from FormatJobs on.
+	// identifies the RunRequest of a requested run. Both are written from FormatJobs on. Request is
+	// also set for a one-off command, and for the replicas that a restart or retry tag starts.
 	Due     time.Time
 	Request RunID
 
@@ -286,6 +290,9 @@ type Service struct {
 	// Completes is set if the service is not declared as a job, but has run to completion like one.
 	// It is written from FormatServing on.
 	Completes bool
+	// Request identifies the restart tag that raised ReplaceBefore, until the restart has finished.
+	// It is written from FormatDelivery on.
+	Request RunID
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -345,6 +352,8 @@ type DeploymentStatus struct {
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
 	// written from FormatLineage on.
 	Kept []KeptService
+	// Request identifies the last retry tag that took effect. It is written from FormatDelivery on.
+	Request RunID
 
 	CreateIndex uint64
 	ModifyIndex uint64

@@ -135,6 +135,9 @@ type PrefetchStatus struct {
 	Unknown []string `json:"unknown,omitempty"`
 	// Here lists the images that are ready for replicas that are moving to this node, sorted.
 	Here []string `json:"here,omitempty"`
+	// Retry is the raft index of the newest waiting retry tag for which the node has checked its
+	// images, or 0.
+	Retry uint64 `json:"retry,omitempty"`
 }
 
 // AcceptedNone is the value of PrefetchStatus.Accepted if no claim was accepted. No claim can have
@@ -146,7 +149,7 @@ func (b *PrefetchStatus) Same(other *PrefetchStatus) bool {
 	if b == nil || other == nil {
 		return b == other
 	}
-	return b.Claim == other.Claim && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) && slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here)
+	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) && slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here)
 }
 
 // UpgradeStatus is a node's progress in upgrading to the version of jacod that cluster.yaml names.

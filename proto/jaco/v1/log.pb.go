@@ -2930,7 +2930,9 @@ type Meta struct {
 	// The current log format. Absent means 1.
 	Format uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
 	// From format 10 on; absent before the first rotation.
-	Keys          *Keyring `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
+	Keys *Keyring `protobuf:"bytes,11,opt,name=keys,proto3" json:"keys,omitempty"`
+	// From format 13 on: exec, restart and retry tags from before this time have no effect.
+	ActionsFrom   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=actions_from,json=actionsFrom,proto3" json:"actions_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3038,6 +3040,13 @@ func (x *Meta) GetFormat() uint32 {
 func (x *Meta) GetKeys() *Keyring {
 	if x != nil {
 		return x.Keys
+	}
+	return nil
+}
+
+func (x *Meta) GetActionsFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ActionsFrom
 	}
 	return nil
 }
@@ -5335,7 +5344,7 @@ func (x *Restarts) GetLastCrash() *timestamppb.Timestamp {
 	return nil
 }
 
-// RunRequest is a signed tag that requests a job run or a backup.
+// RunRequest is a signed tag that requests a job run, a backup, a restart, a retry or a command.
 type RunRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the signed part of the tag.
@@ -5356,7 +5365,9 @@ type RunRequest struct {
 	CreateIndex uint64                 `protobuf:"varint,11,opt,name=create_index,json=createIndex,proto3" json:"create_index,omitempty"`
 	ModifyIndex uint64                 `protobuf:"varint,12,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	// From format 9 on: the volumes that a backup tag covers.
-	Volumes       []string `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []string `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// From format 13 on: set for an exec, restart or retry tag.
+	Action        *ActionDetails `protobuf:"bytes,14,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5482,6 +5493,116 @@ func (x *RunRequest) GetVolumes() []string {
 	return nil
 }
 
+func (x *RunRequest) GetAction() *ActionDetails {
+	if x != nil {
+		return x.Action
+	}
+	return nil
+}
+
+// ActionDetails holds the fields of a RunRequest for an exec, restart or retry tag.
+type ActionDetails struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Service            string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Revision           []byte                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Command            string                 `protobuf:"bytes,3,opt,name=command,proto3" json:"command,omitempty"`
+	TimeoutNanoseconds int64                  `protobuf:"varint,4,opt,name=timeout_nanoseconds,json=timeoutNanoseconds,proto3" json:"timeout_nanoseconds,omitempty"`
+	// The number of signers that the command needs, and the possible signers.
+	Need     int64    `protobuf:"varint,5,opt,name=need,proto3" json:"need,omitempty"`
+	Eligible []string `protobuf:"bytes,6,rep,name=eligible,proto3" json:"eligible,omitempty"`
+	// The id of the request that this tag approves.
+	Approves      []byte                 `protobuf:"bytes,7,opt,name=approves,proto3" json:"approves,omitempty"`
+	BeganAt       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began_at,json=beganAt,proto3" json:"began_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActionDetails) Reset() {
+	*x = ActionDetails{}
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActionDetails) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActionDetails) ProtoMessage() {}
+
+func (x *ActionDetails) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
+func (*ActionDetails) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *ActionDetails) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ActionDetails) GetRevision() []byte {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *ActionDetails) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ActionDetails) GetTimeoutNanoseconds() int64 {
+	if x != nil {
+		return x.TimeoutNanoseconds
+	}
+	return 0
+}
+
+func (x *ActionDetails) GetNeed() int64 {
+	if x != nil {
+		return x.Need
+	}
+	return 0
+}
+
+func (x *ActionDetails) GetEligible() []string {
+	if x != nil {
+		return x.Eligible
+	}
+	return nil
+}
+
+func (x *ActionDetails) GetApproves() []byte {
+	if x != nil {
+		return x.Approves
+	}
+	return nil
+}
+
+func (x *ActionDetails) GetBeganAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BeganAt
+	}
+	return nil
+}
+
 // ReportBackupResult records the outcome of an unscheduled backup. From format 9 on.
 type ReportBackupResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5494,7 +5615,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5627,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +5640,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -5558,7 +5679,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +5691,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +5704,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -5662,7 +5783,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5795,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5808,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -5750,7 +5871,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5762,7 +5883,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5775,7 +5896,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -5940,7 +6061,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6073,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6086,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6022,7 +6143,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6155,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6168,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6130,14 +6251,16 @@ type Service struct {
 	Dependencies  []*DependencyDigest `protobuf:"bytes,13,rep,name=dependencies,proto3" json:"dependencies,omitempty"`
 	ReplaceBefore uint64              `protobuf:"varint,14,opt,name=replace_before,json=replaceBefore,proto3" json:"replace_before,omitempty"`
 	// From format 12 on: the service is not declared as a job, but has run to completion like one.
-	Completes     bool `protobuf:"varint,15,opt,name=completes,proto3" json:"completes,omitempty"`
+	Completes bool `protobuf:"varint,15,opt,name=completes,proto3" json:"completes,omitempty"`
+	// From format 13 on: the id of the RunRequest of an unfinished restart.
+	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6272,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6285,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Service) GetDeployment() string {
@@ -6270,6 +6393,13 @@ func (x *Service) GetCompletes() bool {
 	return false
 }
 
+func (x *Service) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 type DependencyDigest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -6280,7 +6410,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6422,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6435,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -6332,7 +6462,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6344,7 +6474,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6357,7 +6487,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -6391,7 +6521,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6403,7 +6533,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6416,7 +6546,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Rollout) GetState() string {
@@ -6489,7 +6619,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6501,7 +6631,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6514,7 +6644,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SlotMove) GetState() string {
@@ -6569,7 +6699,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6581,7 +6711,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6594,7 +6724,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6627,13 +6757,15 @@ type DeploymentStatus struct {
 	FailedService string `protobuf:"bytes,9,opt,name=failed_service,json=failedService,proto3" json:"failed_service,omitempty"`
 	// From format 12 on: a fingerprint of the registry credentials, if the failure was a pull.
 	PullCredentials string `protobuf:"bytes,10,opt,name=pull_credentials,json=pullCredentials,proto3" json:"pull_credentials,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// From format 13 on: the id of the RunRequest of the last retry.
+	Request       []byte `protobuf:"bytes,11,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6645,7 +6777,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6658,7 +6790,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -6731,6 +6863,13 @@ func (x *DeploymentStatus) GetPullCredentials() string {
 	return ""
 }
 
+func (x *DeploymentStatus) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 type KeptService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -6742,7 +6881,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6754,7 +6893,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6767,7 +6906,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *KeptService) GetService() string {
@@ -6802,7 +6941,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6814,7 +6953,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6827,7 +6966,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -6877,7 +7016,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6889,7 +7028,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6902,7 +7041,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -7023,7 +7162,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7035,7 +7174,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7048,7 +7187,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Event) GetType() string {
@@ -7134,7 +7273,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7146,7 +7285,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7159,7 +7298,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -7195,7 +7334,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7346,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7359,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7256,7 +7395,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7268,7 +7407,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7281,7 +7420,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SealedItem) GetName() string {
@@ -7331,7 +7470,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7343,7 +7482,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7356,7 +7495,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7439,7 +7578,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7590,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7603,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -7523,7 +7662,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7535,7 +7674,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7548,7 +7687,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7606,7 +7745,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7618,7 +7757,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7631,7 +7770,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7660,7 +7799,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7672,7 +7811,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7685,7 +7824,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7722,7 +7861,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +7873,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +7886,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -7791,7 +7930,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7803,7 +7942,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7816,7 +7955,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8065,7 +8204,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fStoredObject\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12'\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x13.jaco.v1.ObjectTypeR\x04type\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xd0\x02\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x8f\x03\n" +
 	"\x04Meta\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -8078,7 +8217,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04pool\x18\t \x01(\tR\x04pool\x12\x16\n" +
 	"\x06format\x18\n" +
 	" \x01(\rR\x06format\x12$\n" +
-	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\"\xa3\x02\n" +
+	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\x12=\n" +
+	"\factions_from\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\vactionsFrom\"\xa3\x02\n" +
 	"\aKeyring\x12\x1d\n" +
 	"\x03cas\x18\x01 \x03(\v2\v.jaco.v1.CAR\x03cas\x12$\n" +
 	"\anext_ca\x18\x02 \x01(\v2\v.jaco.v1.CAR\x06nextCa\x12+\n" +
@@ -8320,7 +8460,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\vfirst_crash\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"firstCrash\x129\n" +
 	"\n" +
-	"last_crash\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tlastCrash\"\x9a\x03\n" +
+	"last_crash\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tlastCrash\"\xca\x03\n" +
 	"\n" +
 	"RunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x10\n" +
@@ -8339,7 +8479,17 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12!\n" +
 	"\fcreate_index\x18\v \x01(\x04R\vcreateIndex\x12!\n" +
 	"\fmodify_index\x18\f \x01(\x04R\vmodifyIndex\x12\x18\n" +
-	"\avolumes\x18\r \x03(\tR\avolumes\"[\n" +
+	"\avolumes\x18\r \x03(\tR\avolumes\x12.\n" +
+	"\x06action\x18\x0e \x01(\v2\x16.jaco.v1.ActionDetailsR\x06action\"\x93\x02\n" +
+	"\rActionDetails\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\fR\brevision\x12\x18\n" +
+	"\acommand\x18\x03 \x01(\tR\acommand\x12/\n" +
+	"\x13timeout_nanoseconds\x18\x04 \x01(\x03R\x12timeoutNanoseconds\x12\x12\n" +
+	"\x04need\x18\x05 \x01(\x03R\x04need\x12\x1a\n" +
+	"\beligible\x18\x06 \x03(\tR\beligible\x12\x1a\n" +
+	"\bapproves\x18\a \x01(\fR\bapproves\x125\n" +
+	"\bbegan_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\abeganAt\"[\n" +
 	"\x12ReportBackupResult\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12-\n" +
 	"\x06result\x18\x02 \x01(\v2\x15.jaco.v1.BackupResultR\x06result\"\xba\x02\n" +
@@ -8403,7 +8553,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
-	"formerName\"\xb0\x04\n" +
+	"formerName\"\xca\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -8425,7 +8575,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"reasonCode\x12=\n" +
 	"\fdependencies\x18\r \x03(\v2\x19.jaco.v1.DependencyDigestR\fdependencies\x12%\n" +
 	"\x0ereplace_before\x18\x0e \x01(\x04R\rreplaceBefore\x12\x1c\n" +
-	"\tcompletes\x18\x0f \x01(\bR\tcompletes\"D\n" +
+	"\tcompletes\x18\x0f \x01(\bR\tcompletes\x12\x18\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\"D\n" +
 	"\x10DependencyDigest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x04R\x06digest\"<\n" +
@@ -8455,7 +8606,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
 	"deployment\x12\x18\n" +
-	"\aservice\x18\x02 \x01(\tR\aservice\"\xfe\x02\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\"\x98\x03\n" +
 	"\x10DeploymentStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tconverged\x18\x02 \x01(\fR\tconverged\x12=\n" +
@@ -8468,7 +8619,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04kept\x18\b \x03(\v2\x14.jaco.v1.KeptServiceR\x04kept\x12%\n" +
 	"\x0efailed_service\x18\t \x01(\tR\rfailedService\x12)\n" +
 	"\x10pull_credentials\x18\n" +
-	" \x01(\tR\x0fpullCredentials\"]\n" +
+	" \x01(\tR\x0fpullCredentials\x12\x18\n" +
+	"\arequest\x18\v \x01(\fR\arequest\"]\n" +
 	"\vKeptService\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\fR\ahealthy\x12\x1a\n" +
@@ -8620,7 +8772,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -8682,37 +8834,38 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*PortState)(nil),             // 57: jaco.v1.PortState
 	(*Restarts)(nil),              // 58: jaco.v1.Restarts
 	(*RunRequest)(nil),            // 59: jaco.v1.RunRequest
-	(*ReportBackupResult)(nil),    // 60: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 61: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 62: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 63: jaco.v1.Backup
-	(*BackupWarning)(nil),         // 64: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 65: jaco.v1.BackupEntry
-	(*Service)(nil),               // 66: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 67: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 68: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 69: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 70: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 71: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 72: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 73: jaco.v1.KeptService
-	(*Expectation)(nil),           // 74: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 75: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 76: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 77: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 78: jaco.v1.Notification
-	(*SealedItem)(nil),            // 79: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 80: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 81: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 82: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 83: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 84: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 85: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 86: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 87: google.protobuf.Timestamp
+	(*ActionDetails)(nil),         // 60: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 61: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 62: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 63: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 64: jaco.v1.Backup
+	(*BackupWarning)(nil),         // 65: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 66: jaco.v1.BackupEntry
+	(*Service)(nil),               // 67: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 68: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 69: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 70: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 71: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 72: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 73: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 74: jaco.v1.KeptService
+	(*Expectation)(nil),           // 75: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 76: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 77: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 78: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 79: jaco.v1.Notification
+	(*SealedItem)(nil),            // 80: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 81: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 82: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 83: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 84: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 85: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 86: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 87: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 88: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	87,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	88,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -8734,10 +8887,10 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	14,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	12,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	13,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	62,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	63,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
 	16,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
 	17,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	60,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	61,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
 	42,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
 	43,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
 	44,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
@@ -8750,118 +8903,121 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	47,  // 35: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
 	51,  // 36: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
 	47,  // 37: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	79,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	80,  // 38: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
 	59,  // 39: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
 	15,  // 40: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	87,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	87,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	88,  // 41: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	88,  // 42: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
 	21,  // 43: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	80,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	81,  // 44: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
 	21,  // 45: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
 	21,  // 46: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
 	21,  // 47: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
 	23,  // 48: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	81,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	82,  // 49: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
 	36,  // 50: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
 	52,  // 51: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	54,  // 52: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	53,  // 53: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	74,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	75,  // 54: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
 	56,  // 55: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	66,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	71,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	72,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	67,  // 56: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	72,  // 57: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	73,  // 58: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
 	29,  // 59: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
 	49,  // 60: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
 	30,  // 61: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
 	50,  // 62: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	75,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	76,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	79,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	76,  // 63: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	77,  // 64: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	80,  // 65: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
 	35,  // 66: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
 	0,   // 67: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
 	0,   // 68: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
 	46,  // 69: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	87,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	88,  // 70: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
 	38,  // 71: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	39,  // 72: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	39,  // 73: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	40,  // 74: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	41,  // 75: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	39,  // 76: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	79,  // 77: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	40,  // 78: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	79,  // 79: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	87,  // 80: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	87,  // 81: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	87,  // 82: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	87,  // 83: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	87,  // 84: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	87,  // 85: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	87,  // 86: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	87,  // 87: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	87,  // 88: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	87,  // 89: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	87,  // 90: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	87,  // 91: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	87,  // 92: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	53,  // 93: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	87,  // 94: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 95: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	87,  // 96: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	87,  // 97: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	87,  // 98: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	87,  // 99: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	58,  // 100: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	57,  // 101: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	87,  // 102: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	87,  // 103: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	87,  // 104: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	87,  // 105: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	87,  // 106: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	87,  // 107: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 108: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	87,  // 109: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	87,  // 110: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	63,  // 111: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	87,  // 112: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	87,  // 113: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	87,  // 114: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	87,  // 115: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	87,  // 116: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	65,  // 117: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	64,  // 118: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	87,  // 119: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	87,  // 120: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	87,  // 121: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	69,  // 122: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	87,  // 123: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	68,  // 124: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	67,  // 125: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	87,  // 126: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	87,  // 127: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	70,  // 128: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	87,  // 129: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	73,  // 130: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 131: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 132: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	87,  // 133: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	57,  // 134: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	77,  // 135: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	78,  // 136: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	87,  // 137: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	81,  // 138: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	87,  // 139: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	87,  // 140: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	87,  // 141: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	87,  // 142: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	87,  // 143: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	87,  // 144: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	145, // [145:145] is the sub-list for method output_type
-	145, // [145:145] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	88,  // 72: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	39,  // 73: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	39,  // 74: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	40,  // 75: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	41,  // 76: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	39,  // 77: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	80,  // 78: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	40,  // 79: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	80,  // 80: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	88,  // 81: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	88,  // 82: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	88,  // 83: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	88,  // 84: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	88,  // 85: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	88,  // 86: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	88,  // 87: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	88,  // 88: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	88,  // 89: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	88,  // 90: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	88,  // 91: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	88,  // 92: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	88,  // 93: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	53,  // 94: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	88,  // 95: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 96: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	88,  // 97: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	88,  // 98: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	88,  // 99: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	88,  // 100: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	58,  // 101: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	57,  // 102: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	88,  // 103: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	88,  // 104: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	88,  // 105: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	88,  // 106: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	88,  // 107: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	88,  // 108: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	60,  // 109: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	88,  // 110: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	62,  // 111: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	88,  // 112: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	88,  // 113: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	64,  // 114: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	88,  // 115: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	88,  // 116: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	88,  // 117: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	88,  // 118: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	88,  // 119: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	66,  // 120: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	65,  // 121: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	88,  // 122: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	88,  // 123: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	88,  // 124: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	70,  // 125: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	88,  // 126: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	69,  // 127: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	68,  // 128: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	88,  // 129: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	88,  // 130: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	71,  // 131: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	88,  // 132: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	74,  // 133: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 134: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 135: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	88,  // 136: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	57,  // 137: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	78,  // 138: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	79,  // 139: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	88,  // 140: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	82,  // 141: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	88,  // 142: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	88,  // 143: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	88,  // 144: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	88,  // 145: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	88,  // 146: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	88,  // 147: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	148, // [148:148] is the sub-list for method output_type
+	148, // [148:148] is the sub-list for method input_type
+	148, // [148:148] is the sub-list for extension type_name
+	148, // [148:148] is the sub-list for extension extendee
+	0,   // [0:148] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -8908,7 +9064,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

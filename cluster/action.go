@@ -1,0 +1,210 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// A tag that requests a restart, a retry or a one-off command is stored as a RunRequest with
+// ActionDetails. The plan that begins the action also refers to the request, in Service.Request,
+// DeploymentStatus.Request or Replica.Request. Applying that plan sets BeganAt, so a new leader
+// neither skips nor repeats the action.
+
+// The audit types of actions.
+const (
+	KindRequestExec    CommandKind = "exec-requested"
+	KindApproveExec    CommandKind = "exec-approved"
+	KindRequestRestart CommandKind = "restart-requested"
+	KindRequestRetry   CommandKind = "retry-requested"
+	// EventActionRefused reports why an exec, restart or retry tag has no effect.
+	EventActionRefused EventType = "action-refused"
+	// EventExecEnded reports the result of a one-off command.
+	EventExecEnded EventType = "exec-ended"
+)
+
+// ActionDetails holds the fields of a RunRequest for an exec, restart or retry tag. They are written
+// from FormatDelivery on.
+type ActionDetails struct {
+	Service string // empty for a retry
+	// Revision is the revision that a command runs in or that is retried. For a restart, it is the
+	// newest revision at the time of the request.
+	Revision signing.Hash
+	// Command and Timeout are copied from an exec tag for display. Nodes read them from the tag.
+	Command string
+	Timeout time.Duration
+	// Need is the number of signers that a command needed when it was requested, and Eligible lists
+	// the possible signers.
+	Need     int
+	Eligible []string
+	// Approves is the request for a command that this tag approves, or zero.
+	Approves RunID
+	// BeganAt is the time of the plan that began the action, or zero.
+	BeganAt time.Time
+}
+
+// hasActionDetails reports whether any field is set.
+func (d *ActionDetails) hasActionDetails() bool {
+	return d.Service != "" || !d.Revision.IsZero() || d.Command != "" || d.Timeout != 0 || d.Need != 0 || len(d.Eligible) > 0 ||
+		d.Approves != RunID{} || !d.BeganAt.IsZero()
+}
+
+// Action returns the action that the tag requests or approves, or "" for a run or backup tag.
+func (q *RunRequest) Action() signing.Action { return signing.ActionOf(q.Tag) }
+
+// Requests reports whether q is an accepted request for the action, as opposed to an approval.
+func (q *RunRequest) Requests(action signing.Action) bool {
+	return q.Action() == action && q.Refused == "" && !q.Revision.IsZero() && q.Approves == RunID{}
+}
+
+// Approvals returns the accepted tags among all that approve the request q.
+func (q *RunRequest) Approvals(all []RunRequest) []RunRequest {
+	var approvals []RunRequest
+	for i := range all {
+		if all[i].Approves == q.ID && all[i].Refused == "" {
+			approvals = append(approvals, all[i])
+		}
+	}
+	return approvals
+}
+
+// Signers returns the signers of the request q and of its approvals, sorted and without duplicates.
+func (q *RunRequest) Signers(all []RunRequest) []string {
+	signers := []string{q.Signer}
+	for _, approval := range q.Approvals(all) {
+		signers = append(signers, approval.Signer)
+	}
+	slices.Sort(signers)
+	return slices.Compact(signers)
+}
+
+// Overtaken reports whether the deployment was changed or removed after the request was recorded.
+// A command or a retry then never begins. Pass the view as the node accepted it.
+func (q *RunRequest) Overtaken(v *View) bool {
+	a := v.Deployments[q.Deployment]
+	return a == nil || a.Desired == nil || a.ClaimIndex > q.CreateIndex
+}
+
+// checkAction validates an action's request that was not refused.
+func (q *RunRequest) checkAction() error {
+	if q.Action() == "" || q.Revision.IsZero() || q.Job != "" || len(q.Volumes) > 0 || !q.BeganAt.IsZero() {
+		return fmt.Errorf("%w: the request is not a valid exec, restart or retry request", ErrInvalid)
+	}
+	if q.Action() == signing.ActionRetry {
+		return checkName("deployment", q.Deployment)
+	}
+	return checkKey(ServiceKey{q.Deployment, q.Service})
+}
+
+// beginRollingAction marks a restart or a retry as begun, if the record of the service or deployment
+// refers to a new request. The action also serves the earlier requests that wait for the same action.
+func (t *tx) beginRollingAction(action signing.Action, key ServiceKey, before, id RunID) error {
+	if id == before || id == (RunID{}) {
+		return nil
+	}
+	waits := func(q *RunRequest) bool {
+		return q.Requests(action) && q.Deployment == key.Deployment && q.Service == key.Service && q.BeganAt.IsZero()
+	}
+	newest := runRequests().get(t.Txn, string(id[:]))
+	if newest == nil || !waits(newest) {
+		return fmt.Errorf("%w: no tag is waiting for this %s in deployment %s", ErrConflict, action, key.Deployment)
+	}
+	for _, q := range runRequests().list(t.Txn, keyIndex) {
+		if !waits(&q) || q.CreateIndex > newest.CreateIndex {
+			continue
+		}
+		q.BeganAt, q.ModifyIndex = t.now, t.index
+		if err := runRequests().put(t.Txn, q); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// beginActionReplica records a new replica that refers to the action q. A request for a command gets
+// one replica. The replicas of a restart or retry refer to the request only so that their nodes can
+// verify it.
+func (t *tx) beginActionReplica(r *Replica, q RunRequest) error {
+	if q.Action() != signing.ActionExec {
+		return nil
+	}
+	if !q.Requests(signing.ActionExec) || q.Replica != "" || q.Deployment != r.Deployment || ExecService(q.Service) != r.Service || q.Revision != r.Revision {
+		return fmt.Errorf("%w: replica %s: tag %s is not waiting for this command", ErrConflict, r.ID, q.Tag)
+	}
+	q.Replica, q.BeganAt, q.ModifyIndex = r.ID, t.now, t.index
+	return runRequests().put(t.Txn, q)
+}
+
+// ActionsValidFrom returns the time before which action tags have no effect. The state may lack
+// earlier requests that were already served: by a cluster that this one replaces, or in the log
+// entries that a recovery discarded.
+func (m *Meta) ActionsValidFrom() time.Time {
+	from := m.InitializedAt
+	if m.ActionsFrom.After(from) {
+		from = m.ActionsFrom
+	}
+	return from.Truncate(time.Second) // git dates have no fractions
+}
+
+// cancelActions refuses the action requests that have not started, and invalidates all older tags.
+// It is applied with the record of a recovery or restore.
+func (t *tx) cancelActions() error {
+	m := *metas().get(t.Txn, single)
+	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
+	for _, q := range runRequests().list(t.Txn, keyIndex) {
+		r := replicas().get(t.Txn, q.Replica)
+		started := !q.BeganAt.IsZero() && (r == nil || r.Phase.rank() >= Running.rank())
+		if !q.Requests(q.Action()) || started || q.SignedAt.Add(RunRequestAge).Before(t.now) {
+			continue
+		}
+		q.Refused = "the cluster was recovered or restored, so JACO cannot tell whether the tag took effect: check, then push a new tag"
+		q.Content, q.ModifyIndex = nil, t.index
+		if err := runRequests().put(t.Txn, q); err != nil {
+			return err
+		}
+	}
+	return metas().put(t.Txn, m)
+}
+
+// hasActions reports whether the plan refers to a restart or a retry.
+func (c *ApplyPlan) hasActions() bool {
+	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.Request != RunID{} }) ||
+		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.Request != RunID{} })
+}
+
+func (r *AuditRecord) describeAction(q *RunRequest) {
+	r.Service, r.Revision = q.Service, revisionText(q.Revision)
+	kind, what := KindRequestExec, fmt.Sprintf("requested the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
+	switch {
+	case q.Refused != "":
+		r.Type, r.Message = string(EventActionRefused), fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused)
+		return
+	case q.Approves != RunID{}:
+		kind, what = KindApproveExec, fmt.Sprintf("approved the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
+	case q.Action() == signing.ActionRestart:
+		kind, what = KindRequestRestart, fmt.Sprintf("requested a restart of %s/%s", q.Deployment, q.Service)
+	case q.Action() == signing.ActionRetry:
+		kind, what = KindRequestRetry, fmt.Sprintf("requested a retry of revision %s of %s", q.Revision.Short(), q.Deployment)
+	}
+	r.Type, r.Message = string(kind), fmt.Sprintf("%s %s with the tag %s", q.Signer, what, q.Tag)
+}
+
+func (w *encoder) actionDetails(v ActionDetails) *jacov1.ActionDetails {
+	if !v.hasActionDetails() {
+		return nil
+	}
+	return &jacov1.ActionDetails{
+		Service: w.text(v.Service), Revision: w.hash(v.Revision), Command: w.text(v.Command), TimeoutNanoseconds: int64(v.Timeout),
+		Need: int64(v.Need), Eligible: v.Eligible, Approves: w.digest(v.Approves), BeganAt: w.time(v.BeganAt),
+	}
+}
+
+func (r *decoder) actionDetails(m *jacov1.ActionDetails) ActionDetails {
+	return ActionDetails{
+		Service: m.GetService(), Revision: r.hash(m.GetRevision()), Command: m.GetCommand(), Timeout: time.Duration(m.GetTimeoutNanoseconds()),
+		Need: int(m.GetNeed()), Eligible: m.GetEligible(), Approves: r.digest(m.GetApproves()), BeganAt: r.time(m.GetBeganAt()),
+	}
+}
