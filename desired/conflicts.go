@@ -192,6 +192,7 @@ func Conflicts(active, next map[string]*Deployment, terms Terms) map[string]Prob
 // conflictResolver holds the state of one call to Conflicts.
 type conflictResolver struct {
 	terms        Terms
+	environments map[string]string                   // Deployment.furtherEnvironment by deployment
 	revisions    map[string]*Deployment              // the new revisions
 	active, next map[string]map[resource]declaration // by deployment
 	contenders   map[resource][]string               // deployments that own or want the resource, sorted
@@ -201,7 +202,7 @@ type conflictResolver struct {
 func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {
 	c := &conflictResolver{
 		terms: terms, revisions: next, active: map[string]map[resource]declaration{}, next: map[string]map[resource]declaration{},
-		contenders: map[resource][]string{}, refused: map[string]Problems{},
+		contenders: map[resource][]string{}, refused: map[string]Problems{}, environments: map[string]string{},
 	}
 	for _, side := range []struct {
 		from map[string]*Deployment
@@ -211,7 +212,7 @@ func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conf
 			if d == nil {
 				continue
 			}
-			side.to[name] = d.exclusiveResources()
+			side.to[name], c.environments[name] = d.exclusiveResources(), d.furtherEnvironment()
 			for what := range side.to[name] {
 				c.contenders[what] = append(c.contenders[what], name)
 			}
@@ -282,6 +283,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	rep := newReport(c.revisions[name].Path())
 	c.checkPortConflicts(name, rep)
 	c.checkClusterDomains(name, rep)
+	c.checkEnvironmentConflicts(name, rep)
 	for _, what := range sortedResources(own) {
 		if what.kind == resourcePublishedPort || what.kind == resourceIngressPort || what.kind == resourceDomain && told[what.name] {
 			continue
@@ -292,7 +294,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 			if other == name || !holds || isNew && !c.winsOver(other, name, what) {
 				continue
 			}
-			if privilege := privilegeDomain + what.name; what.kind == resourceDomain && !c.allows(name, privilege) && !c.allows(other, privilege) {
+			if privilege := privilegeDomain + what.name; what.kind == resourceDomain && !c.mayShare(name, other, privilege) {
 				unshared = append(unshared, unsharedDomain{own[what], privilege, fmt.Sprintf(
 					"refused: the domain %s belongs to deployment %s%s, and sharing it needs the privilege %s", quoted(what.name), other, at, privilege)})
 				continue

@@ -29,7 +29,7 @@ type Options struct {
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,
-	// every such Need is refused.
+	// every such Need is refused. It is also called for each of Deployment.RestoreNeeds.
 	TakeOver func(Need) string
 }
 
@@ -58,6 +58,7 @@ const (
 	privilegeNetwork    = "network:" // + engine name
 	privilegeDomain     = "domain:"  // + domain in the form of Route.Domain
 	privilegeLogging    = "logging:" // + log driver
+	privilegeRestore    = "restore:" // + CLUSTER/DEPLOYMENT/VOLUME
 	privilegeRuntime    = "runtime:" // + runtime name
 
 	privilegeVolumeDriver = "volume-driver:" // + volume driver
@@ -87,6 +88,8 @@ type Need struct {
 	From string `json:",omitempty"`
 	// Into is the engine name of the volume that the backup is restored into.
 	Into string `json:",omitempty"`
+	// Cluster is the id of the cluster that made the backup. It is set only in Deployment.RestoreNeeds.
+	Cluster string `json:",omitempty"`
 	// Below is true if a pattern for a parent directory, such as bind:/srv/**, also grants this
 	// bind mount.
 	Below bool `json:",omitempty"`
@@ -112,8 +115,10 @@ func (d *Deployment) gate(o Options, rep *report) {
 		return
 	}
 	said := false // only the first problem shows the suggested `allow` entry
+	restored := d.gateRestores(o, rep)
 	for _, n := range d.Needs {
 		switch {
+		case n.Into != "" && slices.Contains(restored, n.Into):
 		case n.Privilege == unpinnedImage && o.ImagesPinned:
 			rep.forFile(n.File).addf(n.Line, n.Field, "refused: trust.yaml sets `images: pinned`, and %s has no digest; write it as NAME:TAG@sha256:…", n.Why)
 		case n.Privilege == forbidden:

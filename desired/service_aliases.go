@@ -14,6 +14,7 @@ func (b *builder) addAliases(d *Deployment) {
 		s := &d.Services[i]
 		b.containerName(d, s)
 	}
+	b.addFolderAliases(d)
 	linked := map[string]string{} // alias to service
 	for i := range d.Services {
 		for n, link := range b.project.Services[d.Services[i].Name].Links {

@@ -25,6 +25,9 @@ type Deployment struct {
 	// services contain their privileged settings even if the privileges are not granted. Call Gate
 	// to check the privileges against a trust policy.
 	Needs []Need `json:",omitempty"`
+	// RestoreNeeds lists the restores from the backups of a named cluster. They need their privilege
+	// only if Options.TakeOver refuses them.
+	RestoreNeeds []Need `json:",omitempty"`
 	// Ignored lists the fields that have no effect, or a different effect than in Docker Compose,
 	// with the reasons.
 	Ignored []Note

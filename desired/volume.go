@@ -41,6 +41,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 	for i := range out {
 		b.checkNode(d, &out[i])
 		b.checkFailover(d, &out[i])
+		b.checkRestoreScope(d, &out[i])
 	}
 	b.checkBackups(d)
 	return out

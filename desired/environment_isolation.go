@@ -1,0 +1,118 @@
+package desired
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+)
+
+// This file keeps the environments of a deployment apart.
+
+// furtherEnvironment returns the deployment's environment, or "" if the deployment is in the
+// cluster's first environment.
+func (d *Deployment) furtherEnvironment() string {
+	if d.Name == d.Folder {
+		return ""
+	}
+	return d.Environment
+}
+
+// checkEnvironmentConflicts reports host ports and domains with which a new revision would receive
+// the traffic of another environment. Deployments of one environment may overlap in these ways. A
+// deployment keeps the ports and domains that it already has.
+func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
+	for _, what := range sortedResources(c.next[name]) {
+		if _, had := c.active[name][what]; had {
+			continue
+		}
+		own := c.next[name][what]
+		switch what.kind {
+		case resourcePublishedPort:
+			if other := c.holderInOtherEnvironment(name, what); other != "" {
+				rep.forFile(own.file).addf(own.line, own.field, "refused: host port %s belongs to deployment %s in another environment; "+
+					"write the port as a variable, and set it in each environment's .env", what.name, other)
+			}
+		case resourceDomain:
+			_, parent, _ := strings.Cut(what.name, ".")
+			privilege := privilegeDomain + what.name
+			if other := c.holderInOtherEnvironment(name, resource{resourceDomain, "*." + parent}); other != "" && what.name != "*."+parent && !c.allows(name, privilege) {
+				rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
+					"refused: deployment %s in another environment serves the domain %s as part of *.%s, and using it needs the privilege %s", other, quoted(what.name), parent, privilege)
+			}
+		}
+	}
+}
+
+// holderInOtherEnvironment returns a deployment that will own the resource and is not in the
+// environment of the named deployment. It returns "" if there is none.
+func (c *conflictResolver) holderInOtherEnvironment(name string, what resource) string {
+	for _, other := range c.contenders[what] {
+		held, isNew := c.effectiveResources(other)
+		if _, holds := held[what]; holds && c.environments[other] != c.environments[name] && (!isNew || c.winsOver(other, name, what)) {
+			return other
+		}
+	}
+	return ""
+}
+
+// mayShare reports whether a deployment may use the domain of another deployment. Within one
+// environment, either may have the domain's privilege. Across environments, the deployment that
+// joins the domain needs it.
+func (c *conflictResolver) mayShare(name, other, privilege string) bool {
+	if c.allows(name, privilege) {
+		return true
+	}
+	_, had := c.active[name][resource{resourceDomain, strings.TrimPrefix(privilege, privilegeDomain)}]
+	return c.allows(other, privilege) && (had || c.environments[name] == c.environments[other])
+}
+
+// addFolderAliases lets clients of a deployment in a further environment use the names that contain
+// the folder's name, such as db.shop. Shared files can then use one name in all environments.
+func (b *builder) addFolderAliases(d *Deployment) {
+	if !b.inFurtherEnvironment() {
+		return
+	}
+	for i := range d.Services {
+		s := &d.Services[i]
+		s.Container.addAlias(s.Name+"."+b.folder, nil)
+		s.Container.addAlias(b.folder+"_"+s.Name, nil)
+	}
+}
+
+// checkRestoreScope warns that an x-jaco-restore in a shared file restores every environment. It
+// also adds a restore from a named cluster to d.RestoreNeeds.
+func (b *builder) checkRestoreScope(d *Deployment, v *Volume) {
+	if !v.Restores() {
+		return
+	}
+	at, field := b.extension(v.Name, "x-jaco-restore").line, "volumes."+v.Name+".x-jaco-restore"
+	file, line := b.rep.splitLine(at)
+	if b.environmentName != "" && !strings.HasPrefix(file, path.Join(b.prefix, b.fsys.dir)+"/") {
+		b.rep.notef(at, field, "applies to every environment, because this file is shared; to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
+	}
+	if v.Restore.Cluster != "" {
+		d.RestoreNeeds = append(d.RestoreNeeds, Need{
+			Privilege: privilegeRestore + v.Restore.Cluster + "/" + cmp.Or(v.Restore.Volume, b.name+"/"+v.Name),
+			File:      sanitize(file), Line: line, Field: sanitize(field), Into: v.Engine, Cluster: v.Restore.Cluster,
+		})
+	}
+}
+
+// gateRestores adds a problem for each restore from a named cluster that o.TakeOver does not allow.
+// It returns the engine names of the volumes for which that restore decides the outcome, because it
+// is refused or its privilege is granted.
+func (d *Deployment) gateRestores(o Options, rep *report) (decided []string) {
+	for _, n := range d.RestoreNeeds {
+		if slices.Contains(o.Privileges, n.Privilege) {
+			decided = append(decided, n.Into)
+		} else if o.TakeOver != nil {
+			if why := o.TakeOver(n); why != "" {
+				decided = append(decided, n.Into)
+				rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, grantAdvice(d.Reference(), o.Privileges, n.Privilege),
+					"refused: %s, so restoring them needs the privilege %s", why, n.Privilege)
+			}
+		}
+	}
+	return decided
+}

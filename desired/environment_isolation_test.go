@@ -1,0 +1,67 @@
+package desired
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestStagingCannotTakeProductionsNames(t *testing.T) {
+	const prodRoutes = `routes:
+  - {domain: shop.example.com, service: web, port: 80}
+  - {domain: "*.shops.example.com", tls: internal, service: web, port: 80}
+  - {listen: 5432/tcp, service: web, port: 80}
+`
+	const compose = `
+services: {web: {image: web, container_name: front, ports: ["${PORT}:80"], volumes: [data:/data]}}
+networks: {default: {name: "${NETWORK}"}}
+volumes: {data: {name: "${VOLUME}"}}
+`
+	prod := mustCompileIn(t, files("compose.yaml", compose, "env/prod/jaco.yaml", prodRoutes, "env/prod/.env", "PORT=8080\nNETWORK=n1\nVOLUME=v1\n"), "shop", "prod")
+	for _, c := range []struct{ env, route, privilege, want string }{
+		{route: "domain: staging.example.com"},
+		{env: "PORT=8080", want: "host port 8080/tcp belongs to deployment shop in another environment"},
+		{env: "PORT=5432", want: "host port 5432/tcp belongs to the ingress"},
+		{env: "NETWORK=n1", want: `the network "n1" belongs to deployment shop`},
+		{env: "VOLUME=v1", want: `the volume "v1" belongs to deployment shop`},
+		{route: "domain: shop.example.com", want: "belongs to deployment shop"},
+		{route: "domain: shop.example.com, path: /pay", want: `- {deployment: shop, environments: [staging], privileges: ["domain:shop.example.com"]}`},
+		{route: "domain: a.shops.example.com", want: "as part of *.shops.example.com"},
+		{route: "domain: a.shops.example.com", privilege: "domain:a.shops.example.com"},
+		{route: "listen: 5432/tcp", want: "belongs to deployment shop"},
+		{route: "listen: 8080/tcp", want: "deployment shop publishes it"},
+	} {
+		folder := files("compose.yaml", compose, "env/staging/.env", "PORT=8081\nNETWORK=n2\nVOLUME=v2\n"+c.env)
+		if c.route != "" {
+			folder["env/staging/jaco.yaml"] = files("f", "routes: [{"+c.route+", service: web, port: 80}]\n")["f"]
+		}
+		staging := mustCompileIn(t, folder, "shop--staging", "staging")
+		terms := Terms{Privileges: func(string) []string { return strings.Fields(c.privilege) }}
+		refused := Conflicts(map[string]*Deployment{"shop": prod}, map[string]*Deployment{"shop--staging": staging}, terms)
+		if got := refused["shop--staging"].Error(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s%s: got %q, want %q", c.env, c.route, got, c.want)
+		}
+	}
+}
+
+// Production's privilege to share its domain with its own deployments does not extend to staging.
+func TestProductionsDomainPrivilegeDoesNotAdmitStaging(t *testing.T) {
+	compile := func(name, environment, path string) *Deployment {
+		return mustCompileIn(t, files("compose.yaml", "services: {web: {image: web}}\n",
+			EnvironmentPath(environment, OverlayFile), "routes: [{domain: shop.example.com, path: "+path+", service: web, port: 80}]\n"), name, environment)
+	}
+	active, next := map[string]*Deployment{"shop": compile("shop", "prod", "/")}, map[string]*Deployment{"shop--staging": compile("shop--staging", "staging", "/pay")}
+	for holder, wantRefused := range map[string]bool{"shop": true, "shop--staging": false} {
+		granted := map[string][]string{holder: {"domain:shop.example.com"}}
+		if refused := Conflicts(active, next, Terms{Privileges: func(name string) []string { return granted[name] }}); (len(refused) > 0) != wantRefused {
+			t.Errorf("with the privilege granted to %s: %v", holder, refused)
+		}
+	}
+}
+
+func TestFolderNamesResolveInAFurtherEnvironment(t *testing.T) {
+	d := mustCompileIn(t, files("compose.yaml", "services: {db: {image: db}}\n", "env/staging/.gitkeep", ""), "shop--staging", "staging")
+	if got := d.Services[0].Container.Networks[0].Aliases; !slices.Equal(got, []string{"db.shop", "shop_db"}) {
+		t.Errorf("aliases %q", got)
+	}
+}
