@@ -149,6 +149,7 @@ type compilation struct {
 	tags            map[string]string        // contents of ImagesFile; nil until it is read
 	assignments     map[string]imageVariable // cached result of imageVariables
 	hasImageUpdates bool                     // some service has x-jaco-update
+	skipValidation  bool                     // read returns the merged files even if fields are invalid
 }
 
 func (c *compilation) fileReport(name string) *report {

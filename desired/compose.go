@@ -99,6 +99,9 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 		rep.addf(services.line, "services", "%d services, more than the limit of %d", n, MaxServices)
 		return nil
 	}
+	if c.skipValidation {
+		return tree
+	}
 	m.reportFindings(services, rep)
 	for _, e := range services.entries {
 		m.merger(rep).removeRedefined(e.value, "services."+e.key)
