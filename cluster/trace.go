@@ -147,7 +147,7 @@ func forgottenReplica(s *Snapshot, id string) (Replica, error) {
 		if err != nil {
 			return Replica{}, err
 		}
-		switch c := appliedCommand(e).(type) {
+		switch c := e.Applied().(type) {
 		case *ReportReplicas:
 			for _, report := range c.Reports {
 				if report.ID == id {
@@ -173,7 +173,7 @@ func replicaOfContainer(s *Snapshot, container string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		c, ok := appliedCommand(e).(*ReportReplicas)
+		c, ok := e.Applied().(*ReportReplicas)
 		if !ok {
 			continue
 		}
@@ -186,9 +186,9 @@ func replicaOfContainer(s *Snapshot, container string) (string, error) {
 	return "", fmt.Errorf("container or replica %q: %w", container, ErrNotFound)
 }
 
-// appliedCommand returns the command in an audit entry, or nil if the command was refused or this
+// Applied returns the command in an audit entry, or nil if the command was refused or this
 // version cannot decode it.
-func appliedCommand(e AuditEntry) Command {
+func (e *AuditEntry) Applied() Command {
 	if e.Outcome != "" {
 		return nil
 	}

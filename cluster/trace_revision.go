@@ -162,7 +162,7 @@ func (t *RevisionTrace) add(e AuditEntry, found map[string]*DeploymentTrace, ref
 		}
 		return found[name]
 	}
-	switch c := appliedCommand(e).(type) {
+	switch c := e.Applied().(type) {
 	case *ApplyPlan:
 		for i := range c.Create {
 			if c.Create[i].Revision == t.Revision {

@@ -18,6 +18,7 @@
 //   - A slot never returns to older data, except through x-jaco-home or x-jaco-shared.
 //   - JACO never removes a volume unless a signed commit released it with x-jaco-prune.
 //   - After all faults have ended, each service runs or its status explains why not.
+//   - A receipt then names the images that run, and covers no time before their containers started.
 //
 // The checks exclude what the first log format cannot record: replicas and volumes that were
 // created before the log had volume records, and anonymous volumes.

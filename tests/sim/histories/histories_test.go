@@ -149,6 +149,7 @@ func (w *world) play(steps []step) {
 	}
 	w.mu.Unlock()
 	w.rest()
+	w.checkReceipts()
 	w.mu.Lock()
 	w.clearUp()
 	w.mu.Unlock()
