@@ -552,6 +552,166 @@ func (x *RefreshResponse) GetContains() bool {
 	return false
 }
 
+type CommitsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A commit hash prefix of at least 7 digits.
+	Since string `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The deployment to which BranchCommit.supersedes refers.
+	Deployment    string `protobuf:"bytes,2,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitsRequest) Reset() {
+	*x = CommitsRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitsRequest) ProtoMessage() {}
+
+func (x *CommitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitsRequest.ProtoReflect.Descriptor instead.
+func (*CommitsRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CommitsRequest) GetSince() string {
+	if x != nil {
+		return x.Since
+	}
+	return ""
+}
+
+func (x *CommitsRequest) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+type CommitsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Oldest first. Empty if the commit is not among the recent first parents of the accepted commit.
+	Commits       []*BranchCommit `protobuf:"bytes,1,rep,name=commits,proto3" json:"commits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitsResponse) Reset() {
+	*x = CommitsResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitsResponse) ProtoMessage() {}
+
+func (x *CommitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitsResponse.ProtoReflect.Descriptor instead.
+func (*CommitsResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CommitsResponse) GetCommits() []*BranchCommit {
+	if x != nil {
+		return x.Commits
+	}
+	return nil
+}
+
+type BranchCommit struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Subject string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	// Set if the commit changes an image tag that the first commit had set.
+	Supersedes    bool `protobuf:"varint,3,opt,name=supersedes,proto3" json:"supersedes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BranchCommit) Reset() {
+	*x = BranchCommit{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BranchCommit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BranchCommit) ProtoMessage() {}
+
+func (x *BranchCommit) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BranchCommit.ProtoReflect.Descriptor instead.
+func (*BranchCommit) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *BranchCommit) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *BranchCommit) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *BranchCommit) GetSupersedes() bool {
+	if x != nil {
+		return x.Supersedes
+	}
+	return false
+}
+
 type AuditRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Since      *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
@@ -569,7 +729,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -581,7 +741,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[9]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -594,7 +754,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{9}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AuditRequest) GetSince() *timestamppb.Timestamp {
@@ -656,7 +816,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +828,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[10]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +841,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{10}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AuditResponse) GetRecordJson() []byte {
@@ -701,7 +861,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +873,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[11]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +886,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{11}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TraceRequest) GetId() string {
@@ -746,7 +906,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +918,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[12]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +931,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{12}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TraceResponse) GetTraceJson() []byte {
@@ -789,7 +949,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +961,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[13]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +974,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{13}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
 }
 
 type ExportResponse struct {
@@ -826,7 +986,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +998,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[14]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +1011,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{14}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ExportResponse) GetChunk() []byte {
@@ -876,7 +1036,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1048,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[15]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1061,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{15}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanRequest) GetPath() string {
@@ -934,7 +1094,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1106,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[16]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1119,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{16}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlanResponse) GetPlanJson() []byte {
@@ -989,7 +1149,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1161,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[17]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1174,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{17}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LogsRequest) GetDeployment() string {
@@ -1083,7 +1243,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1255,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[18]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1268,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{18}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogsResponse) GetService() string {
@@ -1169,7 +1329,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1341,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[19]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1354,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{19}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UsageRequest) GetDeployment() string {
@@ -1214,7 +1374,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1386,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[20]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1399,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{20}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UsageResponse) GetUsageJson() []byte {
@@ -1271,7 +1431,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1443,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[21]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1456,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{21}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *IssueTokenRequest) GetKind() string {
@@ -1363,7 +1523,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1535,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[22]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1548,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{22}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -1437,7 +1597,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1609,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[23]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1622,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RevokeTokenRequest) GetNameOrId() string {
@@ -1492,7 +1652,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1664,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1677,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokeTokenResponse) GetId() string {
@@ -1559,7 +1719,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1731,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1744,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -1614,7 +1774,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1786,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1799,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -1680,7 +1840,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1852,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1865,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -1725,7 +1885,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1897,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1910,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -1770,7 +1930,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1942,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1955,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -1817,7 +1977,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1989,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +2002,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -1869,7 +2029,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2041,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2054,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -1913,7 +2073,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2085,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2098,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -1958,7 +2118,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2130,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2143,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2010,7 +2170,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2182,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2195,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2064,7 +2224,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2236,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2249,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2160,7 +2320,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2332,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2345,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2212,7 +2372,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2384,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2397,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2260,7 +2420,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2432,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2445,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2319,7 +2479,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2491,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2504,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2364,7 +2524,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2536,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2549,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2407,7 +2567,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2579,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2592,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 type SoftResponse struct {
@@ -2445,7 +2605,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2617,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2630,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -2494,7 +2654,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2666,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2679,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2551,7 +2711,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2723,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2736,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 type PokeRequest struct {
@@ -2587,7 +2747,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2759,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2772,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 type PokeResponse struct {
@@ -2623,7 +2783,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2795,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2808,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 type ProbeRequest struct {
@@ -2660,7 +2820,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2832,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2845,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -2704,7 +2864,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2876,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2889,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -2750,7 +2910,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2922,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2935,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -2801,7 +2961,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2973,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2986,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -2846,7 +3006,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +3018,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +3031,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -2898,7 +3058,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +3070,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3083,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -2989,7 +3149,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3161,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3174,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3086,7 +3246,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3258,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3271,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3141,7 +3301,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3313,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3326,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MemberKey) GetName() string {
@@ -3201,7 +3361,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3373,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3386,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -3245,7 +3405,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3417,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3430,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -3290,7 +3450,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3462,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3475,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -3335,7 +3495,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3507,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3520,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -3391,7 +3551,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3563,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3576,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -3493,7 +3653,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3665,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3678,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -3604,7 +3764,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3776,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3789,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -3670,7 +3830,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3842,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3855,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -3720,7 +3880,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3732,7 +3892,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3745,7 +3905,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 type ReadIndexResponse struct {
@@ -3757,7 +3917,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3769,7 +3929,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3782,7 +3942,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -3805,7 +3965,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +3977,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +3990,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -3871,7 +4031,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +4043,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +4056,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -3915,7 +4075,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +4087,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4100,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -3962,7 +4122,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3974,7 +4134,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3987,7 +4147,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4024,7 +4184,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4196,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4209,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4085,7 +4245,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4257,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4270,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4145,7 +4305,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4317,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4330,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -4218,7 +4378,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4390,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4403,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -4268,7 +4428,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4280,7 +4440,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4293,7 +4453,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 type BackupKeysResponse struct {
@@ -4305,7 +4465,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4317,7 +4477,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4330,7 +4490,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -4352,7 +4512,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4524,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4537,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -4409,7 +4569,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4581,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4594,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 type LogEndResponse struct {
@@ -4454,7 +4614,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4466,7 +4626,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4479,7 +4639,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -4534,7 +4694,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4546,7 +4706,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4559,7 +4719,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -4584,7 +4744,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4756,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4769,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -4653,7 +4813,20 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\tR\brevision\"A\n" +
 	"\x0fRefreshResponse\x12\x12\n" +
 	"\x04head\x18\x01 \x01(\tR\x04head\x12\x1a\n" +
-	"\bcontains\x18\x02 \x01(\bR\bcontains\"\xd6\x01\n" +
+	"\bcontains\x18\x02 \x01(\bR\bcontains\"F\n" +
+	"\x0eCommitsRequest\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\tR\x05since\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x02 \x01(\tR\n" +
+	"deployment\"B\n" +
+	"\x0fCommitsResponse\x12/\n" +
+	"\acommits\x18\x01 \x03(\v2\x15.jaco.v1.BranchCommitR\acommits\"X\n" +
+	"\fBranchCommit\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x1e\n" +
+	"\n" +
+	"supersedes\x18\x03 \x01(\bR\n" +
+	"supersedes\"\xd6\x01\n" +
 	"\fAuditRequest\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1e\n" +
@@ -4927,11 +5100,12 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +
-	"\x0eCutOffResponse2\x84\t\n" +
+	"\x0eCutOffResponse2\xc2\t\n" +
 	"\aControl\x123\n" +
 	"\x04Init\x12\x14.jaco.v1.InitRequest\x1a\x15.jaco.v1.InitResponse\x12;\n" +
 	"\x06Status\x12\x16.jaco.v1.StatusRequest\x1a\x17.jaco.v1.StatusResponse0\x01\x12<\n" +
-	"\aRefresh\x12\x17.jaco.v1.RefreshRequest\x1a\x18.jaco.v1.RefreshResponse\x128\n" +
+	"\aRefresh\x12\x17.jaco.v1.RefreshRequest\x1a\x18.jaco.v1.RefreshResponse\x12<\n" +
+	"\aCommits\x12\x17.jaco.v1.CommitsRequest\x1a\x18.jaco.v1.CommitsResponse\x128\n" +
 	"\x05Audit\x12\x15.jaco.v1.AuditRequest\x1a\x16.jaco.v1.AuditResponse0\x01\x126\n" +
 	"\x05Trace\x12\x15.jaco.v1.TraceRequest\x1a\x16.jaco.v1.TraceResponse\x12;\n" +
 	"\x06Export\x12\x16.jaco.v1.ExportRequest\x1a\x17.jaco.v1.ExportResponse0\x01\x125\n" +
@@ -4994,7 +5168,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5005,198 +5179,204 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*StatusResponse)(nil),              // 6: jaco.v1.StatusResponse
 	(*RefreshRequest)(nil),              // 7: jaco.v1.RefreshRequest
 	(*RefreshResponse)(nil),             // 8: jaco.v1.RefreshResponse
-	(*AuditRequest)(nil),                // 9: jaco.v1.AuditRequest
-	(*AuditResponse)(nil),               // 10: jaco.v1.AuditResponse
-	(*TraceRequest)(nil),                // 11: jaco.v1.TraceRequest
-	(*TraceResponse)(nil),               // 12: jaco.v1.TraceResponse
-	(*ExportRequest)(nil),               // 13: jaco.v1.ExportRequest
-	(*ExportResponse)(nil),              // 14: jaco.v1.ExportResponse
-	(*PlanRequest)(nil),                 // 15: jaco.v1.PlanRequest
-	(*PlanResponse)(nil),                // 16: jaco.v1.PlanResponse
-	(*LogsRequest)(nil),                 // 17: jaco.v1.LogsRequest
-	(*LogsResponse)(nil),                // 18: jaco.v1.LogsResponse
-	(*UsageRequest)(nil),                // 19: jaco.v1.UsageRequest
-	(*UsageResponse)(nil),               // 20: jaco.v1.UsageResponse
-	(*IssueTokenRequest)(nil),           // 21: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 22: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),          // 23: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),         // 24: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),          // 25: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),         // 26: jaco.v1.JoinClusterResponse
-	(*RecipientRequest)(nil),            // 27: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 28: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 29: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 30: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 31: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 32: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 33: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 34: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 35: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 36: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 37: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 38: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 39: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 40: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 41: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 42: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 43: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 44: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 45: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 46: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 47: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 48: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 49: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 50: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 51: jaco.v1.HelloRequest
-	(*HelloResponse)(nil),               // 52: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 53: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 54: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 55: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 56: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 57: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 58: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 59: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 60: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 61: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 62: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 63: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 64: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 65: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 66: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 67: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 68: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 69: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 70: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 71: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 72: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 73: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 74: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 75: jaco.v1.BackupKeysResponse
-	(*BackupKey)(nil),                   // 76: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 77: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 78: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 79: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 80: jaco.v1.CutOffResponse
-	nil,                                 // 81: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 82: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 83: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 84: jaco.v1.CopyResponse
+	(*CommitsRequest)(nil),              // 9: jaco.v1.CommitsRequest
+	(*CommitsResponse)(nil),             // 10: jaco.v1.CommitsResponse
+	(*BranchCommit)(nil),                // 11: jaco.v1.BranchCommit
+	(*AuditRequest)(nil),                // 12: jaco.v1.AuditRequest
+	(*AuditResponse)(nil),               // 13: jaco.v1.AuditResponse
+	(*TraceRequest)(nil),                // 14: jaco.v1.TraceRequest
+	(*TraceResponse)(nil),               // 15: jaco.v1.TraceResponse
+	(*ExportRequest)(nil),               // 16: jaco.v1.ExportRequest
+	(*ExportResponse)(nil),              // 17: jaco.v1.ExportResponse
+	(*PlanRequest)(nil),                 // 18: jaco.v1.PlanRequest
+	(*PlanResponse)(nil),                // 19: jaco.v1.PlanResponse
+	(*LogsRequest)(nil),                 // 20: jaco.v1.LogsRequest
+	(*LogsResponse)(nil),                // 21: jaco.v1.LogsResponse
+	(*UsageRequest)(nil),                // 22: jaco.v1.UsageRequest
+	(*UsageResponse)(nil),               // 23: jaco.v1.UsageResponse
+	(*IssueTokenRequest)(nil),           // 24: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 25: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 26: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 27: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 28: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 29: jaco.v1.JoinClusterResponse
+	(*RecipientRequest)(nil),            // 30: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 31: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 32: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 33: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 34: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 35: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 36: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 37: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 38: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 39: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 40: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 41: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 42: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 43: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 44: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 45: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 46: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 47: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 48: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 49: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 50: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 51: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 52: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 53: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 54: jaco.v1.HelloRequest
+	(*HelloResponse)(nil),               // 55: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 56: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 57: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 58: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 59: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 60: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 61: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 62: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 63: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 64: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 65: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 66: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 67: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 68: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 69: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 70: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 71: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 72: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 73: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 74: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 75: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 76: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 77: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 78: jaco.v1.BackupKeysResponse
+	(*BackupKey)(nil),                   // 79: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 80: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 81: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 82: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 83: jaco.v1.CutOffResponse
+	nil,                                 // 84: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 85: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 86: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 87: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
-	82, // 1: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	82, // 2: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	81, // 3: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	82, // 4: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	82, // 5: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	82, // 6: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	55, // 7: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	62, // 8: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	63, // 9: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	63, // 10: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	82, // 11: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	82, // 12: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	76, // 13: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	82, // 14: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	82, // 15: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	82, // 16: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
-	2,  // 17: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
-	5,  // 18: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
-	7,  // 19: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
-	9,  // 20: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	11, // 21: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	13, // 22: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	17, // 23: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	19, // 24: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	21, // 25: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	23, // 26: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	25, // 27: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	27, // 28: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	15, // 29: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	68, // 30: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	66, // 31: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	70, // 32: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	74, // 33: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	72, // 34: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	37, // 35: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	39, // 36: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	41, // 37: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	45, // 38: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,  // 39: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	47, // 40: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	17, // 41: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	49, // 42: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	83, // 43: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	21, // 44: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	23, // 45: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	53, // 46: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	27, // 47: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	29, // 48: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	31, // 49: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	33, // 50: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	35, // 51: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	64, // 52: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	43, // 53: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	77, // 54: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	79, // 55: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	19, // 56: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	51, // 57: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	53, // 58: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	56, // 59: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	58, // 60: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	60, // 61: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 62: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 63: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 64: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 65: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 66: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	12, // 67: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	14, // 68: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	18, // 69: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	20, // 70: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	22, // 71: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	24, // 72: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	26, // 73: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	28, // 74: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	16, // 75: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	69, // 76: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	67, // 77: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	71, // 78: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	75, // 79: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	73, // 80: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	38, // 81: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	40, // 82: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	42, // 83: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	46, // 84: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 85: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	48, // 86: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	18, // 87: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	50, // 88: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	84, // 89: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	22, // 90: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	24, // 91: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	54, // 92: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	28, // 93: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	30, // 94: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	32, // 95: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	34, // 96: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	36, // 97: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	65, // 98: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	44, // 99: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	78, // 100: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	80, // 101: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	20, // 102: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	52, // 103: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	54, // 104: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	57, // 105: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	59, // 106: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	61, // 107: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 108: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	63, // [63:109] is the sub-list for method output_type
-	17, // [17:63] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
+	85, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	85, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	84, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	85, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	85, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	85, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	58, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	65, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	66, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	66, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	85, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	85, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	79, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	85, // 15: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	85, // 16: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	85, // 17: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	2,  // 18: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
+	5,  // 19: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
+	7,  // 20: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
+	9,  // 21: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
+	12, // 22: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	14, // 23: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	16, // 24: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	20, // 25: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	22, // 26: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	24, // 27: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	26, // 28: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	28, // 29: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	30, // 30: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	18, // 31: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	71, // 32: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	69, // 33: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	73, // 34: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	77, // 35: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	75, // 36: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	40, // 37: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	42, // 38: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	44, // 39: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	48, // 40: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,  // 41: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	50, // 42: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	20, // 43: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	52, // 44: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	86, // 45: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	24, // 46: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	26, // 47: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	56, // 48: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	30, // 49: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	32, // 50: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	34, // 51: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	36, // 52: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	38, // 53: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	67, // 54: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	46, // 55: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	80, // 56: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	82, // 57: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	22, // 58: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	54, // 59: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	56, // 60: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	59, // 61: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	61, // 62: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	63, // 63: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 64: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 65: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 66: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 67: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 68: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	13, // 69: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	15, // 70: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	17, // 71: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	21, // 72: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	23, // 73: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	25, // 74: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	27, // 75: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	29, // 76: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	31, // 77: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	19, // 78: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	72, // 79: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	70, // 80: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	74, // 81: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	78, // 82: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	76, // 83: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	41, // 84: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	43, // 85: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	45, // 86: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	49, // 87: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 88: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	51, // 89: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	21, // 90: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	53, // 91: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	87, // 92: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	25, // 93: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	27, // 94: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	57, // 95: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	31, // 96: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	33, // 97: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	35, // 98: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	37, // 99: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	39, // 100: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	68, // 101: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	47, // 102: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	81, // 103: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	83, // 104: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	23, // 105: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	55, // 106: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	57, // 107: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	60, // 108: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	62, // 109: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	64, // 110: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 111: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	65, // [65:112] is the sub-list for method output_type
+	18, // [18:65] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_rpc_proto_init() }
@@ -5211,7 +5391,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   82,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

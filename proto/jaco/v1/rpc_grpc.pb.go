@@ -22,6 +22,7 @@ const (
 	Control_Init_FullMethodName           = "/jaco.v1.Control/Init"
 	Control_Status_FullMethodName         = "/jaco.v1.Control/Status"
 	Control_Refresh_FullMethodName        = "/jaco.v1.Control/Refresh"
+	Control_Commits_FullMethodName        = "/jaco.v1.Control/Commits"
 	Control_Audit_FullMethodName          = "/jaco.v1.Control/Audit"
 	Control_Trace_FullMethodName          = "/jaco.v1.Control/Trace"
 	Control_Export_FullMethodName         = "/jaco.v1.Control/Export"
@@ -55,6 +56,8 @@ type ControlClient interface {
 	// Refresh triggers a poll of the fleet repository, and returns once the fetched head has been
 	// verified.
 	Refresh(ctx context.Context, in *RefreshRequest, opts ...grpc.CallOption) (*RefreshResponse, error)
+	// Commits returns an accepted commit and the accepted commits after it.
+	Commits(ctx context.Context, in *CommitsRequest, opts ...grpc.CallOption) (*CommitsResponse, error)
 	// Audit streams audit entries, oldest first. With follow, it keeps streaming new entries.
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AuditResponse], error)
 	// Trace links a container or replica to the signatures that approved it.
@@ -135,6 +138,16 @@ func (c *controlClient) Refresh(ctx context.Context, in *RefreshRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RefreshResponse)
 	err := c.cc.Invoke(ctx, Control_Refresh_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *controlClient) Commits(ctx context.Context, in *CommitsRequest, opts ...grpc.CallOption) (*CommitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CommitsResponse)
+	err := c.cc.Invoke(ctx, Control_Commits_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -337,6 +350,8 @@ type ControlServer interface {
 	// Refresh triggers a poll of the fleet repository, and returns once the fetched head has been
 	// verified.
 	Refresh(context.Context, *RefreshRequest) (*RefreshResponse, error)
+	// Commits returns an accepted commit and the accepted commits after it.
+	Commits(context.Context, *CommitsRequest) (*CommitsResponse, error)
 	// Audit streams audit entries, oldest first. With follow, it keeps streaming new entries.
 	Audit(*AuditRequest, grpc.ServerStreamingServer[AuditResponse]) error
 	// Trace links a container or replica to the signatures that approved it.
@@ -392,6 +407,9 @@ func (UnimplementedControlServer) Status(*StatusRequest, grpc.ServerStreamingSer
 }
 func (UnimplementedControlServer) Refresh(context.Context, *RefreshRequest) (*RefreshResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Refresh not implemented")
+}
+func (UnimplementedControlServer) Commits(context.Context, *CommitsRequest) (*CommitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Commits not implemented")
 }
 func (UnimplementedControlServer) Audit(*AuditRequest, grpc.ServerStreamingServer[AuditResponse]) error {
 	return status.Error(codes.Unimplemented, "method Audit not implemented")
@@ -502,6 +520,24 @@ func _Control_Refresh_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ControlServer).Refresh(ctx, req.(*RefreshRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Control_Commits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CommitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServer).Commits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Control_Commits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServer).Commits(ctx, req.(*CommitsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -758,6 +794,10 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Refresh",
 			Handler:    _Control_Refresh_Handler,
+		},
+		{
+			MethodName: "Commits",
+			Handler:    _Control_Commits_Handler,
 		},
 		{
 			MethodName: "Trace",
