@@ -47,6 +47,7 @@ type Engine struct {
 	legacyRootsGone atomic.Bool
 	features        atomic.Pointer[securityFeatures] // nil until Info succeeds
 	accountsMu      sync.Mutex                       // serializes readAccounts
+	ownExecs        ownExecs
 }
 
 var _ engine.Engine = (*Engine)(nil)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
@@ -49,10 +50,15 @@ func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id string, at 
 }
 
 // createExec checks an exec request against the privileges, sends it, and returns the exec's ID.
+// WatchExecs does not report the exec.
 func (e *Engine) createExec(ctx context.Context, id string, options client.ExecCreateOptions, privileges []string) (string, error) {
 	if err := (&guard.Grant{Privileges: privileges}).CheckExec(options); err != nil {
 		return "", err
 	}
 	made, err := e.api.ExecCreate(ctx, id, options)
-	return made.ID, translate(err)
+	if err != nil {
+		return "", translate(err)
+	}
+	e.ownExecs.add(made.ID, time.Now())
+	return made.ID, nil
 }

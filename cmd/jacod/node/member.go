@@ -235,6 +235,7 @@ func (m *member) Run(ctx context.Context) error {
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
 		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.forwardPokes, m.fetchSegments, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
 		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
+		m.auditExecs,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

@@ -23,7 +23,7 @@ var (
 	nodeEvents = []cluster.EventType{
 		cluster.EventDriftCorrected, cluster.EventEngineLost, cluster.EventEngineBack, cluster.EventVolumePruned, cluster.EventStopUnconfirmed,
 		cluster.EventLeaderMisbehaviour, cluster.EventReanchored, cluster.EventUpgraded, cluster.EventUpgradeFailed,
-		cluster.EventFirewallRepaired, cluster.EventMeshRepaired, cluster.EventReplicaCrashed,
+		cluster.EventFirewallRepaired, cluster.EventMeshRepaired, cluster.EventReplicaCrashed, cluster.EventManualExec,
 	}
 	repositoryEvents = []cluster.EventType{
 		cluster.EventInvalid, cluster.EventAwaitingApproval, cluster.EventPolicyOutdated, cluster.EventRunRefused, cluster.EventBackupRefused,
