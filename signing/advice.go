@@ -11,8 +11,10 @@ import (
 // suggestions only add commits and tags, because a protected branch cannot be rewritten.
 func adviceFor(r *Refusal, unit string, rv *rangeVerifier) string {
 	switch r.Reason {
-	case ReasonUnsigned, ReasonUnknownSigner, ReasonBadSignature, ReasonExpired, ReasonRevoked, ReasonMerge:
+	case ReasonUnsigned, ReasonUnknownSigner, ReasonBadSignature, ReasonExpired, ReasonRevoked:
 		return rv.adviceToVouch(r)
+	case ReasonMerge:
+		return rv.adviceToVouch(r) + "\n" + adviceToPropose
 	case ReasonRewritten:
 		return rv.adviceForRewrite(r)
 	case ReasonTrust:
@@ -32,6 +34,10 @@ func adviceFor(r *Refusal, unit string, rv *rangeVerifier) string {
 	return remedy("To skip the refused commit and accept the branch as it is now, review all changes since "+rv.commit.Short()+" and run this "+rv.asRootSigners()+":",
 		rv.commitCommand("git commit -S --allow-empty", "Accept the current state of the branch", "Reanchor", rv.commit))
 }
+
+// adviceToPropose follows the advice for a forge's commit that is not a clean merge.
+const adviceToPropose = "Afterwards, a root signer can add `commits: propose` to the forge's entry in trust.yaml. " +
+	"The forge's later commits then wait for approval, and do not delay other deployments."
 
 func remedy(sentence, command string) string { return sentence + "\n  " + command }
 
@@ -149,7 +155,7 @@ func (rv *rangeVerifier) unverifiedCommits(refused Hash) (bad, all []Hash) {
 			continue
 		}
 		who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now)
-		if err == nil && rv.trust.isForge(who.Signer) {
+		if err == nil && rv.trust.isForge(who.Signer) && !rv.trust.proposes(who.Signer) {
 			err = rv.checkForge(c, who)
 		}
 		if _, is := asRefusal(err); (is || id == refused) && len(bad) < maxVouched {

@@ -28,7 +28,8 @@ const (
 	Person Class = "person"
 	// Bot can approve only paths whose rule lists it by name.
 	Bot Class = "bot"
-	// Forge can sign only clean merges, and its signature is never an approval.
+	// Forge can sign only clean merges, unless Signer.Proposes is set. Its signature is not an
+	// approval.
 	Forge Class = "forge"
 )
 
@@ -40,6 +41,8 @@ type Signer struct {
 	// ValidUntil is the time from which new signatures by the signer are refused. Zero means no
 	// expiry.
 	ValidUntil time.Time
+	// Proposes is set for a forge with "commits: propose"; see Proposal.
+	Proposes bool
 }
 
 // validAt reports whether the signer may sign at that time.
@@ -113,8 +116,9 @@ type Trust struct {
 // rule defines who may approve the paths that match its patterns, and how many approvals they need.
 type rule struct {
 	patterns  []pattern
-	signers   []string // sorted; nil means every person
-	approvals int      // at least 1
+	signers   []string      // sorted; nil means every person
+	approvals int           // at least 1
+	imageTags *ImageTagRule // nil without image_tags_by
 
 	environments []string // nil means every environment
 }

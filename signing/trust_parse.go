@@ -156,7 +156,7 @@ func (r *trustReader) signers(n *yaml.Node) error {
 // signer reads one signer.
 func (r *trustReader) signer(name, n *yaml.Node) error {
 	what := "signer " + name.Value
-	f, err := fields(n, what, "class", "keys", "valid_until")
+	f, err := fields(n, what, "class", "keys", "valid_until", "commits")
 	if err != nil {
 		return err
 	}
@@ -167,6 +167,16 @@ func (r *trustReader) signer(name, n *yaml.Node) error {
 			return err
 		}
 		s.Class = Class(value)
+	}
+	if commits := f["commits"]; commits != nil {
+		value, err := choice(commits, what+": commits", "refuse", "propose")
+		if err != nil {
+			return err
+		}
+		if s.Class != Forge {
+			return trustError(commits.Line, "%s: only a signer with `class: forge` can have the field \"commits\"", what)
+		}
+		s.Proposes = value == "propose"
 	}
 	if until := f["valid_until"]; until != nil {
 		when, isDate, err := instant(until, what+": valid_until")
@@ -346,7 +356,7 @@ func (r *trustReader) rules(n *yaml.Node) error {
 
 // rule reads one rule.
 func (r *trustReader) rule(n *yaml.Node) error {
-	f, err := fields(n, "rule", "paths", "signers", "approvals", "environments")
+	f, err := fields(n, "rule", "paths", "signers", "approvals", "image_tags_by", "environments")
 	if err != nil {
 		return err
 	}
@@ -372,6 +382,9 @@ func (r *trustReader) rule(n *yaml.Node) error {
 		made.patterns = append(made.patterns, parsed)
 	}
 	if made.environments, err = r.environmentList(f["environments"], "rule"); err != nil {
+		return err
+	}
+	if err := r.imageTagsBy(&made, f["image_tags_by"], paths); err != nil {
 		return err
 	}
 	if err := r.approvers(&made, f, "rule"); err != nil {

@@ -94,7 +94,7 @@ func (t *Trust) outdated(name string, u Unit) string {
 			if t.rule(path) == nil && !defaultsToRoot(path) {
 				return path + ": no rule in trust.yaml matches this path any more"
 			}
-			if have, need := signerNames(t.validApprovals(path, from)), t.needed(path); len(have) < need {
+			if have, need := signerNames(t.validApprovals(path, from)), t.needed(path); !t.satisfied(path, from) {
 				return path + ": has " + countText(len(have), need) + " under the current trust.yaml (originally approved by " +
 					strings.Join(g.Signers, ", ") + ")"
 			}

@@ -185,6 +185,7 @@ type unitState struct {
 	since               Hash             // the mainline commit that introduced the pending content
 	waits               Hash             // the pending content; zero if the unit is being removed
 	blocked             *Blocked         // why the unit cannot be approved, or nil
+	proposed            []Proposal
 
 	reapprovals []Approval // approvals collected so far for an incomplete reapproval
 }
@@ -195,7 +196,7 @@ func unitStates(p Position) map[string]unitState {
 	for name, u := range p.Units {
 		s := unitState{
 			revision: u.Revision, tree: u.Tree, folder: u.Folder, environment: u.Environment, at: u.At, signers: u.Signers, grounds: u.Grounds,
-			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals,
+			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals, proposed: u.Proposed,
 		}
 		if len(u.Vouched) > 0 {
 			s.vouched = make(map[string]vouch, len(u.Vouched))
@@ -217,7 +218,7 @@ func exportUnits(units map[string]unitState) map[string]Unit {
 	for name, s := range units {
 		u := Unit{
 			Revision: s.revision, Tree: s.tree, Folder: s.folder, Environment: s.environment, At: s.at, Signers: s.signers, Grounds: s.grounds,
-			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals,
+			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals, Proposed: s.proposed,
 		}
 		for _, path := range slices.Sorted(maps.Keys(s.vouched)) {
 			v := s.vouched[path]

@@ -30,7 +30,9 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	// A unit with an invalid name is never approved. If a new environment has reserved the name of a
 	// running deployment, the deployment stays until its removal is approved.
 	if at.nameProblem != notBlocked && (at.nameProblem != blockEnvironmentName || !at.running) {
-		return unitState{blocked: s.block(at, state, here, cause)}, false, nil
+		invalid := unitState{blocked: s.block(at, state, here, cause), proposed: state.proposed}
+		invalid.proposed = s.applyProposals(at, invalid, nil)
+		return invalid, false, nil
 	}
 	since := state.since
 	if since.IsZero() || state.waits != here.id {
@@ -41,29 +43,39 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		return state, false, err
 	}
 	state.blocked = s.block(at, state, here, cmp.Or(fault, cause))
+	if state.proposed, err = s.addUntrackedPaths(at, state, differing); err != nil {
+		return state, false, err
+	}
+	state.proposed = s.applyProposals(at, state, differing)
 	if len(differing) == 0 { // no difference, except perhaps empty folders
 		state.vouched, state.since, state.waits = nil, Hash{}, Hash{}
 		return state, false, nil
 	}
-	if err := s.addUnitApprovals(at, trust, here, since, differing); err != nil {
+	if err := s.addImageTagApprovals(at, trust, state, differing); err != nil {
+		return state, false, err
+	}
+	if err := s.addUnitApprovals(at, trust, here, since, differing, len(state.proposed) > 0); err != nil {
 		return state, false, err
 	}
 	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
 	approved.folder, approved.environment = at.origin()
 	waiting := state.blocked != nil
 	var grounded []difference
+	previous := state
 	for _, d := range differing {
-		good := trust.validApprovals(d.path, d.signers)
-		waiting = waiting || len(signerNames(good)) < trust.needed(d.path)
+		good := trust.countingApprovals(d.path, d.signers)
+		waiting = waiting || !trust.satisfied(d.path, good)
 		approved.signers = append(approved.signers, good...)
-		if !trust.needsReapproval(state, d) {
+		if byForge(good) {
+			approved.addImageTagGround(&previous, d.path, good)
+		} else if !trust.needsReapproval(state, d) {
 			approved.addGround(d.path, signerNames(good))
 			grounded = append(grounded, d)
 		}
 	}
 	if !waiting {
 		approved.signers = distinct(approved.signers)
-		approved.keepGrounds(state, grounded)
+		approved.keepGrounds(previous, grounded)
 		return approved, true, nil
 	}
 	state.vouched = make(map[string]vouch, len(differing))
@@ -105,8 +117,9 @@ func (s *step) differences(at site, trust *Trust, state unitState, here version)
 }
 
 // addUnitApprovals finds the trailers and tags that approve the whole unit, and adds those
-// approvals to each differing path. It skips tags that add no new approver.
-func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash, differing []difference) error {
+// approvals to each differing path. It skips tags that add no new approver. If the unit is
+// proposed, a tag on a pull request's head can count too.
+func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash, differing []difference, proposed bool) error {
 	rv := s.verifier
 	trailers := slices.DeleteFunc(slices.Clone(s.trailers), func(c trailerApproval) bool { return !at.inScope(c.unit) })
 	tags, err := rv.tags.forUnit(rv.history, at)
@@ -142,11 +155,19 @@ func (s *step) addUnitApprovals(at site, trust *Trust, here version, since Hash,
 		if err != nil {
 			return err
 		}
-		if !counts {
+		if !counts && !proposed {
 			continue
 		}
 		who, valid := o.signer(rv, trust)
-		if valid && trust.addsApprover(who, differing) {
+		if !valid || !trust.addsApprover(who, differing) {
+			continue
+		}
+		if !counts {
+			if counts, err = covered.approvesHead(o, since); err != nil {
+				return err
+			}
+		}
+		if counts {
 			add(who)
 			s.countTag(o)
 		}

@@ -35,6 +35,7 @@ func (rv *rangeVerifier) pendingUnit(name string, state unitState) (Pending, boo
 		return p, false
 	}
 	p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
+	explainProposal(&p, state.proposed)
 	if len(p.Eligible) > 0 {
 		p.Command = tagCommand(at.scope(), p.Revision, len(p.Have)+1, "Approve "+at.scope())
 	}
@@ -57,7 +58,7 @@ func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.
 		signers := vouched[path].signers
 		counting := signerNames(t.validApprovals(path, signers))
 		need := t.needed(path)
-		if len(counting) >= need {
+		if t.satisfied(path, signers) {
 			continue
 		}
 		p.Paths = append(p.Paths, path)

@@ -63,7 +63,7 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 func (t *Trust) describeReapproval(p *Pending, scope string, state unitState, paths []difference, now time.Time) string {
 	vouched := make(map[string]vouch, len(paths))
 	for _, d := range paths {
-		vouched[d.path] = vouch{signers: t.validApprovals(d.path, d.signers)}
+		vouched[d.path] = vouch{signers: t.countingApprovals(d.path, d.signers)}
 	}
 	lack := t.missingApprovals(p, vouched, now)
 	if lack.stuck != "" {
@@ -256,7 +256,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	}
 	renewed := unitState{revision: state.revision, tree: state.tree, folder: state.folder, environment: state.environment, at: rv.opts.Now.UTC()}
 	for _, d := range paths {
-		good := trust.validApprovals(d.path, d.signers)
+		good := trust.countingApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)
 		renewed.addGround(d.path, signerNames(good))
 	}
@@ -279,7 +279,7 @@ func (s *step) reapprovalSite(name string, state unitState) (site, error) {
 // unsatisfied returns the paths that have too few approvals.
 func (t *Trust) unsatisfied(paths []difference) []difference {
 	return slices.DeleteFunc(slices.Clone(paths), func(d difference) bool {
-		return len(signerNames(t.validApprovals(d.path, d.signers))) >= t.needed(d.path)
+		return t.satisfied(d.path, d.signers)
 	})
 }
 

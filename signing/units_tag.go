@@ -72,12 +72,14 @@ type tagOffers struct {
 	scopes  map[string][]*tagOffer // by scope, sorted by id
 	objects map[Hash][]*tagOffer   // by the commit that they point to
 	units   map[string][]*tagOffer // cache for forUnit
+
+	unreadable map[Hash]bool // the tags that Options.SkipUnreadableTags skipped
 }
 
 func newTagOffers(ids []Hash) tagOffers {
 	sorted := slices.Clone(ids)
 	slices.SortFunc(sorted, func(a, b Hash) int { return bytes.Compare(a[:], b[:]) })
-	return tagOffers{ids: slices.Compact(sorted)}
+	return tagOffers{ids: slices.Compact(sorted), unreadable: make(map[Hash]bool)}
 }
 
 // load reads the tags. It returns an error if the source cannot provide a tag, and ignores tags

@@ -65,6 +65,8 @@ type Unit struct {
 	// Vouched lists the paths that differ from the approved content, with the approvals of their
 	// current versions. It is sorted by path.
 	Vouched []Vouch `json:"vouched,omitempty"`
+	// Proposed lists the paths that contain an unapproved change by a forge, sorted.
+	Proposed []Proposal `json:"proposed,omitempty"`
 	// Blocked is set if a problem prevents any new approval of the unit.
 	Blocked *Blocked `json:"blocked,omitempty"`
 	// Reapprovals are the approvals collected so far for an incomplete Reapproval.
@@ -115,6 +117,9 @@ type Approval struct {
 	// If Tree is zero, the signer changed a single path, and approves only that version of the
 	// path.
 	Tree Hash `json:"tree,omitzero"`
+	// ImageTags is set if the signer is a forge that changed only image tags, which the path's rule
+	// allows with image_tags_by.
+	ImageTags bool `json:"image_tags,omitempty"`
 }
 
 // Vouch lists the approvals of the current version of a path.
@@ -190,6 +195,8 @@ type SignedCommit struct {
 	// AllowPrune is the number in the trailer "Allow-Prune: N" if a root signer signed the commit,
 	// and 0 otherwise.
 	AllowPrune int
+	// Proposal is set if the signer is a forge that may propose changes.
+	Proposal bool
 }
 
 // Reanchored describes a reanchor: the root signers ordered verification to jump from the accepted
@@ -216,6 +223,8 @@ type Pending struct {
 	Reason string
 	// Command is the shell command that an eligible signer runs to approve the unit.
 	Command string
+	// ProposedBy is the forge that proposed the change or a part of it, or "".
+	ProposedBy string `json:",omitempty"`
 }
 
 // Reason is the machine-readable cause of a refusal. The values appear in JSON and in the audit
@@ -266,6 +275,9 @@ type Options struct {
 	// it is malformed, is not named approve/<unit>/…, lacks a valid signature, or approves no
 	// unit. If Verify needs a tag that the source does not have, it returns an error.
 	Tags []Hash
+	// SkipUnreadableTags ignores a tag on a pull request's head if the source cannot provide that
+	// commit's history. Set it if Tags holds all tags of a repository, and not the tags of a claim.
+	SkipUnreadableTags bool
 	// MaxStep is the maximum number of commits that one mainline commit may bring in, including
 	// itself. The default is 500.
 	MaxStep int

@@ -171,6 +171,7 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	if _, refused := asRefusal(stopped); stopped != nil && !refused {
 		return nil, stopped
 	}
+	maps.DeleteFunc(rv.counted, func(id Hash, _ bool) bool { return rv.tags.unreadable[id] })
 	v := &Verdict{
 		Position:   Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments},
 		Commits:    rv.commits,

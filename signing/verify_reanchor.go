@@ -11,8 +11,9 @@ import (
 const reanchorReach = 500
 
 // Reanchor returns a Position at a commit of a rewritten history, and pins that commit's trust
-// policy. Approved revisions and pinned environments stay, and pending changes are dropped. The
-// first accepted descendant is verified as if it had changed every path in its tree.
+// policy. Approved revisions and pinned environments stay, and pending changes are dropped.
+// Proposed paths stay proposed. The first accepted descendant is verified as if it had changed every
+// path in its tree.
 //
 // Reanchor checks no authorization. Verify calls it after the root signers have ordered a reanchor.
 // An operator can also request a reanchor on a node's local socket.
@@ -23,7 +24,7 @@ func Reanchor(src Source, from Position, to Hash) (Position, *Trust, error) {
 	}
 	at.Environments = from.Environments
 	for name, u := range from.Units {
-		if u.Revision.IsZero() {
+		if u.Revision.IsZero() && len(u.Proposed) == 0 {
 			continue
 		}
 		u.Vouched, u.Reapprovals, u.Since, u.Waits = nil, nil, Hash{}, Hash{}

@@ -25,6 +25,7 @@ type step struct {
 	trailers     []trailerApproval
 	commits      []SignedCommit
 	trust        *Trust // the new policy, if the step changes it
+	proposals    proposalTracker
 	layout       layout // the layout after the step; set by evaluateUnits
 
 	mergeTags       []*tagOffer
@@ -140,6 +141,9 @@ func (s *step) verifyMember(id Hash) error {
 	if err := s.checkChanges(c, changes, who); err != nil {
 		return err
 	}
+	if err := s.trackProposals(c, changes, who); err != nil {
+		return err
+	}
 	held := s.inherit(c)
 	for _, change := range changes {
 		if change.area != areaTrust {
@@ -159,7 +163,7 @@ func (s *step) verifyMember(id Hash) error {
 	s.vouches[id] = held
 	s.vouchedPaths += len(held)
 	s.recordCommit(c, changes, who, by)
-	if s.vouchedPaths+len(s.untargeted) > maxStepPaths {
+	if s.vouchedPaths+len(s.untargeted)+s.proposals.size() > maxStepPaths {
 		return refuse(ReasonTooLarge, "the merged commits change more than %d paths, summed over all merged branches", maxStepPaths)
 	}
 	return nil
@@ -169,11 +173,20 @@ func (s *step) verifyMember(id Hash) error {
 // first-parent", that includes everything that a merge brings in.
 func (s *step) changesOf(c *Commit, who Approval) ([]change, error) {
 	rv := s.verifier
+	if rv.trust.proposes(who.Signer) {
+		return s.proposedChanges(c, who)
+	}
 	if rv.trust.isForge(who.Signer) {
 		if err := rv.checkForge(c, who); err != nil {
 			return nil, err
 		}
 	}
+	return s.signedChanges(c)
+}
+
+// signedChanges is changesOf without the restrictions for forges.
+func (s *step) signedChanges(c *Commit) ([]change, error) {
+	rv := s.verifier
 	if rv.trust.FirstParent && len(c.Parents) > 1 {
 		return rv.history.changes([]surface{s.surface, rv.surface}, same)
 	}
@@ -194,6 +207,9 @@ func (t *Trust) vouchers(who Approval) []Approval {
 // merges_approve is set in trust.yaml, the signer of a merge approves the merged changes.
 func (s *step) vouchOnChain(held vouches, who Approval) error {
 	rv := s.verifier
+	if rv.anchor && rv.trust.proposes(who.Signer) {
+		return s.listAllPaths(held)
+	}
 	if rv.anchor {
 		if !rv.trust.isForge(who.Signer) {
 			s.anchorSigners = []Approval{who}
@@ -232,7 +248,8 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *vouch
 	if trailersCount {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
-	if tags := mergeTags(c); len(s.mergeTags)+len(tags) <= maxStepApprovals {
+	proposal := trust.proposes(who.Signer)
+	if tags := mergeTags(c); !proposal && len(s.mergeTags)+len(tags) <= maxStepApprovals {
 		s.mergeTags = append(s.mergeTags, tags...)
 	}
 	targetSource := c
@@ -241,10 +258,12 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *vouch
 	} else if !trailersCount {
 		targetSource = nil
 	}
-	s.recordTarget(c, targetSource, changes)
+	if !proposal { // a proposal needs an explicit approval in any case
+		s.recordTarget(c, targetSource, changes)
+	}
 	made := SignedCommit{
 		Commit: c.ID, Signer: who.Signer, Key: who.Key,
-		TrustVersion: trust.Version, Subject: showSubject(c), Paths: len(changes),
+		TrustVersion: trust.Version, Subject: showSubject(c), Paths: len(changes), Proposal: proposal,
 	}
 	if trailersCount {
 		made.RollbackFloor = slices.Contains(c.Trailers("Rollback-Floor"), "true")

@@ -57,7 +57,10 @@ func (rv *rangeVerifier) collectTrustApprovals(s *step) error {
 	if err != nil {
 		return err
 	}
-	for _, o := range slices.Concat(offers, mergeTags(c)) {
+	if !s.commits[len(s.commits)-1].Proposal {
+		offers = slices.Concat(offers, mergeTags(c))
+	}
+	for _, o := range offers {
 		if o.scope == TrustUnit && (o.tag.Object == c.ID || o.mergetag && h.segment[o.tag.Object]) &&
 			h.add(rv, o.tag.Payload, o.tag.Signature) && !o.mergetag {
 			h.counted[o.id] = true
