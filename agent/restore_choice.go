@@ -45,7 +45,7 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	if failover {
 		i, err = x.chooseForFailover(c.entries, v.Failover, record)
 	} else {
-		i, err = cluster.ChooseRestore(c.entries, v.Restore, x.cluster, time.Now())
+		i, err = cluster.ChooseRestore(c.entries, a.view.RestoreOf(v, x.cluster), x.cluster, time.Now())
 	}
 	if c.incomplete != nil && (err != nil || !c.isExact(i, v, record, x.cluster)) {
 		return nil, nil, c.incomplete

@@ -20,6 +20,8 @@ type Renaming struct {
 	// the deployment does not run or its definition is unknown.
 	Old, New func(deployment string) *desired.Deployment
 	Commit   signing.Hash
+	// Environments lists the cluster's environments. A rename stays within one environment.
+	Environments []string
 }
 
 // maxLeftVolumes limits View.LeftVolumes. The oldest entries are dropped first.
@@ -74,9 +76,9 @@ func (r Renaming) found(known []LeftVolume) []LeftVolume {
 	others := slices.DeleteFunc(slices.Clone(went), func(name string) bool { return moved[folderOf(r.Before[name])] })
 	var out []LeftVolume
 	for _, deployment := range came {
-		likely := gone[folderOf(r.After[deployment])]
-		if likely == nil {
-			likely = others
+		likely := r.inEnvironmentOf(deployment, gone[folderOf(r.After[deployment])])
+		if len(likely) == 0 {
+			likely = r.inEnvironmentOf(deployment, others)
 		}
 		for _, from := range likely {
 			if len(out) < maxLeftVolumes {
@@ -85,6 +87,15 @@ func (r Renaming) found(known []LeftVolume) []LeftVolume {
 		}
 	}
 	return out
+}
+
+// inEnvironmentOf returns the names that are in the same environment as a deployment.
+func (r Renaming) inEnvironmentOf(deployment string, names []string) []string {
+	_, want := signing.SplitUnitName(r.Environments, deployment)
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, environment := signing.SplitUnitName(r.Environments, name)
+		return environment != want
+	})
 }
 
 // volumesLeft returns one LeftVolume for each non-external volume of a removed deployment. The
@@ -151,11 +162,12 @@ func missingFolders(there, here map[string]signing.Unit) []string {
 }
 
 // Advice explains why the volume is blocked, and which line in the deployment's compose file
-// unblocks it.
-func (l LeftVolume) Advice() string {
+// unblocks it. The parameter lists the cluster's environments.
+func (l LeftVolume) Advice(environments []string) string {
+	file, line := TakeOverAdvice(environments, l.Deployment, l.Engine)
 	return fmt.Sprintf("volume %s would start empty, but the same commit removed deployment %s, which had a volume of that name; "+
-		"under volumes.%s in deployments/%s/compose.yaml, add `%s` to keep the data, or `x-jaco-from: %s` to start empty",
-		l.Volume, l.From, l.Volume, l.Deployment, TakeOverLine(l.Engine), desired.FromNothing)
+		"under volumes.%s in %s, add `%s` to keep the data, or `x-jaco-from: %s` to start empty",
+		l.Volume, l.From, l.Volume, file, line, desired.FromNothing)
 }
 
 // TakeOverLine returns the line with which a volume in a compose file takes over an existing volume.

@@ -20,6 +20,8 @@ type TakeOver struct {
 	// removes.
 	Before map[string]*desired.Deployment
 	Now    time.Time
+	// Position determines the environment of each deployment.
+	Position signing.Position
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -27,21 +29,35 @@ type TakeOver struct {
 // later changes need no further approval. Restoring a different backup of the source volume counts
 // as a new takeover.
 func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired.Need) *signing.Requirement {
-	owner := need.From
-	if need.Into != "" && holdsVolume(t.Before[deployment], "volume:"+need.Into) {
-		return nil
+	r, _ := t.requirement(deployment, unit, need)
+	return r
+}
+
+// requirement implements Requirement. If no approvals can allow the takeover because it leaves the
+// deployment's environment, it also returns the reason.
+func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired.Need) (r *signing.Requirement, refusal string) {
+	owner, impossible := need.From, &signing.Requirement{Need: 1, Paths: []string{need.File}}
+	switch {
+	case need.Into != "" && holdsVolume(t.Before[deployment], "volume:"+need.Into), need.Cluster != "" && len(t.Position.Environments) == 0:
+		return nil, ""
+	case need.Cluster != "":
+		return impossible, "the backups of cluster " + need.Cluster + " may belong to another environment"
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
 		if need.Into != "" || !holdsVolume(t.Before[name], need.Privilege) {
 			continue
 		}
 		if name == deployment {
-			return nil
+			return nil, ""
 		}
 		owner = name // the current holder, which may have taken the volume over itself
 	}
-	r := t.Trust.AlsoApproves("deployments/"+owner+"/compose.yaml", need.File, unit, t.Now)
-	return &r
+	folder, environment := t.Position.Locate(owner)
+	if _, own := t.Position.Locate(deployment); own != environment {
+		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
+	}
+	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
+	return &needed, ""
 }
 
 // holdsVolume reports whether a deployment has the volume that a privilege names.
@@ -54,8 +70,10 @@ func holdsVolume(d *desired.Deployment, privilege string) bool {
 // Missing describes the approvals that a takeover still needs, or returns "" if it needs none. It
 // implements desired.Options.TakeOver.
 func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Need) string {
-	r := t.Requirement(deployment, unit, need)
+	r, refusal := t.requirement(deployment, unit, need)
 	switch {
+	case refusal != "":
+		return refusal
 	case r == nil || r.Met():
 		return ""
 	case len(r.Eligible) < r.Need:

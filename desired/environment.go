@@ -22,15 +22,6 @@ func EnvironmentPath(environment, file string) string {
 	return path.Join(environmentsFolder, environment, file)
 }
 
-// ClusterFileOf returns the path of the file that replaces ClusterFile on the clusters whose first
-// environment has the given name. It returns ClusterFile for an empty name.
-func ClusterFileOf(environment string) string {
-	if environment == "" {
-		return ClusterFile
-	}
-	return "clusters/" + environment + ".yaml"
-}
-
 // Path returns the path of the deployment's folder in the repository.
 func (d *Deployment) Path() string { return "deployments/" + cmp.Or(d.Folder, d.Name) }
 

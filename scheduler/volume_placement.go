@@ -285,7 +285,7 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 			if !d.UsedAt.IsZero() {
 				where += ", last used " + timestamp(d.UsedAt)
 			}
-			return fmt.Sprintf("volume %s has not been created: %s (%s)", u.Engine, l.Advice(), where)
+			return fmt.Sprintf("volume %s has not been created: %s (%s)", u.Engine, l.Advice(p.in.View.Environments), where)
 		}
 	}
 	return ""

@@ -37,6 +37,7 @@ func PrivilegeTable() []Privilege {
 		{"oom_score_adj", "make the kernel kill the node's other processes first when memory runs out", nil, ""},
 		{"pid:host", "see and signal every process of the node", nil, ""},
 		{"privileged", "have every capability and device of the node", nil, ""},
+		{"restore:", "restore these backups of a named cluster, on a cluster with environments", isBackupSource, "CLUSTER/DEPLOYMENT/VOLUME, as in restore:0123456789abcdef/shop/data"},
 		{"runtime:", "use this container runtime instead of Docker's default", isEngineName, "the name of a Docker runtime, as in runtime:nvidia"},
 		{"security_opt", "loosen seccomp, AppArmor or SELinux", nil, ""},
 		{"userns_mode:host", "use the node's own user ids", nil, ""},
@@ -135,6 +136,12 @@ func isCapability(s string) bool {
 func isEngineName(s string) bool {
 	const first = lowerLetters + upperLetters + digits
 	return s != "" && len(s) <= maxEngineName && strings.IndexByte(first, s[0]) >= 0 && strings.Trim(s, first+"_.-") == ""
+}
+
+// isBackupSource reports whether s has the form CLUSTER/DEPLOYMENT/VOLUME.
+func isBackupSource(s string) bool {
+	parts := strings.Split(s, "/")
+	return len(parts) == 3 && !slices.ContainsFunc(parts, func(part string) bool { return !isEngineName(part) })
 }
 
 // isDriver reports whether s is a driver name, a plugin's image reference or an annotation key.

@@ -19,6 +19,7 @@ import (
 
 func newPlan(global *globalFlags, flags *statusFlags) *cobra.Command {
 	var offline bool
+	var environments []string
 	cmd := &cobra.Command{
 		Use:   "plan [DIR]",
 		Short: "Preview what a commit of the working tree would change",
@@ -29,11 +30,17 @@ The exit code is 4 if anything would be refused, or could never run.
 DIR is any directory in the repository. The default is the current directory.
 
 With --offline, no cluster is needed. The files are checked against the
-trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.`,
+trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
+
+The plan covers the cluster's environments. With --offline, it covers all
+environments that trust.yaml declares, unless you pass --environment.`,
 		Args: usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkOutput(flags.output); err != nil {
 				return err
+			}
+			if len(environments) > 0 && !offline {
+				return usagef("--environment requires --offline: a cluster plans its own environments")
 			}
 			dir := "."
 			if len(args) > 0 {
@@ -49,7 +56,7 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 			}
 			var plan *preview.Plan
 			if offline {
-				plan, err = planOffline(cmd.Context(), dir, files)
+				plan, err = planOffline(cmd.Context(), dir, files, environments)
 			} else {
 				plan, err = planOnline(cmd.Context(), global, files)
 				if err == nil {
@@ -66,6 +73,7 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 		},
 	}
 	cmd.Flags().BoolVar(&offline, "offline", false, "check only syntax and trust policy, without a cluster")
+	cmd.Flags().StringArrayVar(&environments, "environment", nil, "with --offline, plan for a cluster with this environment `name` (repeatable)")
 	return cmd
 }
 
@@ -105,12 +113,12 @@ func planOnline(ctx context.Context, global *globalFlags, files []preview.File) 
 
 // planOffline computes a plan without a cluster. It uses the trust policy of HEAD. If there is no
 // commit with a valid trust policy, it uses the trust policy among the given files.
-func planOffline(ctx context.Context, dir string, files []preview.File) (plan *preview.Plan, err error) {
+func planOffline(ctx context.Context, dir string, files []preview.File, environments []string) (plan *preview.Plan, err error) {
 	tree, err := preview.NewTree(files)
 	if err != nil {
 		return nil, err
 	}
-	in := preview.Input{Tree: tree, Now: time.Now()}
+	in := preview.Input{Tree: tree, Environments: environments, Now: time.Now()}
 	head, err := openHead(ctx, dir)
 	if errors.Is(err, errNoHead) {
 		return planFirstCommit(ctx, in, "there is no git commit to compare with")
@@ -123,10 +131,7 @@ func planOffline(ctx context.Context, dir string, files []preview.File) (plan *p
 		return planFirstCommit(ctx, in, "the HEAD commit has no valid trust.yaml")
 	}
 	in.Accepted, in.Against, in.Base = head, head.commit, head.tree
-	if in.Units, err = signing.UnitsOfTree(head, head.tree); err != nil {
-		return nil, fmt.Errorf("read the HEAD commit: %w", err)
-	}
-	return preview.Compute(ctx, in)
+	return preview.ComputeOffline(ctx, in)
 }
 
 // planFirstCommit computes an offline plan in which all files are new, under the working tree's
@@ -135,7 +140,7 @@ func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *p
 	if in.Trust, err = signing.LoadTreeTrust(in.Tree, in.Tree.Root); err != nil {
 		return nil, &exitCodeError{exitVerification, err}
 	}
-	if plan, err = preview.Compute(ctx, in); err == nil {
+	if plan, err = preview.ComputeOffline(ctx, in); err == nil {
 		plan.Warnings = append(plan.Warnings, why+", so all files count as new and the trust.yaml in this directory applies")
 	}
 	return plan, err
@@ -144,7 +149,7 @@ func planFirstCommit(ctx context.Context, in preview.Input, why string) (plan *p
 // readTree reads the files in dir that affect a cluster.
 func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 	t := treeReader{dir: dir}
-	tops := []string{"cluster.yaml", "deployments", "keys", "trust.yaml"}
+	tops := []string{"cluster.yaml", "cluster.yml", "clusters", "deployments", "keys", "trust.yaml"}
 	staged, err := t.readStaged(ctx, tops)
 	if err == nil && !staged {
 		err = t.walk(tops...)
@@ -187,7 +192,7 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 	switch {
 	case entry.Name() == ".git" && entry.IsDir():
 		return filepath.SkipDir
-	case entry.Name() == ".git" || entry.IsDir(): // a worktree's .git is a file
+	case entry.Name() == ".git" || entry.IsDir() || !preview.Relevant(f.Path): // a worktree's .git is a file
 		return nil
 	case entry.Type()&fs.ModeSymlink != 0:
 		target, err := os.Readlink(path)

@@ -69,6 +69,9 @@ func (t *treeReader) readEntries(ctx context.Context, index scratchIndex, entrie
 		meta, path, _ := strings.Cut(entry, "\t")
 		mode, rest, _ := strings.Cut(meta, " ")
 		id, _, _ := strings.Cut(rest, " ")
+		if !preview.Relevant(path) {
+			continue
+		}
 		if gitModes[mode] == "" {
 			if err := t.walk(path); err != nil {
 				return err

@@ -21,7 +21,7 @@ func renderPlan(out io.Writer, p *preview.Plan, wide bool) error {
 	if len(p.Refused) > 0 {
 		fmt.Fprintln(out, "\nRefused:")
 		for _, r := range p.Refused {
-			fmt.Fprintln(out, "  "+hangingIndent(refusalLine(r), 4))
+			fmt.Fprintln(out, "  "+hangingIndent(environmentPrefix(r.Environment)+refusalLine(r), 4))
 		}
 	}
 	if p.RefusedWhole || len(p.Units) == 0 && len(p.Deployments) == 0 {
@@ -46,6 +46,9 @@ func planTitle(p *preview.Plan) string {
 		against = p.Against.Short()
 	}
 	title := fmt.Sprintf("Plan against %s, trust policy version %d", against, p.TrustVersion)
+	if len(p.Environments) > 0 {
+		title += ", " + describeEnvironments(p.Environments)
+	}
 	if p.Offline {
 		return title + ", offline"
 	}
@@ -77,7 +80,7 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 	}
 	t := newTable(out, "UNIT", "CHANGE", "NEEDS", "SIGNED", "FILES")
 	for _, u := range p.Units {
-		name, change := u.Unit, string(u.Change)
+		name, change := qualifiedName(u.Unit, u.Environment), string(u.Change)
 		for _, n := range u.Needs {
 			needs := strconv.Itoa(n.Need) + " of " + cmp.Or(strings.Join(n.Eligible, ", "), "(none)")
 			colour := noColour
@@ -102,10 +105,10 @@ func renderChanges(out io.Writer, p *preview.Plan, _ bool) error {
 	t := newTable(out, "DEPLOYMENT", "SERVICE", "CHANGE", "FIELDS")
 	for _, d := range p.Deployments {
 		if len(d.Services) == 0 {
-			t.add(textCell(d.Name), textCell(""), textCell("no service changes"), textCell(""))
+			t.add(textCell(qualifiedName(d.Name, d.Environment)), textCell(""), textCell("no service changes"), textCell(""))
 		}
 		for _, s := range d.Services {
-			t.add(textCell(d.Name), textCell(s.Service), textCell(string(s.Kind)), textCell(strings.Join(s.Fields, ", ")))
+			t.add(textCell(qualifiedName(d.Name, d.Environment)), textCell(s.Service), textCell(string(s.Kind)), textCell(strings.Join(s.Fields, ", ")))
 		}
 	}
 	return t.flush()
@@ -116,7 +119,7 @@ func renderIgnoredFields(out io.Writer, p *preview.Plan, _ bool) error {
 	prefix := "\nIgnored:\n"
 	for _, d := range p.Deployments {
 		for _, n := range d.Ignored {
-			if _, err := fmt.Fprintf(out, "%s  %s\n", prefix, ignoredLine(n.File, n.Line, n.Field, n.Message)); err != nil {
+			if _, err := fmt.Fprintf(out, "%s  %s\n", prefix, environmentPrefix(d.Environment)+ignoredLine(n.File, n.Line, n.Field, n.Message)); err != nil {
 				return err
 			}
 			prefix = ""
@@ -195,7 +198,8 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 		if v.Restored {
 			note = "restored from a backup"
 		}
-		t.add(textCell(v.Engine), cell{action, colour}, textCell(strings.Join(data, ", ")), t.reason(v.Engine, note))
+		name := environmentPrefix(v.Environment) + v.Engine
+		t.add(textCell(name), cell{action, colour}, textCell(strings.Join(data, ", ")), t.reason(name, note))
 	}
 	return t.flush()
 }

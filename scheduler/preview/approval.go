@@ -25,7 +25,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 		return
 	}
 	// The tag's name contains the time, so that several signers can run the same command.
-	command := `tag=approve/cluster/$(date +%s) && git tag -s -m "Approve cluster" $tag HEAD && git push origin refs/tags/$tag`
+	command := "tag=approve/" + u.Scope + `/$(date +%s) && git tag -s -m "Approve cluster" $tag HEAD && git push origin refs/tags/$tag`
 	waiting := false
 	if p.State != nil && p.State.View != nil && p.Units[u.Unit].Waits == u.Tree {
 		for _, pending := range p.State.View.Pending {
@@ -41,8 +41,8 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 		for _, section := range signing.GuardedSections() {
 			if !need.Met() && slices.Contains(need.Paths, signing.SectionPath(section)) {
 				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-					"the %s section of cluster.yaml needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
-					section, need.Need, strings.Join(need.Eligible, ", "), command))
+					"the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
+					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), command))
 			}
 		}
 	}

@@ -9,6 +9,8 @@ import (
 // renamed, and lists are never null.
 type Plan struct {
 	Cluster string `json:"cluster"` // the cluster's name; "" if offline
+	// Environments lists the environments that the plan covers.
+	Environments []string `json:"environments,omitempty"`
 	// Against is the commit that the tree is compared with. That is the commit that the cluster has
 	// accepted, or a commit from the local repository if offline. If Against is zero, everything is
 	// new.
@@ -36,12 +38,15 @@ type Plan struct {
 
 // Refusal is one reason why a change would be refused.
 type Refusal struct {
-	Unit    string `json:"unit"` // a deployment, "cluster", "trust", or "" for the whole commit
-	File    string `json:"file"`
-	Line    int    `json:"line"` // 0 for the whole file
-	Field   string `json:"field"`
-	Reason  string `json:"reason"` // the refusal reason of a commit, "invalid", "no-signers" or "wrong-recipient"
-	Message string `json:"message"`
+	Unit string `json:"unit"` // a deployment, "cluster", "trust", or "" for the whole commit
+	// Environment is set if the unit has environments, or if the refusal applies to only some of the
+	// plan's environments. The same holds for Unit, Deployment and Volume.
+	Environment string `json:"environment,omitempty"`
+	File        string `json:"file"`
+	Line        int    `json:"line"` // 0 for the whole file
+	Field       string `json:"field"`
+	Reason      string `json:"reason"` // the refusal reason of a commit, "invalid", "no-signers" or "wrong-recipient"
+	Message     string `json:"message"`
 }
 
 // reasonInvalid is the reason for content that does not compile or that the trust policy forbids.
@@ -60,10 +65,11 @@ const (
 // Unit describes a change that is approved as a whole, and the approvals that it needs. The change
 // is to one deployment, to cluster.yaml or to the trust policy.
 type Unit struct {
-	Unit   string     `json:"unit"`
-	Change ChangeKind `json:"change"`
-	Files  []string   `json:"files"`
-	Needs  []Need     `json:"needs"` // all must be met
+	Unit        string     `json:"unit"`
+	Environment string     `json:"environment,omitempty"`
+	Change      ChangeKind `json:"change"`
+	Files       []string   `json:"files"`
+	Needs       []Need     `json:"needs"` // all must be met
 }
 
 // Need is a requirement for approvals from a number of distinct signers in Eligible.
@@ -76,8 +82,9 @@ type Need struct {
 
 // Deployment describes a changed deployment.
 type Deployment struct {
-	Name   string     `json:"name"`
-	Change ChangeKind `json:"change"`
+	Name        string     `json:"name"`
+	Environment string     `json:"environment,omitempty"`
+	Change      ChangeKind `json:"change"`
 	// Services lists the changes to each service. It names fields but not their values, which may
 	// be secret.
 	Services []ServiceChange `json:"services"`
@@ -123,13 +130,14 @@ type Replica struct {
 
 // Volume describes a volume that the change affects.
 type Volume struct {
-	Deployment string       `json:"deployment"`
-	Name       string       `json:"name"`   // "" for an unnamed volume
-	Engine     string       `json:"engine"` // the volume's name in the Docker Engine
-	Action     VolumeAction `json:"action"`
-	Data       []VolumeCopy `json:"data"`               // the existing copies
-	To         string       `json:"to,omitempty"`       // the target node of a move
-	Restored   bool         `json:"restored,omitempty"` // a new volume is created from a backup
+	Deployment  string       `json:"deployment"`
+	Environment string       `json:"environment,omitempty"`
+	Name        string       `json:"name"`   // "" for an unnamed volume
+	Engine      string       `json:"engine"` // the volume's name in the Docker Engine
+	Action      VolumeAction `json:"action"`
+	Data        []VolumeCopy `json:"data"`               // the existing copies
+	To          string       `json:"to,omitempty"`       // the target node of a move
+	Restored    bool         `json:"restored,omitempty"` // a new volume is created from a backup
 }
 
 // VolumeAction is the kind of change to a volume.

@@ -28,7 +28,9 @@ type Input struct {
 	Base signing.Hash
 	// Units holds the approved state of each deployment and of cluster.yaml. It may be empty.
 	Units map[string]signing.Unit
-	Now   time.Time
+	// Environments lists the cluster's environments; see signing.Position.
+	Environments []string
+	Now          time.Time
 	// ClusterName and State describe the cluster. State is nil for an offline preview.
 	ClusterName string
 	State       *scheduler.Input
@@ -43,7 +45,7 @@ type Input struct {
 // that is not Settled.
 func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p := &planner{Input: in, source: layers{in.Tree}, neverApproved: map[string]bool{}, plan: &Plan{
-		Cluster: in.ClusterName, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
+		Cluster: in.ClusterName, Environments: in.Environments, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
 		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{}, Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
 		Settled: true,
 	}}
@@ -57,6 +59,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	if err := p.review(); err != nil {
 		return nil, err
 	}
+	p.warnIgnoredFiles()
 	if p.plan.RefusedWhole {
 		return p.plan, nil
 	}
@@ -82,6 +85,7 @@ type planner struct {
 	source    layers
 	plan      *Plan
 	changed   map[string]signing.UnitReview
+	after     signing.Position               // the units once the change is approved
 	policy    *signing.Trust                 // the policy that deployments are checked against
 	old, next map[string]*desired.Deployment // the accepted deployments, and their new revisions
 	refused   map[string]string              // the problems of each refused unit
@@ -102,7 +106,7 @@ func (p *planner) review() error {
 		p.refuseAll("", problems)
 		p.plan.RefusedWhole = true
 	}
-	review, err := p.Trust.ReviewWith(p.source, p.Base, p.Tree.Root, p.Units, p.verifyOptions())
+	review, err := p.Trust.ReviewAt(p.source, p.Base, p.Tree.Root, p.position(), p.verifyOptions())
 	if err != nil {
 		return fmt.Errorf("compare the working tree with the accepted commit: %w", err)
 	}
@@ -110,10 +114,14 @@ func (p *planner) review() error {
 		p.plan.Refused = append(p.plan.Refused, Refusal{Unit: r.Unit, File: r.Path, Reason: string(r.Reason), Message: r.Detail})
 		p.plan.RefusedWhole = p.plan.RefusedWhole || r.Unit == signing.TrustUnit
 	}
+	p.source = layers{review.Computed.Over(p.source)}
 	p.changed = map[string]signing.UnitReview{}
 	for _, u := range review.Units {
 		p.changed[u.Unit] = u
-		p.plan.Units = append(p.plan.Units, unitOf(u))
+	}
+	p.after = p.positionAfter()
+	for _, u := range review.Units {
+		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
 	}
 	if err := p.checkMassDeletion(); err != nil {
@@ -146,16 +154,7 @@ func (p *planner) checkMassDeletion() error {
 	if p.Against.IsZero() {
 		return nil
 	}
-	after := signing.Position{Commit: p.Against, Units: maps.Clone(p.Units)}
-	for name, u := range p.changed {
-		if name != signing.TrustUnit {
-			if after.Units == nil {
-				after.Units = map[string]signing.Unit{}
-			}
-			after.Units[name] = signing.Unit{Tree: u.Tree}
-		}
-	}
-	guard, err := cluster.PruneGuard(p.source, signing.Position{Commit: p.Against, Units: p.Units}, &signing.Verdict{Position: after}, "main")
+	guard, err := cluster.PruneGuard(p.source, p.position(), &signing.Verdict{Position: p.after}, "main")
 	if err != nil || guard == nil {
 		return err
 	}
@@ -167,8 +166,8 @@ func (p *planner) checkMassDeletion() error {
 	return nil
 }
 
-func unitOf(u signing.UnitReview) Unit {
-	out := Unit{Unit: u.Unit, Change: Changed, Files: u.Paths, Needs: []Need{}}
+func unitOf(u signing.UnitReview, environment string) Unit {
+	out := Unit{Unit: u.Unit, Environment: environment, Change: Changed, Files: u.Paths, Needs: []Need{}}
 	switch {
 	case u.Unit == signing.TrustUnit:
 	case !u.Known:
@@ -203,10 +202,7 @@ func (p *planner) compile() error {
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		tree := p.Units[name].Tree
-		if u, ok := p.changed[name]; ok {
-			tree = u.Tree
-		}
+		tree := p.after.Units[name].Tree
 		switch {
 		case name == signing.TrustUnit:
 		case name == signing.ClusterUnit:
@@ -214,7 +210,7 @@ func (p *planner) compile() error {
 				return err
 			}
 		case !tree.IsZero():
-			d, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, policyOptions(p.policy, name))
+			d, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name))
 			if !p.refuseIfInvalid(name, err) && !p.neverApproved[name] {
 				p.next[name] = d
 			}
@@ -225,9 +221,9 @@ func (p *planner) compile() error {
 
 // policyOptions returns the options that a trust policy sets for a deployment. They allow the use of
 // other deployments' volumes, which checkTakeOvers checks separately.
-func policyOptions(trust *signing.Trust, name string) desired.Options {
+func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Options {
 	return desired.Options{
-		Privileges: trust.Privileges(name), ImagesPinned: trust.ImagesPinned,
+		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }
@@ -245,15 +241,15 @@ func (p *planner) checkUnchanged() {
 		}
 		if name == signing.ClusterUnit {
 			if data, err := signing.ReadObject(p.source, tree, signing.BlobObject); err == nil {
-				_, err = desired.ParseCluster(data)
+				_, err = p.parseCluster(data)
 				p.refuseIfInvalid(name, err)
 			}
 			continue
 		}
-		if d := p.old[name]; d != nil && (d.Gate(policyOptions(p.Trust, name)) == nil || d.Gate(policyOptions(p.policy, name)) == nil) {
+		if d := p.old[name]; d != nil && (d.Gate(p.policyOptions(p.Trust, name)) == nil || d.Gate(p.policyOptions(p.policy, name)) == nil) {
 			continue
 		}
-		_, err := desired.CompileWith(signing.NewTreeFS(p.source, tree), name, "deployments/"+name, policyOptions(p.policy, name))
+		_, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name))
 		p.refuseIfInvalid(name, err)
 	}
 }
@@ -290,7 +286,7 @@ func (p *planner) readOld() error {
 		if name == signing.ClusterUnit || u.Tree.IsZero() {
 			continue
 		}
-		d, err := desired.CompileWith(signing.NewTreeFS(p.source, u.Tree), name, "deployments/"+name, desired.Options{Ungated: true})
+		d, err := p.compileUnit(name, u, desired.Options{Ungated: true})
 		if err == nil {
 			p.old[name] = d
 		}
@@ -307,7 +303,7 @@ func (p *planner) readCluster(blob signing.Hash) error {
 	if err != nil {
 		return fmt.Errorf("read cluster.yaml: %w", err)
 	}
-	settings, err := desired.ParseCluster(data)
+	settings, err := p.parseCluster(data)
 	if p.refuseIfInvalid(signing.ClusterUnit, err) {
 		p.settings = nil
 		return nil
@@ -330,7 +326,7 @@ func (p *planner) refuseIfInvalid(unit string, err error) bool {
 func (p *planner) refuseAll(unit string, problems desired.Problems) {
 	for _, d := range problems {
 		p.plan.Refused = append(p.plan.Refused, Refusal{
-			Unit: unit, File: d.File, Line: d.Line, Field: d.Field, Reason: reasonInvalid, Message: d.Message,
+			Unit: unit, Environment: p.environmentOf(unit), File: d.File, Line: d.Line, Field: d.Field, Reason: reasonInvalid, Message: d.Message,
 		})
 	}
 }
@@ -348,6 +344,11 @@ func (p *planner) warnPolicyEffects() {
 	if rotates.Secret != 0 {
 		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/rotation.md)")
 	}
+	if p.State != nil {
+		for _, name := range p.policy.Extend(p.Environments, p.State.ClusterID)[len(p.Environments):] {
+			p.plan.Warnings = append(p.plan.Warnings, "this adds the environment "+name+" to the cluster, which cannot be undone (docs/environments.md)")
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
 		now, then := p.objections(p.Trust, name), p.objections(p.policy, name)
 		if then != "" && now == "" {
@@ -358,8 +359,8 @@ func (p *planner) warnPolicyEffects() {
 
 // objections returns the objections of a trust policy to a deployment's accepted revision, or "".
 func (p *planner) objections(trust *signing.Trust, name string) string {
-	standing := trust.Judge(name, p.Units[name])
-	err := p.old[name].Gate(policyOptions(trust, name))
+	standing := trust.For(p.position(), name).Judge(name, p.Units[name])
+	err := p.old[name].Gate(p.policyOptions(trust, name))
 	if err == nil {
 		return standing.Reason
 	}
@@ -384,7 +385,8 @@ func (p *planner) checkConflicts() {
 			stays[name] = d
 		}
 	}
-	refused := desired.Conflicts(stays, p.next, desired.Terms{Privileges: p.policy.Privileges, Gone: gone, Cluster: p.clusterSettings()})
+	privileges := func(name string) []string { return p.privileges(p.policy, name) }
+	refused := desired.Conflicts(stays, p.next, desired.Terms{Privileges: privileges, Gone: gone, Cluster: p.clusterSettings()})
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		p.refuseIfInvalid(name, refused[name])
 		delete(p.next, name)
@@ -415,7 +417,7 @@ func (p *planner) addDeployments() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		before, after := p.old[name], p.next[name]
-		d := Deployment{Name: name, Change: Changed, Services: []ServiceChange{}, Ignored: []Note{}}
+		d := Deployment{Name: name, Environment: p.environmentOf(name), Change: Changed, Services: []ServiceChange{}, Ignored: []Note{}}
 		switch {
 		case before == nil:
 			d.Change = Added
@@ -426,7 +428,7 @@ func (p *planner) addDeployments() {
 			d.Services = append(d.Services, ServiceChange{Service: c.Service, Kind: c.Kind, Fields: nonNil(c.Fields)})
 		}
 		if after != nil {
-			for _, n := range after.Notes(p.policy.Privileges(name)) {
+			for _, n := range after.Notes(p.privileges(p.policy, name)) {
 				d.Ignored = append(d.Ignored, Note{File: n.File, Line: n.Line, Field: n.Field, Message: n.Message})
 			}
 		}
@@ -511,7 +513,7 @@ func (p *planner) nextView() *cluster.View {
 		}
 	}
 	for name, d := range p.next {
-		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d}
+		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
 			previous := *old
 			previous.Invalid = nil

@@ -13,7 +13,7 @@ import (
 func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired.Volume) (cluster.Backup, cluster.BackupEntry, error) {
 	record := view.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
 	entries := record.Listed()
-	i, err := cluster.ChooseRestore(entries, v.Restore, p.State.ClusterID, p.Now)
+	i, err := cluster.ChooseRestore(entries, view.RestoreOf(v, p.State.ClusterID), p.State.ClusterID, p.Now)
 	if err != nil {
 		return record, cluster.BackupEntry{}, err
 	}

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,13 +26,13 @@ func (p *planner) checkRules() error {
 	}
 	units := slices.Collect(maps.Values(p.changed))
 	if trust != p.Trust {
-		review, err := trust.ReviewWith(p.source, signing.Hash{}, p.Tree.Root, p.Units, p.verifyOptions())
+		review, err := trust.ReviewAt(p.source, signing.Hash{}, p.Tree.Root, p.position(), p.verifyOptions())
 		if err != nil {
 			return fmt.Errorf("check the changes against the new trust policy: %w", err)
 		}
 		units = review.Units
 	} else if p.State == nil {
-		review, err := trust.ReviewWith(p.source, signing.Hash{}, p.Tree.Root, nil, p.verifyOptions())
+		review, err := trust.ReviewAt(p.source, signing.Hash{}, p.Tree.Root, signing.Position{Environments: p.Environments}, p.verifyOptions())
 		if err != nil {
 			return fmt.Errorf("check the deployments against the trust policy: %w", err)
 		}
@@ -45,7 +46,7 @@ func (p *planner) checkRules() error {
 	for _, u := range units {
 		for _, need := range u.Needs {
 			if u.Unit != signing.TrustUnit && !canBeMet(need) {
-				p.plan.Refused = append(p.plan.Refused, unapprovable(u.Unit, need, p.Trust.Version, trust.Version))
+				p.plan.Refused = append(p.plan.Refused, unapprovable(u, need, p.Trust.Version, trust.Version))
 				p.neverApproved[u.Unit] = true
 			}
 		}
@@ -62,15 +63,15 @@ func canBeMet(need signing.Requirement) bool {
 
 // unapprovable explains why a requirement cannot be met, and how to change trust.yaml. The
 // parameters current and written are the versions of the policy in force and of the working tree.
-func unapprovable(unit string, need signing.Requirement, current, written int) Refusal {
+func unapprovable(u signing.UnitReview, need signing.Requirement, current, written int) Refusal {
 	fix := "A root signer must change trust.yaml in a commit of its own"
 	if current == written && current > 0 {
 		fix += fmt.Sprintf(", set `version: %d`,", current+1)
 	}
-	r := Refusal{Unit: unit, File: need.Paths[0]}
+	r := Refusal{Unit: u.Unit, Environment: u.Environment, File: need.Paths[0]}
 	if need.NoRule {
 		r.Reason = string(signing.ReasonNoRule)
-		r.Message = fmt.Sprintf("no rule in trust.yaml matches this file, so no signer can approve it\n%s and add a rule:\nrules:\n  - {paths: [\"deployments/%s/**\"], approvals: 1}", fix, unit)
+		r.Message = fmt.Sprintf("no rule in trust.yaml matches this file, so no signer can approve it\n%s and add a rule:\nrules:\n  - {paths: [\"deployments/%s/**\"], approvals: 1}", fix, cmp.Or(u.Folder, u.Unit))
 		return r
 	}
 	r.Reason = reasonNoSigners

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,15 +76,26 @@ func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
 func (p *planner) checkSecretsOffline(name string, files map[string][]string) {
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if len(files[file]) == 0 {
-			p.refuseSecret(name, file, fmt.Sprintf(`"$(jaco status recipient %s)"`, name))
+			p.refuseSecret(name, file, fmt.Sprintf(`"$(jaco status recipient %s)"`, p.next[name].Reference()))
 			continue
 		}
 		users := p.recipientUsers()[strings.Join(files[file], ",")]
-		if i := slices.IndexFunc(users, func(other string) bool { return other != name }); i >= 0 {
+		if i := slices.IndexFunc(users, func(other string) bool { return other != name && !p.usesSecret(other, file) }); i >= 0 {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
 				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name))
 		}
 	}
+}
+
+// usesSecret reports whether a deployment uses an encrypted file. The environments of one folder can
+// share a file.
+func (p *planner) usesSecret(deployment, file string) bool {
+	d := cmp.Or(p.next[deployment], p.old[deployment])
+	if d == nil {
+		return false
+	}
+	_, uses := recipientsByFile(d)[file]
+	return uses
 }
 
 // recipientUsers maps each comma-separated list of recipients to the deployments that have a file
@@ -144,7 +156,7 @@ func (p *planner) warnPlaintextFiles(name string) {
 	}
 	folder := signing.NewTreeFS(p.source, u.Tree)
 	for _, file := range u.Paths {
-		relative := strings.TrimPrefix(file, "deployments/"+name+"/")
+		relative := strings.TrimPrefix(file, "deployments/"+cmp.Or(u.Folder, name)+"/")
 		if _, ok := sops.FormatOf(relative); !ok || strings.HasPrefix(path.Base(relative), ".sops.") {
 			continue
 		}
@@ -175,7 +187,7 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 	for _, value := range p.clusterValues {
 		if !key.Opens(value.Armored) {
 			p.plan.Refused = append(p.plan.Refused, Refusal{
-				Unit: signing.ClusterUnit, File: desired.ClusterFile, Field: value.Field, Reason: reasonRecipient,
+				Unit: signing.ClusterUnit, File: p.clusterFile(), Field: value.Field, Reason: reasonRecipient,
 				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " + key.Recipient,
 			})
 		}

@@ -41,12 +41,15 @@ func (m Mode) git() uint32 {
 	return signing.ModeFile
 }
 
-// Relevant reports whether the file at path, or a file below it, can affect a cluster.
+// Relevant reports whether the file at path, or a file below it, can affect a cluster, or was
+// probably meant to.
 func Relevant(path string) bool {
 	top, _, _ := strings.Cut(path, "/")
 	switch top {
-	case "trust.yaml", "cluster.yaml":
+	case "trust.yaml", "cluster.yaml", misnamedClusterFile:
 		return path == top
+	case clustersFolder:
+		return strings.Count(path, "/") == 1 && (strings.HasSuffix(path, ".yaml") || strings.HasSuffix(path, ".yml"))
 	case "keys", "deployments":
 		return true
 	}

@@ -130,9 +130,10 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 		}
 		for _, old := range p.likelySources(next, &v, unwanted) {
 			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.Engine })
+			file, line := cluster.TakeOverAdvice(p.Environments, v.Deployment, old.Engine)
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although %s on %s has data that no deployment declares; "+
-				"to use that data, write `%s` under volumes.%s in deployments/%s/compose.yaml",
-				place, old.Engine, joinCopies(sets), cluster.TakeOverLine(old.Engine), v.Name, v.Deployment))
+				"to use that data, write `%s` under volumes.%s in %s",
+				place, old.Engine, joinCopies(sets), line, v.Name, file))
 		}
 	}
 }

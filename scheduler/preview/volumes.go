@@ -13,10 +13,10 @@ import (
 // checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 func (p *planner) checkTakeOvers() {
-	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now}
+	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
-			Privileges: p.policy.Privileges(name), ImagesPinned: p.policy.ImagesPinned,
+			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
 		if p.refuseIfInvalid(name, err) {
@@ -65,7 +65,7 @@ func (p *planner) leftVolumes() {
 		after[name] = signing.Unit{Tree: u.Tree}
 	}
 	p.renaming = cluster.Renaming{
-		Before: p.Units, After: after, Commit: p.Tree.Root,
+		Before: p.Units, After: after, Commit: p.Tree.Root, Environments: p.Environments,
 		Old: func(name string) *desired.Deployment { return p.old[name] },
 		New: func(name string) *desired.Deployment {
 			if d := p.next[name]; d != nil || p.removed(name) {
@@ -82,7 +82,7 @@ func (p *planner) leftVolumes() {
 					l.Engine = last.Engine
 				}
 			}
-			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice())
+			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice(p.Environments))
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	add := func(v desired.Volume, engine string, action VolumeAction) {
-		p.plan.Volumes = append(p.plan.Volumes, Volume{Deployment: name, Name: v.Name, Engine: engine, Action: action, Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores()})
+		p.plan.Volumes = append(p.plan.Volumes, Volume{Deployment: name, Environment: p.environmentOf(name), Name: v.Name, Engine: engine, Action: action, Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores()})
 	}
 	for _, v := range after.Volumes {
 		engine := after.EngineVolume(v.Name)

@@ -1,0 +1,132 @@
+package preview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Paths in the repository. misnamedClusterFile is read only to warn about it.
+const (
+	clustersFolder      = "clusters"
+	misnamedClusterFile = "cluster.yml"
+)
+
+// position returns the approved units and the environments of the cluster.
+func (p *planner) position() signing.Position {
+	return signing.Position{Commit: p.Against, Units: p.Units, Environments: p.Environments}
+}
+
+// positionAfter returns the position that the cluster has once the change is approved.
+func (p *planner) positionAfter() signing.Position {
+	after := p.position()
+	after.Units = map[string]signing.Unit{}
+	maps.Copy(after.Units, p.Units)
+	for name, u := range p.changed {
+		if name != signing.TrustUnit {
+			after.Units[name] = signing.Unit{Tree: u.Tree, Folder: u.Folder, Environment: u.Environment}
+		}
+	}
+	return after
+}
+
+// compileUnit compiles the content of a deployment.
+func (p *planner) compileUnit(name string, u signing.Unit, options desired.Options) (*desired.Deployment, error) {
+	options.Environment = u.Environment
+	return desired.CompileWith(signing.NewTreeFS(p.source, u.Tree), name, "deployments/"+cmp.Or(u.Folder, name), options)
+}
+
+// privileges returns the privileges that a policy grants to a deployment.
+func (p *planner) privileges(trust *signing.Trust, deployment string) []string {
+	return trust.UnitPrivileges(p.after, deployment)
+}
+
+// parseCluster parses the cluster's settings. Its problems name the file that the cluster uses.
+func (p *planner) parseCluster(data []byte) (*desired.Cluster, error) {
+	settings, err := desired.ParseCluster(data)
+	var problems desired.Problems
+	if !errors.As(err, &problems) {
+		return settings, err
+	}
+	for i := range problems {
+		problems[i].File = p.clusterFile()
+	}
+	return nil, problems
+}
+
+// environmentOf returns the environment of a unit's content, before or after the change. It returns
+// "" for content without environments.
+func (p *planner) environmentOf(unit string) string {
+	return cmp.Or(p.changed[unit].Environment, p.Units[unit].Environment)
+}
+
+// clusterFile returns the path of the file with the cluster's settings, after the change.
+func (p *planner) clusterFile() string {
+	return signing.ClusterFilePath(p.after.Units[signing.ClusterUnit].Environment)
+}
+
+// warnIgnoredFiles warns of files and folders that no cluster reads because of their names.
+func (p *planner) warnIgnoredFiles() {
+	trust, files := p.Trust, signing.NewTreeFS(p.source, p.Tree.Root)
+	if written, err := signing.LoadTreeTrust(p.source, p.Tree.Root); err == nil { // review reports an invalid policy
+		trust = written
+	}
+	ignored := func(file, why string) { p.plan.Warnings = append(p.plan.Warnings, file+" is ignored: "+why) }
+	if _, err := fs.Stat(files, misnamedClusterFile); err == nil {
+		ignored(misnamedClusterFile, "rename it to "+desired.ClusterFile)
+	}
+	declared := "trust.yaml declares only the environments " + strings.Join(trust.Environments, ", ")
+	for _, entry := range entriesOf(files, clustersFolder) {
+		file := path.Join(clustersFolder, entry.Name())
+		switch name := strings.TrimSuffix(entry.Name(), path.Ext(file)); {
+		case len(trust.Environments) == 0:
+		case !trust.Declares(name):
+			ignored(file, declared)
+		case file != signing.ClusterFilePath(name):
+			ignored(file, "rename it to "+signing.ClusterFilePath(name))
+		}
+	}
+	for _, folder := range entriesOf(files, "deployments") {
+		p.plan.Warnings = append(p.plan.Warnings, undeclaredEnvironments(files, trust, path.Join("deployments", folder.Name()))...)
+	}
+}
+
+// undeclaredEnvironments returns a warning for each folder in a deployment's env/ that looks like
+// an environment, but is not declared in trust.yaml.
+func undeclaredEnvironments(files fs.FS, trust *signing.Trust, folder string) (warnings []string) {
+	dir := path.Join(folder, signing.EnvironmentsDir)
+	entries := slices.DeleteFunc(entriesOf(files, dir), func(e fs.DirEntry) bool { return !e.IsDir() })
+	effect := "the deployment runs on the shared files only"
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return trust.Declares(e.Name()) }) {
+		effect = "no cluster reads it"
+	}
+	for _, entry := range entries {
+		at := path.Join(dir, entry.Name())
+		switch {
+		case trust.Declares(entry.Name()):
+		case len(trust.Environments) > 0:
+			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\nRename the folder to one of %s, or add its name to `environments` in trust.yaml.",
+				at, effect, strings.Join(trust.Environments, ", ")))
+		case slices.ContainsFunc(entriesOf(files, at), func(e fs.DirEntry) bool { return e.Name() == desired.OverlayFile || e.Name() == desired.ImagesFile }):
+			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\nAdd its name to `environments` in trust.yaml (docs/environments.md).", at, effect))
+		}
+	}
+	return warnings
+}
+
+// entriesOf lists a directory. It returns nil if the path is missing or is not a directory.
+func entriesOf(files fs.FS, dir string) []fs.DirEntry {
+	entries, err := fs.ReadDir(files, dir)
+	if err != nil {
+		return nil
+	}
+	return entries
+}
