@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-var testDigest = "@sha256:" + strings.Repeat("a", 64)
+var digestSuffix = "@sha256:" + strings.Repeat("a", 64)
 
 func TestIsTagChange(t *testing.T) {
 	other := "@sha256:" + strings.Repeat("b", 64)
@@ -16,13 +16,13 @@ func TestIsTagChange(t *testing.T) {
 	}{
 		{"app:1", "app:2", true},
 		{"app", "app:2", true},
-		{"app:1", "app:1" + testDigest, true},
-		{"app:1" + testDigest, "app:2" + other, true},
-		{"app" + testDigest, "app" + other, true},
+		{"app:1", "app:1" + digestSuffix, true},
+		{"app:1" + digestSuffix, "app:2" + other, true},
+		{"app" + digestSuffix, "app" + other, true},
 		{"host:5000/team/app:1", "host:5000/team/app:2", true},
 		{"${REGISTRY}/app:1", "${REGISTRY}/app:2", true},
 		{"app:1", "app", false},
-		{"app:1" + testDigest, "app:2", false},
+		{"app:1" + digestSuffix, "app:2", false},
 		{"app:1", "evil:1", false},
 		{"app:1", "evil.example/app:1", false},
 		{"app:1", "app:5000/evil", false},
@@ -89,14 +89,14 @@ func TestOnlyImageTagsDiffer(t *testing.T) {
 }
 
 func TestChangedImageVariables(t *testing.T) {
-	old := "# tags\nWEB=1\nDB=17" + testDigest + "\n"
+	old := "# tags\nWEB=1\nDB=17" + digestSuffix + "\n"
 	for next, want := range map[string][]string{
-		"# tags\nWEB=2" + testDigest + "\nDB=18" + testDigest + "\n": {"WEB", "DB"},
-		"# tags\nWEB=2\nDB=17\n":                                     nil,
-		"# tags\nAPP=2\nDB=17" + testDigest + "\n":                   nil,
-		"# tags\nWEB=${X}\nDB=17" + testDigest + "\n":                nil,
-		"# tags\nWEB=1/evil\nDB=17" + testDigest + "\n":              nil,
-		"NEW=1\nWEB=2\nDB=17" + testDigest + "\n":                    nil,
+		"# tags\nWEB=2" + digestSuffix + "\nDB=18" + digestSuffix + "\n": {"WEB", "DB"},
+		"# tags\nWEB=2\nDB=17\n":                          nil,
+		"# tags\nAPP=2\nDB=17" + digestSuffix + "\n":      nil,
+		"# tags\nWEB=${X}\nDB=17" + digestSuffix + "\n":   nil,
+		"# tags\nWEB=1/evil\nDB=17" + digestSuffix + "\n": nil,
+		"NEW=1\nWEB=2\nDB=17" + digestSuffix + "\n":       nil,
 		old + "NEW=1\n": nil,
 	} {
 		if got := changedImageVariables(old, next); !slices.Equal(got, want) {

@@ -73,7 +73,7 @@ func TestImageTagsByWithVariables(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.files[blogImages] = "TAG=1\n"
 			p := newProposing(t, c.files, blogTagsRule)
-			p.check(p.commit("hub", "Update", edits{blogImages: "TAG=2" + testDigest + "\n"}, p.base), c.pending)
+			p.check(p.commit("hub", "Update", edits{blogImages: "TAG=2" + digestSuffix + "\n"}, p.base), c.pending)
 		})
 	}
 }
