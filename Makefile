@@ -10,6 +10,7 @@ MORE     := dashboard upgrade recover everyday rig engine stage rotation crash i
 # Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference
 NEWER    := trixie
+IMAGE    ?= ghcr.io/jaco-sh/jaco
 FUZZTIME ?= 60s
 BENCH    ?= .
 GO       := go
@@ -22,12 +23,16 @@ build: ## Build the static jaco and jacod binaries into bin/
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/jaco ./cmd/jacod
 
 .PHONY: packages
-packages: ## Build the deb, rpm, apk and tarball into dist/ (ARCHES="amd64 arm64")
+packages: ## Build the release files into dist/ (ARCHES=amd64 builds only the Linux files of one architecture)
 	build/package.sh $(VERSION) $(ARCHES)
 
 .PHONY: release
 release: packages ## Build the packages and sign their checksums (KEY=file, an SSH key listed in build/release_signers)
 	build/sign.sh $(KEY)
+
+.PHONY: image
+image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushes it for amd64 and arm64)
+	docker buildx build $(if $(PUSH),--platform linux/amd64 --platform linux/arm64 --push,--load) -f build/image/Dockerfile -t $(IMAGE):$(VERSION) dist
 
 .PHONY: test
 test: ## Run the unit tests and the short form of the main end-to-end suites (under 25 minutes)
@@ -75,6 +80,10 @@ lint: ## Run golangci-lint, pinned in build/tools/lint.mod
 .PHONY: generate
 generate: ## Regenerate the code below proto/ with pinned tools
 	build/generate.sh
+
+.PHONY: schemas
+schemas: ## Regenerate the JSON Schemas in docs/schemas from the parsers
+	$(GO) test -vet=off ./desired -run '^TestSchemas$$' -update
 
 .PHONY: attacks
 attacks: ## Regenerate the git histories of the attack corpus

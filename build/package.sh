@@ -1,15 +1,21 @@
 #!/usr/bin/env bash
 # Builds the release files in dist/. For each architecture there is a deb, an rpm, an apk, a
-# tarball, and a bare jacod binary for upgrades through a commit. install.sh and SHA256SUMS are
-# added once.
+# tarball, a bare jaco binary, and a bare jacod binary for upgrades through a commit. install.sh,
+# the JSON Schemas and SHA256SUMS are added once.
 #
-#   build/package.sh VERSION [ARCHITECTURE …]      default: amd64 arm64
+#   build/package.sh VERSION [ARCHITECTURE …]
+#
+# Without an ARCHITECTURE, it builds a whole release: amd64, arm64, and jaco for macOS and Windows.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 version=${1:?usage: build/package.sh VERSION [ARCHITECTURE …]}
 shift
-[ $# -gt 0 ] || set -- amd64 arm64
+clients=
+if [ $# -eq 0 ]; then
+	set -- amd64 arm64
+	clients="darwin/amd64 darwin/arm64 windows/amd64"
+fi
 
 # Package managers compare versions. Give an untagged build a version that sorts after the previous
 # tag and after builds of earlier commits.
@@ -54,6 +60,7 @@ for arch in "$@"; do
 			--config "$OLDPWD/build/package/nfpm.yaml" --target "$OLDPWD/dist/jaco_$arch.$format" >/dev/null)
 	done
 	cp "$work/bin/jacod" "dist/jacod-$arch"
+	cp "$work/bin/jaco" "dist/jaco-linux-$arch"
 	tree=$work/tar/jaco
 	rm -rf "$work/tar"
 	mkdir -p "$tree"
@@ -61,6 +68,11 @@ for arch in "$@"; do
 	cp build/jacod.service build/jacod-edge.service "$work/scripts/before.sh" "$tree/"
 	tar -C "$work/tar" --owner=0 --group=0 --sort=name --mtime="@$SOURCE_DATE_EPOCH" -cf - jaco | gzip -n >"dist/jaco_$arch.tar.gz"
 done
-cp build/install.sh dist/
-(cd dist && sha256sum ./install.sh ./jaco_* ./jacod-* | sed 's, \./, ,' >SHA256SUMS)
+for client in $clients; do
+	os=${client%/*} arch=${client#*/}
+	GOARCH=$arch GOOS=$os CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$version" \
+		-o "dist/jaco-$os-$arch$(GOOS=$os go env GOEXE)" ./cmd/jaco
+done
+cp build/install.sh docs/schemas/*.schema.json dist/
+(cd dist && sha256sum ./install.sh ./jaco_* ./jacod-* ./jaco-* ./*.schema.json | sed 's, \./, ,' >SHA256SUMS)
 echo "dist/: jaco $version for $*, as packages of version $package_version"

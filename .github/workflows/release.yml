@@ -11,10 +11,11 @@ jobs:
   release:
     needs: test
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     environment: release # it holds RELEASE_KEY, and names who has to agree
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -29,6 +30,15 @@ jobs:
         run: |
           install -m 600 /dev/stdin "$RUNNER_TEMP/key" <<<"$RELEASE_KEY"
           make release KEY="$RUNNER_TEMP/key"
+          rm "$RUNNER_TEMP/key"
+      - env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y qemu-user-static # runs apt in the arm64 image
+          docker buildx create --use
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          make image PUSH=1 IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" VERSION="$GITHUB_REF_NAME"
       - env:
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes dist/*
