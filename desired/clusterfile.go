@@ -2,8 +2,11 @@ package desired
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // The bounds and the default of sync.interval in cluster.yaml.
@@ -81,10 +84,14 @@ func sectionReaders(cluster *Cluster, dashboard **Dashboard, rep *report) map[st
 // notSupportedYet returns a reader that rejects a field which is reserved for a future feature.
 // Accepting the field would wrongly suggest that it has an effect.
 func notSupportedYet(rep *report) func(entry, string) {
-	return func(e entry, name string) { rep.addf(e.line, "", "not supported yet: %s", name) }
+	return func(e entry, name string) {
+		rep.expect(name, yamlschema.Of())
+		rep.addf(e.line, "", "not supported yet: %s", name)
+	}
 }
 
 func readNodes(v *value, name string, rep *report) map[string]NodeSettings {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping of node names")
 		return nil
@@ -111,22 +118,23 @@ func readNodes(v *value, name string, rep *report) map[string]NodeSettings {
 }
 
 func readAvailability(v *value, name string, rep *report) NodeAvailability {
+	known := []NodeAvailability{NodeActive, NodePause, NodeDrain, NodeRemoved}
+	rep.expect(name, yamlschema.Words(known...))
 	text, ok := rep.text(v, name)
 	if !ok {
 		return ""
 	}
-	switch availability := NodeAvailability(text); availability {
-	case NodeActive, NodePause, NodeDrain, NodeRemoved:
-		return availability
-	default:
+	if !slices.Contains(known, NodeAvailability(text)) {
 		rep.addf(v.line, name, "%s is not %s, %s, %s or %s", quoted(text), NodeActive, NodePause, NodeDrain, NodeRemoved)
+		return ""
 	}
-	return ""
+	return NodeAvailability(text)
 }
 
 // readNodeLabels reads a node's labels. Numbers and booleans are kept as text, because constraints
 // compare text.
 func readNodeLabels(v *value, name string, rep *report) map[string]string {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping")
 		return nil
@@ -134,6 +142,7 @@ func readNodeLabels(v *value, name string, rep *report) map[string]string {
 	labels := make(map[string]string, len(v.entries))
 	for _, e := range v.entries {
 		here := join(name, e.key)
+		rep.expect(here, yamlschema.Of(yamlschema.String, yamlschema.Number, yamlschema.Boolean))
 		switch {
 		case len(e.key) > MaxName || !labelName.MatchString(e.key):
 			rep.addf(e.line, here, "invalid label name: use at most %d letters, digits, . _ / and -", MaxName)
@@ -195,6 +204,7 @@ func readUpgrade(v *value, name string, rep *report) *Upgrade {
 
 // readSums reads the SHA-256 of the jacod binary for each architecture.
 func readSums(v *value, name string, rep *report) map[string]string {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping || len(v.entries) == 0 {
 		rep.addf(v.line, name, "must be a mapping of architectures, such as amd64")
 		return nil

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // Backup is the backup section of cluster.yaml.
@@ -124,6 +126,7 @@ func readBackup(v *value, name string, rep *report) *Backup {
 }
 
 func readClusterBackup(v *value, name string, rep *report) *VolumeBackup {
+	rep.expectRequired(name, "schedule")
 	plan := newVolumeBackup()
 	if ok := rep.fields(v, name, plan.fields(rep)); ok && v.child("schedule") == nil {
 		rep.addf(v.line, join(name, "schedule"), `must be set to a cron expression, such as "*/30 * * * *"`)
@@ -155,6 +158,7 @@ func ParseBackupTarget(data []byte) (*BackupTarget, error) {
 }
 
 func readBackupTargets(v *value, name string, rep *report) []BackupTarget {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping || len(v.entries) > maxBackupTargets {
 		rep.addf(v.line, name, "must be a mapping of at most %d target names", maxBackupTargets)
 		return nil
@@ -199,13 +203,14 @@ func readBackupTarget(e entry, here string, rep *report) BackupTarget {
 const maxPreviousPasswords = 16
 
 func readPreviousPasswords(v *value, name string, rep *report) []string {
+	rep.expect(name, yamlschema.Of(yamlschema.Array))
 	if v.shape != list || len(v.items) > maxPreviousPasswords {
 		rep.addf(v.line, name, "must be a list of at most %d passwords", maxPreviousPasswords)
 		return nil
 	}
 	var passwords []string
-	for _, item := range v.items {
-		passwords = append(passwords, readPassword(item, name, rep))
+	for i, item := range v.items {
+		passwords = append(passwords, readPassword(item, fmt.Sprintf("%s[%d]", name, i), rep))
 	}
 	return passwords
 }

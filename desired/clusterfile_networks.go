@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // engineNetworks are Docker's predefined networks.
@@ -12,6 +14,7 @@ var engineNetworks = []string{"bridge", "host", "none"}
 // readSharedNetworks reads the networks section of cluster.yaml. Deployments join these networks
 // with external: true.
 func readSharedNetworks(v *value, name string, rep *report) []SharedNetwork {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping of network names")
 		return nil

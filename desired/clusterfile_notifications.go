@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // Notifications is the notifications section of cluster.yaml.
@@ -139,6 +141,7 @@ func readStatuses(v *value, name string, rep *report) *CommitStatuses {
 }
 
 func readChannels(v *value, name string, rep *report) []Channel {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping of channel names")
 		return nil
@@ -190,6 +193,7 @@ func readChannel(of entry, name string, rep *report) Channel {
 }
 
 func readKinds(v *value, name string, rep *report) []NoticeKind {
+	rep.expect(name, yamlschema.Of(yamlschema.Array))
 	if v.shape != list || len(v.items) == 0 {
 		rep.addf(v.line, name, "must be a non-empty list with values from %s", joinWords(NoticeKinds()))
 		return nil
@@ -214,6 +218,7 @@ const maxEncrypted = 16 << 10
 // readSecret reads an encrypted secret or the name of a secret file. An invalid value may be the
 // plaintext secret, so the error message does not quote the value.
 func readSecret(v *value, name string, rep *report) string {
+	rep.expect(name, yamlschema.Of(yamlschema.String))
 	if v.shape == scalar && len(v.text) <= maxEncrypted && (IsEncrypted(v.text) || secretName.MatchString(v.text)) {
 		if _, text := v.scalar.(string); text {
 			return v.text
@@ -238,6 +243,7 @@ func readForgePath(v *value, name string, rep *report) string {
 
 // required reports a problem for each of the given keys that is missing from the mapping v.
 func (r *report) required(v *value, name string, keys ...string) {
+	r.expectRequired(name, keys...)
 	for _, key := range keys {
 		if v.child(key) == nil {
 			r.addf(v.line, join(name, key), "must be set")
@@ -283,6 +289,7 @@ func loopback(host string) bool {
 
 // oneOf reads a string that must equal one of the given words.
 func oneOf[T ~string](rep *report, v *value, name string, words []T) T {
+	rep.expect(name, yamlschema.Words(words...))
 	text, ok := rep.text(v, name)
 	if ok && !slices.Contains(words, T(text)) {
 		rep.addf(v.line, name, "%s is not one of %s", quoted(text), joinWords(words))

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // Registry holds the credentials for pulling images whose name starts with Prefix.
@@ -56,6 +58,7 @@ func (c *Cluster) Registry(image string) *Registry {
 }
 
 func readRegistries(v *value, name string, rep *report) []Registry {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
 	if v.shape != mapping {
 		rep.addf(v.line, name, "must be a mapping of image name prefixes")
 		return nil
@@ -73,6 +76,7 @@ func readRegistries(v *value, name string, rep *report) []Registry {
 			"password": func(e entry, name string) { r.Password = readPassword(e.value, name, rep) },
 		})
 		for _, field := range []string{"username", "password"} {
+			rep.expectRequired(here, field)
 			if e.value.shape == mapping && e.value.get(field) == nil {
 				rep.addf(e.line, join(here, field), "is missing")
 			}
@@ -94,6 +98,7 @@ func readUsername(v *value, name string, rep *report) string {
 // readPassword reads an encrypted password, or a plaintext password if rep.plaintextSecrets is set.
 // Its error messages never quote the value.
 func readPassword(v *value, name string, rep *report) string {
+	rep.expect(name, yamlschema.Of(yamlschema.String))
 	if rep.plaintextSecrets {
 		if v.shape != scalar || v.text == "" || strings.HasPrefix(strings.TrimSpace(v.text), armorHeader) {
 			rep.addf(v.line, name, "must be the plaintext secret, not encrypted")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -244,7 +243,7 @@ func (c *compilation) setProjectName() {
 // checkInsideFolder reports whether a path stays inside the deployment's folder, and adds a problem
 // if it does not.
 func (c *compilation) checkInsideFolder(name string, line int, field string, rep *report) bool {
-	if filepath.IsLocal(name) && !strings.ContainsAny(name, "\\\x00") {
+	if isLocalPath(name) && !strings.ContainsAny(name, "\\\x00") {
 		return true
 	}
 	rep.addf(line, field, "%s", refused(notPlanned, quoted(name)+" is outside of the deployment's folder; copy the file into it"))

@@ -3,6 +3,8 @@ package desired
 import (
 	"fmt"
 	"slices"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // overlay is a parsed jaco.yaml. Its settings override the compose file.
@@ -90,10 +92,16 @@ func (c *compilation) readOverlayLayer(file string) *overlay {
 		return o
 	}
 	o.recordOrigin(tree, file)
+	o.read(tree, c.folder, rep)
+	return o
+}
+
+// read reads the document of one jaco.yaml in the deployment folder with the given name.
+func (o *overlay) read(tree *value, folder string, rep *report) {
 	rep.fields(tree, "", map[string]func(entry, string){
 		"deployment": func(e entry, name string) {
-			if got, ok := rep.text(e.value, name); ok && got != c.folder {
-				rep.addf(e.value.line, name, "%s is not the name of the folder, %s", quoted(got), quoted(c.folder))
+			if got, ok := rep.text(e.value, name); ok && got != folder {
+				rep.addf(e.value.line, name, "%s is not the name of the folder, %s", quoted(got), quoted(folder))
 			}
 		},
 		"files": func(e entry, name string) {
@@ -114,10 +122,10 @@ func (c *compilation) readOverlayLayer(file string) *overlay {
 		"services": func(e entry, name string) { o.readServices(e.value, name, rep) },
 		"routes":   func(e entry, name string) { o.readRoutes(e.value, name, rep) },
 	})
-	return o
 }
 
 func (o *overlay) readServices(v *value, name string, rep *report) {
+	rep.expect(name, yamlschema.Of(yamlschema.Array))
 	if v.shape != list {
 		rep.addf(v.line, name, "must be a list")
 		return
@@ -125,6 +133,7 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 	for i, item := range v.items {
 		s := &overlayService{}
 		here := fmt.Sprintf("%s[%d]", name, i)
+		rep.expectRequired(here, "name")
 		ok := rep.fields(item, here, map[string]func(entry, string){
 			"name": func(e entry, name string) {
 				s.name, _ = rep.text(e.value, name)
@@ -136,6 +145,7 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 				}
 			},
 			"placement": func(e entry, name string) {
+				rep.expect(name, yamlschema.Words(overlayPlacements...))
 				if got, ok := rep.text(e.value, name); ok && s.setPlacement(e.value, got) != nil {
 					rep.addf(e.value.line, name, "%s is not one of spread, pack, hosts, global", quoted(got))
 				}
@@ -166,13 +176,15 @@ func (o *overlay) readServices(v *value, name string, rep *report) {
 	}
 }
 
+// overlayPlacements holds the values of a service's placement field.
+var overlayPlacements = []string{string(Spread), string(Pack), string(Hosts), string(Global)}
+
 func (s *overlayService) setPlacement(v *value, text string) error {
-	switch text {
-	case string(Spread), string(Pack), string(Hosts), string(Global):
-		s.placement = v
-		return nil
+	if !slices.Contains(overlayPlacements, text) {
+		return errValue
 	}
-	return errValue
+	s.placement = v
+	return nil
 }
 
 // check reports contradictory fields of one service.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // maxProblems bounds the problems in one error. Problems are copied into the status and the audit
@@ -69,6 +71,8 @@ type report struct {
 	jobs             map[string]bool    // names of the services that were written as jobs
 	hints            map[string]Problem // by file; added to the problems if the file has any
 	plaintextSecrets bool               // expect plaintext secrets, because the file is not from a repository
+	// onExpect receives the arguments of expect. Only the generator of the JSON Schemas sets it.
+	onExpect func(name string, s yamlschema.Schema)
 }
 
 func newReport(file string) *report {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // The bounds of a route's fields.
@@ -44,6 +46,7 @@ type overlayRoute struct {
 
 // readRoutes reads the routes section of jaco.yaml.
 func (o *overlay) readRoutes(v *value, name string, rep *report) {
+	rep.expect(name, yamlschema.Of(yamlschema.Array))
 	if v.shape != list {
 		rep.addf(v.line, name, "must be a list")
 		return
@@ -114,6 +117,7 @@ func (r *overlayRoute) checkFields(rep *report) {
 		r.checkACMEDomain(rep)
 	}
 	for _, name := range []string{"service", "port"} {
+		rep.expectRequired(r.name, name)
 		if !r.has(name) {
 			rep.addf(r.Line, r.name, "a %s is missing", name)
 		}
@@ -272,8 +276,10 @@ func readTLS(v *value, name string, rep *report) RouteTLS {
 
 // readScheme reads a route's scheme field, and reports whether it is https.
 func readScheme(v *value, name string, rep *report) bool {
+	known := []string{"http", "https"}
+	rep.expect(name, yamlschema.Words(known...))
 	text, ok := rep.text(v, name)
-	if ok && text != "http" && text != "https" {
+	if ok && !slices.Contains(known, text) {
 		rep.addf(v.line, name, "%s is neither http nor https; gRPC needs no scheme of its own", quoted(text))
 	}
 	return text == "https"
@@ -323,6 +329,7 @@ func readTimeout(v *value, name string, rep *report) time.Duration {
 
 // readMaxBody reads a size in Compose's notation, such as 10m, or a number of bytes.
 func readMaxBody(v *value, name string, rep *report) int64 {
+	rep.expect(name, yamlschema.Of(yamlschema.String, yamlschema.Number))
 	var size types.UnitBytes
 	if v.shape != scalar || v.scalar == nil || size.DecodeMapstructure(v.scalar) != nil || size < 1 || size > maxRouteBody {
 		rep.addf(v.line, name, "must be a size such as 10m, at least one byte and at most 1 TiB")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,7 +56,7 @@ func (b *builder) volumeMount(v types.ServiceVolumeConfig, place []string) (Moun
 			m.NoCopy, m.Subpath = v.Volume.NoCopy, v.Volume.Subpath
 			switch {
 			case m.Subpath == "":
-			case !filepath.IsLocal(m.Subpath):
+			case !isLocalPath(m.Subpath):
 				return m, fmt.Errorf("subpath %s leads out of the volume", quoted(m.Subpath))
 			case v.Source == "":
 				return m, fmt.Errorf("a subpath needs a named volume")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -99,7 +98,7 @@ func (b *builder) secretSource(name string, steps []string) (EncryptedFile, *sop
 
 // isEncrypted reports whether name has the form *.sops.*.
 func isEncrypted(name string) bool {
-	_, ok := sops.FormatOf(path.Clean(filepath.ToSlash(name)))
+	_, ok := sops.FormatOf(path.Clean(name))
 	return ok
 }
 
@@ -110,7 +109,7 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	if !b.checkInsideFolder(name, at.line, at.name, b.rep) {
 		return none, nil, false
 	}
-	name = path.Clean(filepath.ToSlash(name))
+	name = path.Clean(name)
 	file, layer := EncryptedFile{Path: b.repositoryPath(name)}, b.fsys.resolve(name)
 	if layer != name {
 		file.SharedPath = path.Join(b.prefix, name)
@@ -159,8 +158,8 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 	at := locate(b.tree, steps)
 	var secret SecretEnvironment
 	config.Path = b.resolvePath(at.line, config.Path)
-	name := path.Clean(filepath.ToSlash(config.Path))
-	if filepath.IsLocal(config.Path) && !bool(config.Required) && !b.exists(name) {
+	name := path.Clean(config.Path)
+	if isLocalPath(config.Path) && !bool(config.Required) && !b.exists(name) {
 		return secret
 	}
 	b.need(PrivilegeEnvSecrets, whyStoredInPlaintext, steps...)

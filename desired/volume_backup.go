@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
 // VolumeBackup configures the backups of a volume (x-jaco-backup).
@@ -167,7 +169,9 @@ func readBackupSchedule(v *value, at string, rep *report) Schedule {
 			"cron":     func(e entry, name string) { rep.text(e.value, name) },
 			"timezone": func(e entry, name string) { rep.text(e.value, name) },
 			"missed_fires": func(e entry, name string) {
-				if missed := e.value.text; missed != "one" && missed != "skip" {
+				known := []string{"one", "skip"}
+				rep.expect(name, yamlschema.Words(known...))
+				if missed := e.value.text; !slices.Contains(known, missed) {
 					rep.addf(e.line, name, "%s is neither one nor skip", quoted(missed))
 				}
 			},
@@ -184,6 +188,8 @@ func readBackupSchedule(v *value, at string, rep *report) Schedule {
 }
 
 func readJitter(v *value, name string, rep *report) time.Duration {
+	rep.expect(name, yamlschema.Of(yamlschema.String))
+	rep.expect(name, yamlschema.Range(0, 0)) // 0 needs no unit
 	d, err := time.ParseDuration(v.text)
 	if v.shape != scalar || err != nil || d < 0 || d > maxJitter {
 		rep.addf(v.line, name, "must be a duration such as 10m, at most %s", maxJitter)
