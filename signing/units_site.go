@@ -22,8 +22,9 @@ type site struct {
 	named bool
 
 	// The remaining fields describe one commit, and are set by layout.locate.
-	overlay bool       // the content has env/ENVIRONMENT/, or is clusters/ENVIRONMENT.yaml
-	problem blockCause // why the cluster cannot select an environment
+	hasEnvironments bool       // the folder has env/NAME/ for a declared name
+	overlay         bool       // the content has env/ENVIRONMENT/, or is clusters/ENVIRONMENT.yaml
+	problem         blockCause // why the cluster cannot select an environment
 }
 
 // layout maps the entries of deployments/ to the units of one cluster.
@@ -136,9 +137,9 @@ func (at *site) read(h *history, s surface) (version, error) {
 		return version{}, err
 	}
 	isDeclared := func(name string) bool { return slices.Contains(at.declared, name) }
-	hasEnvironments := slices.ContainsFunc(folders, isDeclared)
+	at.hasEnvironments = slices.ContainsFunc(folders, isDeclared)
 	at.overlay = slices.Contains(folders, at.environment)
-	at.named = at.named || hasEnvironments || at.overlay
+	at.named = at.named || at.hasEnvironments || at.overlay
 	switch {
 	case at.overlay:
 		if !isDeclared(at.environment) { // the environment's rules are gone, so no rule may decide
@@ -147,7 +148,7 @@ func (at *site) read(h *history, s surface) (version, error) {
 		entry.id, err = withoutEnvironments(h.tree, entry.id, func(name string) bool { return name != at.environment }, h.computed)
 	case at.further:
 		entry = version{}
-	case !hasEnvironments:
+	case !at.hasEnvironments:
 	case at.environment == "":
 		at.problem = blockCause{kind: blockUnpinned}
 	case at.running:

@@ -33,7 +33,7 @@ type step struct {
 	anchorSigners   []Approval               // the signer of the anchor's first descendant, or the signers of a reanchor
 	targeted        bool                     // the mainline commit has a Deploy-Target trailer for this branch
 	untargeted      []commitChange           // changes that no Deploy-Target trailer for this branch covers
-	withheld        map[environmentPath]bool // changes that no approval tag covers in an environment
+	withheld        map[environmentPath]bool // changes whose signatures do not count in an environment
 	targets         map[string][]*tagOffer   // cache for targetOffers
 	ancestors       map[Hash]map[Hash]bool   // cache for ancestorsInStep
 	revisit         bool                     // the commit is already accepted, and the step only applies new tags or completes a reanchor
@@ -142,6 +142,9 @@ func (s *step) verifyMember(id Hash) error {
 		return err
 	}
 	if err := s.trackProposals(c, changes, who); err != nil {
+		return err
+	}
+	if err := s.withholdFromOtherFolders(c, changes); err != nil {
 		return err
 	}
 	held := s.inherit(c)

@@ -5,16 +5,18 @@ import (
 	"slices"
 )
 
-// With require_target, an approval tag for any environment lets a change enter the history, so that
-// the clusters of the other environments do not stall. The signatures on the commit then count only
-// in the environments that have such a tag. Otherwise a signer of staging could release a commit to
-// production that its author signed for another branch.
+// This file decides in which environments the signatures on a step's commits do not count.
 
 // environmentPath is a path as seen from one environment.
 type environmentPath struct{ environment, path string }
 
 // targetedInEnvironments is targetedByTag for a policy with environments. It records in s.withheld
 // the cluster's environments in which no tag covers the change.
+//
+// A tag for any environment lets the change enter the history, so that the clusters of the other
+// environments do not stall. The commit's signature counts only in the environments that have such a
+// tag. Otherwise a signer of staging could release a commit to production that its author signed for
+// another branch.
 func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
 	rv, c := s.verifier, n.change
 	local := rv.environments
@@ -48,13 +50,48 @@ func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
 			}
 		}
 		if targeted = targeted || tagged; isLocal && !tagged {
-			if s.withheld == nil {
-				s.withheld = make(map[environmentPath]bool)
-			}
-			s.withheld[environmentPath{environment, c.path}] = true
+			s.withhold(environment, c.path)
 		}
 	}
 	return targeted, nil
+}
+
+// withholdFromOtherFolders withholds a commit's changes from the cluster's first environment if
+// their folder has only other environments in that commit. If a later commit removes the other
+// environments, the folder runs on every cluster, which the signer did not approve.
+func (s *step) withholdFromOtherFolders(c *Commit, changes []change) error {
+	l := s.verifier.layout()
+	if len(l.pinned) == 0 || len(changes) == 0 {
+		return nil
+	}
+	own, err := l.history.surface(c.ID)
+	if err != nil {
+		return err
+	}
+	absent := make(map[string]bool)
+	for _, change := range changes {
+		if change.area != areaDeploy || change.unit == "" {
+			continue
+		}
+		if _, known := absent[change.unit]; !known {
+			at, here, err := l.locate(own, l.firstUnit(change.unit))
+			if err != nil {
+				return err
+			}
+			absent[change.unit] = at.hasEnvironments && here.id.IsZero()
+		}
+		if absent[change.unit] {
+			s.withhold(l.pinned[0], change.path)
+		}
+	}
+	return nil
+}
+
+func (s *step) withhold(environment, path string) {
+	if s.withheld == nil {
+		s.withheld = make(map[environmentPath]bool)
+	}
+	s.withheld[environmentPath{environment, path}] = true
 }
 
 // isWithheld reports whether the signatures on the step's commits must not count for a unit's path.
