@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -62,6 +63,7 @@ func (v *bundleVerifier) finish() error {
 	case v.init == nil:
 		return v.fail("the audit log lacks the entry that created the cluster")
 	case v.init.Meta.ID != v.meta.ID || v.init.Meta.Anchor != v.meta.Anchor || string(v.init.Meta.CA) != string(v.meta.CA),
+		!slices.Equal(v.init.Meta.Environments, v.meta.Environments),
 		v.init.Meta.Repo.Branch != v.meta.Repo.Branch: // require_target depends on the branch
 		return &VerificationError{Record: 1, What: "the bundle's cluster description does not match its audit log"}
 	}
@@ -75,7 +77,24 @@ func (v *bundleVerifier) finish() error {
 		return &VerificationError{Record: 1, What: fmt.Sprintf("the bundle's anchor commit is %s, expected %s", v.meta.Anchor, *v.opts.Anchor)}
 	}
 	v.report.RootChecked = v.opts.Anchor != nil
-	return v.verifyClaims()
+	if err := v.verifyClaims(); err != nil {
+		return err
+	}
+	return v.checkEnvironments()
+}
+
+// checkEnvironments compares the environments under which the claims were verified with
+// BundleOptions.Environments. The environments select the rules, so they are part of the root of
+// trust.
+func (v *bundleVerifier) checkEnvironments() error {
+	want, have := v.opts.Environments, v.report.Environments
+	switch {
+	case want == nil && len(have) > 0:
+		v.warn("the environments (%s) were taken from the bundle itself: pass the environments that you expect with --environment", strings.Join(have, ", "))
+	case want != nil && !slices.Equal(want, have) && !slices.Equal(want, v.meta.Environments):
+		return &VerificationError{Record: 1, What: fmt.Sprintf("the bundle's environments are [%s], expected [%s]", strings.Join(have, ", "), strings.Join(want, ", "))}
+	}
+	return nil
 }
 
 func (v *bundleVerifier) warn(format string, args ...any) {
@@ -84,7 +103,7 @@ func (v *bundleVerifier) warn(format string, args ...any) {
 
 // verifyClaims verifies every claim in order, as the nodes did.
 func (v *bundleVerifier) verifyClaims() error {
-	v.report.Accepted = v.meta.Anchor
+	v.report.Accepted, v.report.Environments = v.meta.Anchor, v.meta.Environments
 	if len(v.claims) == 0 {
 		return nil
 	}
@@ -92,6 +111,7 @@ func (v *bundleVerifier) verifyClaims() error {
 	if err != nil {
 		return &VerificationError{Record: v.claims[0].record, Entry: v.claims[0].entry, What: err.Error()}
 	}
+	at.Environments = v.meta.Environments
 	for i, claim := range v.claims {
 		if claim.Number != uint64(i)+1 {
 			return claim.fail("found claim %d, expected claim %d", claim.Number, i+1)
@@ -100,7 +120,7 @@ func (v *bundleVerifier) verifyClaims() error {
 			return err
 		}
 	}
-	v.report.Accepted = at.Commit
+	v.report.Accepted, v.report.Environments = at.Commit, at.Environments
 	return nil
 }
 
@@ -224,7 +244,9 @@ func (v *bundleVerifier) checkClaimTime(claim Claim) string {
 // checkClaim verifies one claim, starting from the last verified commit (at). It returns the
 // verdict, or a description of the problem.
 func (v *bundleVerifier) checkClaim(at signing.Position, claim Claim) (*signing.Verdict, string) {
-	verdict, err := signing.Verify(v.objects, at, claim.Commit, VerifyOptions(claim.Rules, claim.Time, v.meta.Repo.Branch, claim.Tags))
+	options := VerifyOptions(claim.Rules, claim.Time, v.meta.Repo.Branch, claim.Tags)
+	options.ClusterID = v.meta.ID
+	verdict, err := signing.Verify(v.objects, at, claim.Commit, options)
 	switch {
 	case err != nil:
 		return nil, err.Error()

@@ -13,6 +13,9 @@ type BundleOptions struct {
 	// Anchor is the commit that was pinned when the cluster was initialized. If it is nil, claims
 	// are verified from the bundle's own anchor, and BundleReport.RootChecked is false.
 	Anchor *signing.Hash
+	// Environments must equal the environments that the cluster pinned at init, or those that it had
+	// at the last claim. If it is nil, the bundle's own list is used.
+	Environments []string
 	// Reanchors lists the commits that the caller trusts as targets of a manual reanchor.
 	Reanchors []signing.Hash
 	// CAHash is the SHA-256 of the cluster CA's certificate (DER).
@@ -23,21 +26,22 @@ type BundleOptions struct {
 
 // BundleReport is the result of VerifyBundle.
 type BundleReport struct {
-	Cluster     string            `json:"cluster"` // the cluster's id
-	Name        string            `json:"name"`
-	CA          string            `json:"ca"` // SHA-256 of the CA's certificate (DER), in hex
-	Index       uint64            `json:"index"`
-	Time        time.Time         `json:"time"`
-	Entries     uint64            `json:"entries"`
-	Head        string            `json:"head"` // hash of the last audit entry, in hex
-	Objects     int               `json:"objects"`
-	Branch      string            `json:"branch"` // the git branch that the cluster followed
-	Anchor      signing.Hash      `json:"anchor"`
-	RootChecked bool              `json:"root_checked"` // Anchor was checked against BundleOptions.Anchor
-	Accepted    signing.Hash      `json:"accepted"`
-	Claims      []BundleClaim     `json:"claims"`
-	Signatures  []BundleSignature `json:"signatures"`
-	Warnings    []string          `json:"warnings"`
+	Cluster      string            `json:"cluster"` // the cluster's id
+	Name         string            `json:"name"`
+	CA           string            `json:"ca"` // SHA-256 of the CA's certificate (DER), in hex
+	Index        uint64            `json:"index"`
+	Time         time.Time         `json:"time"`
+	Entries      uint64            `json:"entries"`
+	Head         string            `json:"head"` // hash of the last audit entry, in hex
+	Objects      int               `json:"objects"`
+	Branch       string            `json:"branch"` // the git branch that the cluster followed
+	Anchor       signing.Hash      `json:"anchor"`
+	RootChecked  bool              `json:"root_checked"`           // Anchor was checked against BundleOptions.Anchor
+	Environments []string          `json:"environments,omitempty"` // pinned at the last valid claim
+	Accepted     signing.Hash      `json:"accepted"`
+	Claims       []BundleClaim     `json:"claims"`
+	Signatures   []BundleSignature `json:"signatures"`
+	Warnings     []string          `json:"warnings"`
 }
 
 // BundleClaim is the result of verifying one claim.

@@ -9,7 +9,7 @@ import (
 
 func (w *encoder) meta(v Meta) *jacov1.Meta {
 	return &jacov1.Meta{
-		Id: v.ID, Name: v.Name, Ca: v.CA, Keys: w.keyring(v.Keys),
+		Id: v.ID, Name: v.Name, Ca: v.CA, Keys: w.keyring(v.Keys), Environments: v.Environments,
 		Repo: &jacov1.Repo{
 			Url: v.Repo.URL, Branch: v.Repo.Branch, Owner: v.Repo.Owner, KnownHosts: v.Repo.KnownHosts,
 		},
@@ -20,7 +20,7 @@ func (w *encoder) meta(v Meta) *jacov1.Meta {
 
 func (r *decoder) meta(m *jacov1.Meta) Meta {
 	return Meta{
-		ID: m.GetId(), Name: m.GetName(), CA: r.bytes(m.GetCa()), Keys: r.keyring(m.GetKeys()),
+		ID: m.GetId(), Name: m.GetName(), CA: r.bytes(m.GetCa()), Keys: r.keyring(m.GetKeys()), Environments: m.GetEnvironments(),
 		Repo: Repo{
 			URL: m.GetRepo().GetUrl(), Branch: m.GetRepo().GetBranch(), Owner: m.GetRepo().GetOwner(),
 			KnownHosts: r.bytes(m.GetRepo().GetKnownHosts()),

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"sort"
+	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -36,13 +37,16 @@ var ErrContentTooLarge = errors.New("too large")
 //   - trust.yaml and every file in keys/;
 //   - the name, revision and files of every unit, sorted by name.
 //
+// If the cluster has environments, the domain separator lists them, and each unit's revision is
+// followed by its folder and environment.
+//
 // A file is encoded as its path, its mode (4 bytes) and the SHA-256 of its content. Files are in
 // git's tree order. A single unit that exceeds the limits can never run. Its files are replaced by
 // the string "too-large" and its tree id, and do not count toward the overall limits.
 func ContentDigest(src signing.Source, p signing.Position) ([32]byte, error) {
 	sum := sha256.New()
 	w := &contentWriter{src: src, out: sum}
-	w.field([]byte("jaco-content-v1"))
+	w.field([]byte(strings.Join(append([]string{"jaco-content-v1"}, p.Environments...), " ")))
 	w.field(p.Commit[:])
 	commit, err := signing.ReadCommit(src, p.Commit)
 	if err != nil {
@@ -68,6 +72,9 @@ func ContentDigest(src signing.Source, p signing.Position) ([32]byte, error) {
 		unit := p.Units[name]
 		w.field([]byte(name))
 		w.field(unit.Revision[:])
+		if len(p.Environments) > 0 {
+			w.field([]byte(signing.QualifiedName(unit.Folder, unit.Environment)))
+		}
 		if unit.Tree.IsZero() {
 			continue
 		}

@@ -206,6 +206,8 @@ func (c *InitCluster) format() uint32 {
 	switch {
 	case !c.Meta.ActionsFrom.IsZero():
 		return FormatDelivery
+	case len(c.Meta.Environments) > 0:
+		return FormatDelivery
 	case !c.Meta.Keys.isEmpty():
 		return max(c.Node.format(), FormatRevocation)
 	case c.Meta.Format != 0:
@@ -227,9 +229,13 @@ func (n *Node) format() uint32 {
 
 // Permits returns an error that wraps ErrFormat if a member might be unable to read c. Such a
 // command must not be proposed. SetFormat is always permitted, because the leader checks it against
-// the heartbeats of all members.
+// the heartbeats of all members. So is the first InitCluster with environments, which precedes
+// SetFormat while the proposer is the only member.
 func (s *State) Permits(c Command) error {
 	if _, raises := c.(*SetFormat); raises {
+		return nil
+	}
+	if first, is := c.(*InitCluster); is && len(first.Meta.Environments) > 0 && s.Read().Meta() == nil {
 		return nil
 	}
 	if want, have := FormatOf(c), s.Read().Format(); want > have {

@@ -25,21 +25,20 @@ const pruneTrailer = "Allow-Prune"
 // exceeds the limit. A root signer overrides the guard with the trailer "Allow-Prune: N" on one of
 // the commits, where N is at least the number of deployments removed.
 //
+// Each of the cluster's environments is counted separately, and N must cover the removals in all
+// environments that exceed their limit. A further environment may lose its last deployment.
+//
 // The parameter branch is used only in the refusal's advice. An error means that a git object is
 // missing.
 //
 // Removals are counted from the last accepted claim. Every node sees the same claims in the same
 // order, so the result does not depend on when a node polled.
 func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verdict, branch string) (*signing.Refusal, error) {
-	before, removed, left := countDeployments(from, verdict.Position)
-	if len(removed) == 0 {
-		return nil, nil
-	}
-	most, err := maxRemoved(src, from, before)
+	p, err := excessiveRemovals(src, from, verdict.Position)
 	if err != nil {
 		return nil, fmt.Errorf("prune guard: %w", err)
 	}
-	if len(removed) <= most && left > 0 {
+	if len(p.removed) == 0 {
 		return nil, nil
 	}
 	trust, err := signing.LoadTrust(src, verdict.Position.Commit)
@@ -50,18 +49,47 @@ func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verd
 	for _, c := range verdict.Commits {
 		allowed = max(allowed, c.AllowPrune)
 	}
-	if len(removed) <= allowed {
+	if len(p.removed) <= allowed {
 		return nil, nil
 	}
-	return pruneRefusal(pruning{removed: removed, before: before, most: most, left: left}, trust.Root, verdict.Position.Commit, branch), nil
+	return pruneRefusal(p, trust.Root, verdict.Position.Commit, branch), nil
+}
+
+// excessiveRemovals returns the removals in the environments that exceed their limit, with the
+// limit of the first such environment.
+func excessiveRemovals(src signing.Source, from, to signing.Position) (pruning, error) {
+	var p pruning
+	for further := range max(1, len(from.Environments)) {
+		before, removed, left := countDeployments(from, to, further)
+		if len(removed) == 0 {
+			continue
+		}
+		most, err := maxRemoved(src, from, before)
+		if err != nil {
+			return p, err
+		}
+		empties := left == 0 && further == 0
+		if len(removed) <= most && !empties {
+			continue
+		}
+		if len(p.removed) == 0 {
+			p.most, p.empties = most, empties
+		}
+		p.removed, p.before = append(p.removed, removed...), p.before+before
+	}
+	return p, nil
 }
 
 // countDeployments compares the deployments at two verified commits. It returns the number of
 // deployments at the first commit, the sorted names of the removed deployments, and the number of
-// deployments at the second commit.
-func countDeployments(from, to signing.Position) (before int, removed []string, left int) {
-	for name, unit := range from.Units {
-		if name == signing.ClusterUnit || unit.Tree.IsZero() {
+// deployments at the second commit. It counts only the environment with the given index.
+func countDeployments(from, to signing.Position, index int) (before int, removed []string, left int) {
+	counts := func(p signing.Position, name string) bool {
+		_, environment := p.Locate(name)
+		return name != signing.ClusterUnit && !p.Units[name].Tree.IsZero() && max(0, slices.Index(p.Environments, environment)) == index
+	}
+	for name := range from.Units {
+		if !counts(from, name) {
 			continue
 		}
 		before++
@@ -69,8 +97,8 @@ func countDeployments(from, to signing.Position) (before int, removed []string, 
 			removed = append(removed, name)
 		}
 	}
-	for name, unit := range to.Units {
-		if name != signing.ClusterUnit && !unit.Tree.IsZero() {
+	for name := range to.Units {
+		if counts(to, name) {
 			left++
 		}
 	}
@@ -99,14 +127,15 @@ func maxRemoved(src signing.Source, from signing.Position, before int) (int, err
 
 // pruning describes the deployments that a refused claim would remove.
 type pruning struct {
-	removed            []string
-	before, most, left int
+	removed      []string
+	before, most int
+	empties      bool // no deployment would be left
 }
 
 func pruneRefusal(p pruning, root []string, tip signing.Hash, branch string) *signing.Refusal {
 	n := len(p.removed)
 	why := fmt.Sprintf("which exceeds the limit of %d (prune.max_deployments)", p.most)
-	if p.left == 0 {
+	if p.empties {
 		why = "which would leave no deployments"
 	}
 	if branch == "" {

@@ -17,6 +17,9 @@ type Meta struct {
 	Repo Repo
 	// Anchor is the pinned commit from which all accepted commits descend.
 	Anchor signing.Hash
+	// Environments lists the environments that were pinned at init, for verifying bundles. Nodes use
+	// their own pin (View.Environments). It is written from FormatDelivery on.
+	Environments []string
 	// Pool is the range from which all mesh addresses are allocated. The default is DefaultPool.
 	Pool netip.Prefix
 	// Format is the log format in force, as set by SetFormat. 0 means FormatFirst.

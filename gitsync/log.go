@@ -33,6 +33,9 @@ type Evaluation struct {
 	// Evidence lists the objects that verification read, in order of first access. Other nodes need
 	// them to repeat the verification.
 	Evidence []signing.Hash
+	// Source provides the objects in Evidence, some of which the Judge may have computed. If it is
+	// nil, all of them are in the repository.
+	Source signing.Source
 	// Token is opaque data of the Judge, and is passed unchanged to Log.Advance.
 	Token any
 }

@@ -169,6 +169,10 @@ func (s *Syncer) reportDamage(ctx context.Context, state *runState, head signing
 // verification read and that the log does not have yet.
 func (s *Syncer) advance(ctx context.Context, e *Evaluation) error {
 	claim := Advance{Evaluation: e}
+	src := e.Source
+	if src == nil {
+		src = s.mirror
+	}
 	for _, id := range e.Evidence {
 		have, err := s.log.Have(id)
 		if err != nil {
@@ -177,7 +181,7 @@ func (s *Syncer) advance(ctx context.Context, e *Evaluation) error {
 		if have {
 			continue
 		}
-		object, err := s.mirror.Object(id)
+		object, err := src.Object(id)
 		if err != nil {
 			return fmt.Errorf("propose %s: %w", e.To.Short(), err)
 		}

@@ -33,7 +33,7 @@ func TestInitCarriesEverything(t *testing.T) {
 		ClusterName: "prod", Repo: "https://git.example.com/fleet.git", Branch: "main", Anchor: "tip",
 		Signers: []Signer{{"alice", []byte("ssh-ed25519 A")}, {"bob", []byte("\xff\x00")}},
 		SSHKey:  []byte("key"), Token: []byte("token"), KnownHosts: []byte("hosts"), Pool: netip.MustParsePrefix("10.32.0.0/12"),
-		Merges: MergeButton, ForgeKey: []byte("forge"),
+		Merges: MergeButton, ForgeKey: []byte("forge"), Environments: []string{"prod", "staging"},
 	}
 	result := &InitResult{ClusterID: "ab", Repo: "/r", Branch: "main", Anchor: "12", Lines: []string{"one", "two"}}
 	var got *InitRequest

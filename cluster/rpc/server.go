@@ -145,7 +145,7 @@ func (s *Server) Init(ctx context.Context, in *jacov1.InitRequest) (*jacov1.Init
 	request := &InitRequest{
 		ClusterName: in.GetClusterName(), Repo: in.GetRepo(), Branch: in.GetBranch(), Anchor: in.GetAnchor(),
 		SSHKey: in.GetSshKey(), Token: in.GetToken(), KnownHosts: in.GetKnownHosts(),
-		Merges: Merges(in.GetMerges()), ForgeKey: in.GetForgeKey(),
+		Merges: Merges(in.GetMerges()), ForgeKey: in.GetForgeKey(), Environments: in.GetEnvironments(),
 	}
 	var err error
 	if request.Pool, err = parsePool(in.GetPool()); err != nil {
@@ -344,6 +344,8 @@ type InitRequest struct {
 	// git host signs merge commits, for the MergeButton workflow.
 	Merges   Merges
 	ForgeKey []byte
+	// Environments lists the environments to pin, in order.
+	Environments []string
 }
 
 // Signer is a signer's name and public key material.

@@ -60,6 +60,13 @@ func (v *Verifier) verifyClaimAt(snapshot *cluster.Snapshot, record Record, clai
 			}
 		}
 	}
+	if refusal == nil {
+		if err := evaluation.checkComputedTrees(v.config.Objects); errors.Is(err, signing.ErrNotFound) {
+			refusal = &signing.Refusal{Commit: claim.Commit, Reason: ReasonEvidence, Detail: err.Error()}
+		} else if err != nil {
+			return err
+		}
+	}
 	switch {
 	case refusal == nil:
 		return v.accept(record, claim, evaluation, at)
@@ -148,7 +155,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 		}
 	}
 	if newTrust {
-		record.Units = recomputeStandings(record.Units, e.Trust, v.compiledOf(e.compiled))
+		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.compiledOf(e.compiled))
 	} else if e.guarded {
 		e.updateStanding(record.Units, claim.Number, v.compiledOf(e.compiled))
 	}

@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -78,7 +79,17 @@ func (e *Evaluation) Tags() []signing.Hash {
 type contentKey struct {
 	unit string
 	tree signing.Hash
+
+	folder, environment string // see signing.Unit
 }
+
+// unitKey returns the key of a unit's approved content.
+func unitKey(name string, u signing.Unit) contentKey {
+	return contentKey{unit: name, tree: u.Tree, folder: u.Folder, environment: u.Environment}
+}
+
+// key returns the key of the revision's content.
+func (p *Pin) key(name string) contentKey { return unitKey(name, p.unit()) }
 
 // compiled is the result of compiling one unit's content.
 type compiled struct {
@@ -103,6 +114,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	if err != nil {
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
 	}
+	src = verdict.Computed.Over(src)
 	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
 	guard, err := cluster.PruneGuard(src, record.Position, verdict, options.Branch)
 	if err != nil {
@@ -149,7 +161,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			delete(e.Units, name)
 			continue
 		}
-		result, err := compileUnit(src, name, unit.Tree, privilegesOf(e.Trust, name))
+		result, err := compileUnit(src, unitKey(name, unit), e.gate(name))
 		if err != nil {
 			return err
 		}
@@ -168,11 +180,13 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.Units[name] = before
 			continue
 		}
-		e.compiled[contentKey{name, unit.Tree}] = result
+		e.compiled[unitKey(name, unit)] = result
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
-		pin.HostGateway = reachesNode(e.Trust, name)
+		pin.Folder, pin.Environment = unit.Folder, unit.Environment
+		privileges := e.privileges(name)
+		pin.HostGateway = slices.Contains(privileges, desired.PrivilegeHostGateway)
 		if result.deployment != nil {
-			pin.Privileges = append([]string{}, e.Trust.Privileges(name)...)
+			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
 		}
 		e.Units[name] = before.next(pin)
@@ -183,7 +197,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 // compileUnit compiles a deployment folder, or parses cluster.yaml. If the content is invalid, the
 // problem is returned in the field compiled.invalid. An error means that compiling could not
 // finish, not that the content is invalid.
-func compileUnit(src signing.Source, name string, tree signing.Hash, gate desired.Options) (*compiled, error) {
+func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*compiled, error) {
 	type outcome struct {
 		result *compiled
 		err    error
@@ -192,7 +206,7 @@ func compileUnit(src signing.Source, name string, tree signing.Hash, gate desire
 	// After a timeout its result is discarded.
 	done := make(chan outcome, 1)
 	go func() {
-		result, err := compileNow(src, name, tree, gate)
+		result, err := compileNow(src, key, gate)
 		done <- outcome{result, err}
 	}()
 	timer := time.NewTimer(compileTimeout)
@@ -201,11 +215,12 @@ func compileUnit(src signing.Source, name string, tree signing.Hash, gate desire
 	case o := <-done:
 		return o.result, o.err
 	case <-timer.C:
-		return nil, fmt.Errorf("deployment %s: %w", name, errBusy)
+		return nil, fmt.Errorf("deployment %s: %w", key.unit, errBusy)
 	}
 }
 
-func compileNow(src signing.Source, name string, tree signing.Hash, gate desired.Options) (*compiled, error) {
+func compileNow(src signing.Source, key contentKey, gate desired.Options) (*compiled, error) {
+	name, tree := key.unit, key.tree
 	watched := &errorRecordingSource{Source: src}
 	result := &compiled{}
 	if name == signing.ClusterUnit {
@@ -214,9 +229,13 @@ func compileNow(src signing.Source, name string, tree signing.Hash, gate desired
 			return nil, fmt.Errorf("read cluster.yaml: %w", err)
 		}
 		result.cluster, result.invalid = desired.ParseCluster(data)
+		if result.invalid != nil && key.environment != "" {
+			result.invalid = fmt.Errorf("%s, which replaces cluster.yaml, is invalid: %w", signing.ClusterFilePath(key.environment), result.invalid)
+		}
 		return result, nil
 	}
-	result.deployment, result.invalid = desired.CompileWith(signing.NewTreeFS(watched, tree), name, "deployments/"+name, gate)
+	gate.Environment = key.environment
+	result.deployment, result.invalid = desired.CompileWith(signing.NewTreeFS(watched, tree), name, "deployments/"+cmp.Or(key.folder, name), gate)
 	if watched.err != nil {
 		return nil, fmt.Errorf("compile %s: %w", name, watched.err)
 	}

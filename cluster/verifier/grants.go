@@ -39,7 +39,7 @@ func (v *Verifier) warnOfAssumedGrants(view *cluster.View, record *Record) {
 				return
 			}
 		}
-		if err := Outdated(trust, a.Desired); err != nil {
+		if err := Outdated(trust.For(record.Position, name), a.Desired); err != nil {
 			a.Outdated = &cluster.Outdated{Reason: err.Error()}
 		}
 	}

@@ -24,7 +24,8 @@ func (e *Evaluation) Halfway(src signing.Source) (signing.Hash, error) {
 			if passed.Tree.IsZero() {
 				continue
 			}
-			result, err := compileUnit(src, name, passed.Tree, privilegesOf(e.Trust, name))
+			key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
+			result, err := compileUnit(e.Verdict.Computed.Over(src), key, e.gate(name))
 			if err != nil {
 				return signing.Hash{}, err
 			}

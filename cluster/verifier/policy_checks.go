@@ -11,21 +11,30 @@ import (
 )
 
 // privilegesOf returns the compiler options that enforce a trust policy's restrictions on a
-// deployment. The options let the deployment take over any volume from another deployment.
+// deployment with the given privileges. The options let the deployment take over any volume from another deployment.
 // Takeovers are checked separately by refuseTakeOvers, and only once, because a deployment keeps a
 // volume that it has taken over.
-func privilegesOf(trust *signing.Trust, deployment string) desired.Options {
+func privilegesOf(trust *signing.Trust, privileges []string) desired.Options {
 	return desired.Options{
-		Privileges: trust.Privileges(deployment), ImagesPinned: trust.ImagesPinned,
+		Privileges: privileges, ImagesPinned: trust.ImagesPinned,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }
 
+// gate returns the result of privilegesOf for a unit, under the policy after the evaluation.
+func (e *Evaluation) gate(name string) desired.Options {
+	return privilegesOf(e.Trust, e.privileges(name))
+}
+
+func (e *Evaluation) privileges(name string) []string {
+	return e.Trust.UnitPrivileges(e.Verdict.Position, name)
+}
+
 // Outdated returns an error if a running deployment violates the restrictions of the current trust
 // policy, for example by using a privilege that was withdrawn. It does not consider approvals. An
-// outdated deployment keeps running.
+// outdated deployment keeps running. The policy must be the result of Trust.For.
 func Outdated(trust *signing.Trust, d *desired.Deployment) error {
-	return d.Gate(privilegesOf(trust, d.Name))
+	return d.Gate(privilegesOf(trust, trust.FolderPrivileges(cmp.Or(d.Folder, d.Name), d.Name)))
 }
 
 // candidates returns the sorted names of the units to compile. They are the newly approved units,
@@ -73,7 +82,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 			gone[name] = d
 		}
 	}
-	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.Trust.Privileges, Gone: gone}
+	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone}
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err
 	}
@@ -88,7 +97,7 @@ func (e *Evaluation) clusterSettings(src signing.Source, results map[string]*com
 	result := results[signing.ClusterUnit]
 	if before := e.Units[signing.ClusterUnit].Active; before != nil && (result == nil || result.invalid != nil) {
 		var err error
-		if result, err = compileUnit(src, signing.ClusterUnit, before.Tree, desired.Options{}); err != nil {
+		if result, err = compileUnit(src, before.key(signing.ClusterUnit), desired.Options{}); err != nil {
 			return desired.Cluster{}, err
 		}
 	}
@@ -110,7 +119,7 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 			running[name] = d
 			continue
 		}
-		result, err := compileUnit(src, name, unit.Active.Tree, desired.Options{Ungated: true})
+		result, err := compileUnit(src, unit.Active.key(name), desired.Options{Ungated: true})
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +138,7 @@ func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
-		gate := privilegesOf(e.Trust, name)
+		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
 		if err := result.deployment.Gate(gate); err != nil {
 			results[name] = &compiled{invalid: err}
@@ -173,7 +182,7 @@ func (v *Verifier) deploymentOf(name string, pin *Pin, fresh map[contentKey]*com
 	if pin == nil || name == signing.ClusterUnit {
 		return nil
 	}
-	key := contentKey{name, pin.Tree}
+	key := pin.key(name)
 	result := fresh[key]
 	if result == nil {
 		v.mu.Lock()

@@ -30,6 +30,7 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 	if err != nil {
 		return nil, fmt.Errorf("prove %s/%s: %w", deployment, service, err)
 	}
+	position.Environments = record.Environments
 	moved := record.Reanchors
 	for _, claim := range v.config.State.Read().ClaimsAfter(0) {
 		for len(moved) > 0 && moved[0].Claim < claim.Number {
@@ -65,14 +66,14 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 		if err != nil {
 			return nil, fmt.Errorf("prove %s/%s: %w", deployment, service, err)
 		}
-		result, err := compileUnit(v.config.Objects, deployment, unit.Tree, desired.Options{Ungated: true})
+		result, err := compileUnit(v.config.Objects, unitKey(deployment, unit), desired.Options{Ungated: true})
 		if err != nil {
 			return nil, fmt.Errorf("prove %s/%s: %w", deployment, service, err)
 		}
 		if result.invalid != nil {
 			continue
 		}
-		if spec := result.deployment.Service(service); spec != nil && spec.SpecHash == specHash {
+		if spec := result.deployment.Service(cluster.DeclaredService(service)); spec != nil && spec.SpecHash == specHash {
 			return &Proof{revision, unit.Signers, trust.Version, claim}, nil
 		}
 	}

@@ -36,7 +36,7 @@ func (e *Evaluation) applyReapprovals() {
 func (e *Evaluation) updateStanding(units map[string]UnitRecord, claim uint64, content func(string, *Pin) *desired.Deployment) {
 	for name, unit := range units {
 		if unit.Active != nil && (unit.Active.Claim == claim || slices.Contains(e.Verdict.Reapproved, name)) {
-			unit.Active = unit.Active.withStanding(name, e.Trust, content(name, unit.Active))
+			unit.Active = unit.Active.withStanding(name, e.Trust, e.Verdict.Position, content(name, unit.Active))
 			units[name] = unit
 		}
 	}
@@ -97,8 +97,9 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 		return
 	}
 	for name, a := range view.Deployments {
-		a.Allowed = trust.Privileges(name)
+		a.Allowed = trust.UnitPrivileges(record.Position, name)
 	}
+	trust = trust.For(record.Position, signing.ClusterUnit)
 	guarded := options.Guards(trust)
 	view.SectionsUnguarded = !guarded && trust.RuleExceedsRoot()
 	reapprovals := map[string]signing.Reapproval{}
@@ -119,6 +120,7 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 		if accepted == nil || accepted.Outdated == nil {
 			continue
 		}
+		trust := trust.For(record.Position, name)
 		refused := Outdated(trust, accepted.Desired)
 		if found && pin.holds(record.Position.Units[name]) {
 			if refused != nil {

@@ -30,18 +30,19 @@ type Floor struct {
 
 // unit converts p to the signing.Unit that Trust.Judge expects.
 func (p *Pin) unit() signing.Unit {
-	return signing.Unit{Revision: p.Revision, Tree: p.Tree, At: p.At, Signers: p.Signers, Grounds: p.Grounds}
+	return signing.Unit{Revision: p.Revision, Tree: p.Tree, Folder: p.Folder, Environment: p.Environment, At: p.At, Signers: p.Signers, Grounds: p.Grounds}
 }
 
 // withStanding returns a copy of p whose Standing and HostGateway fields are recomputed under the
-// given trust policy. The parameter "content" is the revision's compiled content, or nil if it is
+// given trust policy, in the environment of the unit. The parameter "content" is the revision's compiled content, or nil if it is
 // not available.
-func (p *Pin) withStanding(name string, trust *signing.Trust, content *desired.Deployment) *Pin {
+func (p *Pin) withStanding(name string, trust *signing.Trust, at signing.Position, content *desired.Deployment) *Pin {
 	if p == nil {
 		return nil
 	}
 	judged := *p
-	judged.Standing, judged.HostGateway = nil, reachesNode(trust, name)
+	judged.Standing, judged.HostGateway = nil, slices.Contains(trust.UnitPrivileges(at, name), desired.PrivilegeHostGateway)
+	trust = trust.For(at, name)
 	s := trust.Judge(name, p.unit())
 	if content != nil {
 		if err := Outdated(trust, content); err != nil {
@@ -58,23 +59,18 @@ func (p *Pin) withStanding(name string, trust *signing.Trust, content *desired.D
 // recomputeStandings checks every stored revision against a new trust policy, and returns a copy of
 // the map "units" with Pin.Standing updated. No deployment is stopped as a result. The callback
 // "content" returns the compiled content of a revision.
-func recomputeStandings(units map[string]UnitRecord, trust *signing.Trust, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
+func recomputeStandings(units map[string]UnitRecord, trust *signing.Trust, at signing.Position, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
 	judged := maps.Clone(units)
 	for name, unit := range judged {
-		unit.Active = unit.Active.withStanding(name, trust, content(name, unit.Active))
-		unit.Previous = unit.Previous.withStanding(name, trust, content(name, unit.Previous))
+		unit.Active = unit.Active.withStanding(name, trust, at, content(name, unit.Active))
+		unit.Previous = unit.Previous.withStanding(name, trust, at, content(name, unit.Previous))
 		unit.Earlier = slices.Clone(unit.Earlier)
 		for i, pin := range unit.Earlier {
-			unit.Earlier[i] = pin.withStanding(name, trust, content(name, pin))
+			unit.Earlier[i] = pin.withStanding(name, trust, at, content(name, pin))
 		}
 		judged[name] = unit
 	}
 	return judged
-}
-
-// reachesNode reports whether the policy allows a deployment's containers to connect to their node.
-func reachesNode(trust *signing.Trust, deployment string) bool {
-	return slices.Contains(trust.Privileges(deployment), desired.PrivilegeHostGateway)
 }
 
 // outdated converts p.Standing to its form in cluster.View. It returns nil if the revision

@@ -41,6 +41,9 @@ type Record struct {
 	// enforces require_target with the same branch name as the other nodes, regardless of the name
 	// that the server reports.
 	Branch string `json:"branch,omitempty"`
+	// Environments lists the environments that were pinned with the anchor. Position has the
+	// current list.
+	Environments []string `json:"environments,omitempty"`
 	// Position is the last accepted commit, with the approval state of each unit.
 	Position signing.Position `json:"position"`
 	// Digest is the cluster.ContentDigest of Position.

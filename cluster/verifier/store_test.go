@@ -24,7 +24,7 @@ import (
 func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
-	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
+	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
 		At: noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
 		Standing: &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
@@ -34,6 +34,7 @@ func sampleRecord() *Record {
 		Position: signing.Position{Commit: signing.Hash{2}, Units: map[string]signing.Unit{
 			"shop": {Revision: signing.Hash{4}, Tree: signing.Hash{5}, Signers: []signing.Approval{approval}},
 		}},
+		Environments: []string{"prod"},
 		Digest:       Digest{12},
 		Claim:        7,
 		Judged:       Mark{Number: 7, Index: 70, Digest: Digest{13}},

@@ -94,10 +94,13 @@ type Verifier struct {
 }
 
 // PinAnchor creates the trust store of a cluster's first node. The trust policy of the anchor
-// commit becomes the node's initial policy, and no claim is accepted yet. PinAnchor fails if a
-// trust store already exists.
-func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.Hash) (*signing.Trust, error) {
+// commit becomes the node's initial policy, and no claim is accepted yet. That policy must declare
+// the environments. PinAnchor fails if a trust store already exists.
+func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.Hash, environments ...string) (*signing.Trust, error) {
 	position, trust, err := signing.Anchor(src, anchor)
+	if err == nil {
+		position.Environments, err = environments, checkEnvironments(trust, environments)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
 	}
@@ -106,6 +109,7 @@ func PinAnchor(directory, clusterID string, src signing.Source, anchor signing.H
 		return nil, fmt.Errorf("pin anchor %s: %w", anchor.Short(), err)
 	}
 	record := &Record{ClusterID: clusterID, Anchor: anchor, Position: position, Digest: digest, TrustVersion: trust.Version, ClusterKeys: trust.ClusterKeys}
+	record.Environments = environments
 	record.Rules = cluster.RulesOf(cluster.FormatNewest) // a new cluster has no old claims
 	record.Owners = nextOwners(nil, trust, 0)
 	if err := create(directory, record); err != nil {
@@ -230,7 +234,9 @@ func (v *Verifier) Rules() signing.Rules {
 }
 
 func (v *Verifier) options(rules signing.Rules, at time.Time, tags []signing.Hash) signing.Options {
-	return cluster.VerifyOptions(rules, at, v.config.Branch, tags)
+	options := cluster.VerifyOptions(rules, at, v.config.Branch, tags)
+	options.ClusterID = v.Record().ClusterID
+	return options
 }
 
 // Run publishes the desired state from the trust store, then verifies each new claim in order until

@@ -239,7 +239,7 @@ func TestProveIgnoresRefusedClaims(t *testing.T) {
 	if proof, err := b.Prove("web", "web", only, spec); err != nil || proof.Claim.Number != 5 {
 		t.Errorf("behind a mass deletion: proof %+v, error %v", proof, err)
 	}
-	compiled, err := compileUnit(b.objects, "shop", treeAt(t, b, first, "shop"), desired.Options{Ungated: true})
+	compiled, err := compileUnit(b.objects, contentKey{unit: "shop", tree: treeAt(t, b, first, "shop")}, desired.Options{Ungated: true})
 	if err != nil || compiled.invalid != nil {
 		t.Fatal(err, compiled)
 	}

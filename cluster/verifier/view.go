@@ -92,7 +92,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	if pin == nil {
 		return accepted, nil
 	}
-	result, err := v.content(name, pin.Tree, fresh, known)
+	result, err := v.content(pin.key(name), fresh, known)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
-	accepted.HostGateway = pin.HostGateway
+	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)
 	return accepted, nil
 }
@@ -114,7 +114,7 @@ func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known
 	if unit.Active == nil {
 		return nil
 	}
-	result, err := v.content(signing.ClusterUnit, unit.Active.Tree, fresh, known)
+	result, err := v.content(unit.Active.key(signing.ClusterUnit), fresh, known)
 	if err != nil {
 		return err
 	}
@@ -129,8 +129,7 @@ func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known
 // content returns the compiled content of a unit's tree, and adds it to the map "known". It
 // compiles the tree only if the content is neither in the map "fresh" nor cached from the previous
 // view.
-func (v *Verifier) content(name string, tree signing.Hash, fresh, known map[contentKey]*compiled) (*compiled, error) {
-	key := contentKey{name, tree}
+func (v *Verifier) content(key contentKey, fresh, known map[contentKey]*compiled) (*compiled, error) {
 	result := fresh[key]
 	if result == nil {
 		v.mu.Lock()
@@ -141,8 +140,8 @@ func (v *Verifier) content(name string, tree signing.Hash, fresh, known map[cont
 		var err error
 		// Do not check privileges. The content was accepted under the policy of its time, and keeps
 		// running even if the current policy forbids it. The function Outdated reports that case.
-		if result, err = compileUnit(v.config.Objects, name, tree, desired.Options{Ungated: true}); err != nil {
-			return nil, fmt.Errorf("read accepted content of %s: %w", name, err)
+		if result, err = compileUnit(v.config.Objects, key, desired.Options{Ungated: true}); err != nil {
+			return nil, fmt.Errorf("read accepted content of %s: %w", key.unit, err)
 		}
 	}
 	known[key] = result

@@ -275,7 +275,7 @@ func writeFileAtomically(path string, write func(io.Writer) error) error {
 
 func newAuditVerify(global *globalFlags, flags *auditFlags) *cobra.Command {
 	var file, anchor, repo string
-	var reanchors []string
+	var reanchors, environments []string
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Verify the audit log and the signatures of all accepted commits",
@@ -293,6 +293,7 @@ verification fails.`,
 			if err != nil {
 				return err
 			}
+			options.Environments = environments
 			for _, commit := range reanchors {
 				named, err := verifyOptions(commit)
 				if err != nil || named.Anchor == nil {
@@ -322,6 +323,7 @@ verification fails.`,
 	}
 	cmd.Flags().StringVar(&file, "bundle", "", "verify the exported bundle in this `file` instead of the node's log")
 	cmd.Flags().StringArrayVar(&reanchors, "reanchor", nil, "trust this manually reanchored `commit` (repeatable)")
+	cmd.Flags().StringArrayVar(&environments, "environment", nil, "`name` of an environment that the cluster must have pinned, in order (repeatable)")
 	cmd.Flags().StringVar(&repo, "repo", "", "compare the accepted commits with the git clone in this `directory`")
 	cmd.Flags().StringVar(&anchor, "anchor", "", "trusted anchor `commit`; without it, a bundle is only checked for consistency")
 	return cmd
@@ -387,6 +389,9 @@ func showBundleReport(out io.Writer, report *cluster.BundleReport, output string
 	}
 	fmt.Fprintf(out, "%s: %d entries, %d claims, %d objects, up to raft index %d\n", verdict, report.Entries, len(report.Claims), report.Objects, report.Index)
 	fmt.Fprintf(out, "cluster %s, anchor %s, accepted %s\n", report.Cluster, report.Anchor.Short(), report.Accepted.Short())
+	if len(report.Environments) > 0 {
+		fmt.Fprintf(out, "environments %s\n", strings.Join(report.Environments, ", "))
+	}
 	for _, s := range report.Signatures {
 		fmt.Fprintf(out, "last entry signed by node %s (key %s)\n", s.Node, s.Key)
 	}

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // initFlags holds the flags of "jaco bootstrap init".
@@ -22,6 +24,8 @@ type initFlags struct {
 	merges  mergesFlags
 	pool    string
 	domain  string
+
+	environments []string
 }
 
 func newBootstrap(global *globalFlags) *cobra.Command {
@@ -101,6 +105,7 @@ cluster refuses.`,
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` to follow")
 	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil, "signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
 	cmd.Flags().StringVar(&flags.domain, "domain", "", "`domain` on which to serve the example of an empty --repo over HTTPS")
+	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil, "`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
 	flags.access.addTo(cmd)
 	flags.merges.addTo(cmd)
 	cmd.Flags().StringVar(&flags.pool, "pool", "", "private IPv4 `CIDR` for containers (default 10.64.0.0/10, unless it overlaps a host route)")
@@ -124,7 +129,15 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
 	}
-	request := &rpc.InitRequest{ClusterName: f.name, Repo: f.repo, Branch: f.branch, Anchor: f.anchor}
+	request := &rpc.InitRequest{ClusterName: f.name, Repo: f.repo, Branch: f.branch, Anchor: f.anchor, Environments: f.environments}
+	for i, name := range f.environments {
+		if err := signing.CheckEnvironmentName(name); err != nil {
+			return nil, usagef("--environment: %v", err)
+		}
+		if slices.Contains(f.environments[:i], name) {
+			return nil, usagef("duplicate --environment %s", name)
+		}
+	}
 	if f.pool != "" {
 		var err error
 		if request.Pool, err = netip.ParsePrefix(f.pool); err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type syncEvaluator struct {
 // count as approvals. The other nodes verify with the same tags, and the repository's old tags do
 // not become evidence.
 func (j syncEvaluator) Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*gitsync.Evaluation, error) {
+	src = j.verifier.WithComputedTrees(src)
 	var counted []signing.Hash
 	var awaits *signing.Pending
 	if len(tags) > 0 {
@@ -78,9 +80,11 @@ func (j syncEvaluator) Evaluate(ctx context.Context, src signing.Source, tip sig
 	if e.Verdict.Refusal == nil || awaits == nil {
 		awaits = e.WaitsFor() // tags on a pending change do not count yet, but show who has signed
 	}
+	computed := slices.SortedFunc(maps.Keys(e.Verdict.Computed), func(a, b signing.Hash) int { return bytes.Compare(a[:], b[:]) })
 	return &gitsync.Evaluation{
 		From: e.From.Commit, To: e.Verdict.Position.Commit, Moved: e.Moved() || j.needsNewClaim != nil && j.needsNewClaim(),
-		Refusal: e.Verdict.Refusal, WaitsFor: awaits, Evidence: recorder.IDs(), Token: e,
+		Refusal: e.Verdict.Refusal, WaitsFor: awaits, Token: e,
+		Evidence: slices.Concat(recorder.IDs(), computed), Source: e.Verdict.Computed.Over(src),
 	}, nil
 }
 

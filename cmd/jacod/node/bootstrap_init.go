@@ -169,12 +169,13 @@ func (g *genesis) prepare(ctx context.Context) error {
 		return err
 	}
 	g.meta = cluster.Meta{ID: g.info.Cluster, Name: request.ClusterName, CA: g.authority.CertificatePEM(), Repo: repo, Anchor: anchor, Pool: pool}
+	g.meta.Environments = request.Environments
 	g.node = cluster.Node{
 		Name: d.config.Name, Address: d.address, CertificateKey: g.identity.KeyHash(), SealKey: g.identity.Recipient(),
 		State: cluster.NodeNotReady, Reason: "starting", Version: d.config.Version,
 	}
 	*g.result = rpc.InitResult{ClusterID: g.info.Cluster, Repo: repo.URL, Branch: repo.Branch, Anchor: anchor.String()}
-	g.result.Lines = slices.Concat(trustLines(trust), note, g.nextSteps())
+	g.result.Lines = slices.Concat(trustLines(trust), environmentLines(trust, request.Environments), note, g.nextSteps())
 	return nil
 }
 
@@ -248,7 +249,7 @@ func chooseAnchor(request *rpc.InitRequest, opened openedSource) (signing.Hash, 
 // that it reads in g.evidence, for the first entries of the raft log.
 func (g *genesis) pin(src signing.Source, anchor signing.Hash) (*signing.Trust, error) {
 	recorder := signing.NewRecorder(src)
-	trust, err := verifier.PinAnchor(filepath.Join(g.daemon.config.DataDir, datadir.TrustDirectory), g.info.Cluster, recorder, anchor)
+	trust, err := verifier.PinAnchor(filepath.Join(g.daemon.config.DataDir, datadir.TrustDirectory), g.info.Cluster, recorder, anchor, g.request.Environments...)
 	if err != nil {
 		return nil, err
 	}
@@ -331,6 +332,18 @@ func trustLines(trust *signing.Trust) []string {
 			"  rules:", `    - {paths: ["deployments/**"], approvals: 1}`)
 	}
 	return lines
+}
+
+// environmentLines reports the pinned environments, or warns that the cluster needs one.
+func environmentLines(trust *signing.Trust, pinned []string) []string {
+	switch {
+	case len(pinned) > 0:
+		return []string{"Pinned environments: " + strings.Join(pinned, ", ")}
+	case len(trust.Environments) > 0:
+		return []string{"Warning: trust.yaml declares environments, but this cluster has none, so folders with environments do not run. " +
+			"List the cluster's id under clusters in trust.yaml (docs/environments.md)."}
+	}
+	return nil
 }
 
 func (g *genesis) nextSteps() []string {

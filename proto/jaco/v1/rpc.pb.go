@@ -124,7 +124,9 @@ type InitRequest struct {
 	// by signed commits.
 	Merges string `protobuf:"bytes,10,opt,name=merges,proto3" json:"merges,omitempty"`
 	// The public key with which the forge signs the commits that its merge button creates.
-	ForgeKey      []byte `protobuf:"bytes,11,opt,name=forge_key,json=forgeKey,proto3" json:"forge_key,omitempty"`
+	ForgeKey []byte `protobuf:"bytes,11,opt,name=forge_key,json=forgeKey,proto3" json:"forge_key,omitempty"`
+	// The environments to pin, in order.
+	Environments  []string `protobuf:"bytes,12,rep,name=environments,proto3" json:"environments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +234,13 @@ func (x *InitRequest) GetMerges() string {
 func (x *InitRequest) GetForgeKey() []byte {
 	if x != nil {
 		return x.ForgeKey
+	}
+	return nil
+}
+
+func (x *InitRequest) GetEnvironments() []string {
+	if x != nil {
+		return x.Environments
 	}
 	return nil
 }
@@ -4779,7 +4788,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x11jaco/v1/rpc.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12jaco/v1/copy.proto\"\x10\n" +
 	"\x0eMetricsRequest\"%\n" +
 	"\x0fMetricsResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\"\xb8\x02\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"\xdc\x02\n" +
 	"\vInitRequest\x12!\n" +
 	"\fcluster_name\x18\x01 \x01(\tR\vclusterName\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x16\n" +
@@ -4793,7 +4802,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x04pool\x18\t \x01(\tR\x04pool\x12\x16\n" +
 	"\x06merges\x18\n" +
 	" \x01(\tR\x06merges\x12\x1b\n" +
-	"\tforge_key\x18\v \x01(\fR\bforgeKey\".\n" +
+	"\tforge_key\x18\v \x01(\fR\bforgeKey\x12\"\n" +
+	"\fenvironments\x18\f \x03(\tR\fenvironments\".\n" +
 	"\x06Signer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\"\x87\x01\n" +
