@@ -3,6 +3,11 @@ package docker
 import (
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/jaco-sh/jaco/agent/engine"
 )
 
 func TestProbeSchedule(t *testing.T) {
@@ -29,6 +34,28 @@ func TestProbeSchedule(t *testing.T) {
 		if got := p.accept(step.command, start.Add(time.Duration(step.second)*time.Second)); got != step.want {
 			t.Errorf("%s: accept = %t", step.why, got)
 		}
+	}
+}
+
+func TestExecEvents(t *testing.T) {
+	var got []string
+	w := &execWatch{
+		Engine: &Engine{cluster: "ours"}, probes: map[string]*probeSchedule{"c": {}},
+		report: func(e engine.ManualExec) { got = append(got, e.Program+" in "+e.Container) },
+	}
+	w.ownExecs.add("own", time.Now())
+	for _, attributes := range []map[string]string{
+		{"name": "hook", "execID": "own", engine.LabelCluster: "ours"},
+		{"name": "same-command", "execID": "1", engine.LabelCluster: "ours"},
+		{"name": "other-cluster", "execID": "2", engine.LabelCluster: "theirs"},
+		{"name": engine.VerifyPrefix + "renamed", "execID": "3", engine.LabelCluster: "ours"},
+		{"name": "restore", "execID": "4", engine.LabelScratch: "n1"},
+	} {
+		w.handle(t.Context(), events.Message{Action: "exec_start: pg_dump shop", Actor: events.Actor{ID: "c", Attributes: attributes}})
+	}
+	want := []string{"pg_dump in same-command", "pg_dump in " + engine.VerifyPrefix + "renamed", "pg_dump in restore"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("reported execs (-want +got):\n%s", diff)
 	}
 }
 

@@ -214,6 +214,11 @@ func TestPrepareAfterFailures(t *testing.T) {
 	f.wantFailure("Permission denied", "user alice, who needs write access", "run this command again")
 	check(t, os.Rename(login+".off", login))
 
+	hook := filepath.Join(f.bare, "hooks/pre-receive")
+	check(t, errors.Join(os.WriteFile(hook, []byte("#!/bin/sh\necho the branch is protected\nexit 1\n"), 0o600), os.Chmod(hook, 0o700)))
+	f.wantFailure("the branch is protected", "needs write access to branch main")
+	check(t, os.Remove(hook))
+
 	anchor := f.prepare(key)
 	refs := f.refs()
 	if again := f.prepare(key); again != anchor || f.refs() != refs {
@@ -285,7 +290,7 @@ func TestSignerName(t *testing.T) {
 	for want, candidates := range map[string][]string{
 		"alice":    {"alice", "bob@example.com"},
 		"jane-doe": {"root", "123+Jane.Doe@users.example.com"},
-		"carol":    {"root", "", "carol@laptop"},
+		"carol2":   {"root", "", "carol2@laptop"},
 		"admin":    {"root", "", "root@node-1"},
 	} {
 		if got := signerName(candidates...); got != want {

@@ -213,7 +213,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 func signerName(candidates ...string) string {
 	for _, candidate := range candidates {
 		name, _, _ := strings.Cut(strings.ToLower(candidate), "@")
-		name = strings.Trim(notInName.ReplaceAllString(name, "-"), "-0123456789")
+		name = strings.TrimLeft(strings.TrimRight(notInName.ReplaceAllString(name, "-"), "-"), "-0123456789")
 		if name != "" && len(name) <= 32 && name != "root" && name != forgeSigner {
 			return name
 		}
