@@ -185,7 +185,7 @@ func (m *composer) read(name, directory string, variables map[string]string, sec
 	m.check.service = m.checkService
 	m.check.walk(tree, "", "")
 	if !slices.Contains(composeFiles(), name) {
-		m.refuseTakeOvers(tree, rep)
+		m.refuseTakeOvers(tree, rep, m.fsys.resolve(name) != name)
 	}
 	m.adoptJobs(tree, rep)
 	return tree
@@ -206,14 +206,15 @@ func (m *composer) checkService(v *value, path, name string) {
 // refuseTakeOvers refuses x-jaco-from, which takes over another volume's data. It is called for
 // every compose file that does not have one of the default names (see composeFiles). A takeover is
 // authorized by the approvers of the default compose file, and other files may have different
-// approvers.
-func (m *composer) refuseTakeOvers(tree *value, rep *report) {
+// approvers. An environment's own file may set the value none, because the environment may have no
+// data to take over.
+func (m *composer) refuseTakeOvers(tree *value, rep *report, ofEnvironment bool) {
 	volumes := tree.child("volumes")
 	if volumes == nil {
 		return
 	}
 	for _, e := range volumes.entries {
-		if from := e.value.get("x-jaco-from"); from != nil {
+		if from := e.value.get("x-jaco-from"); from != nil && (!ofEnvironment || from.value.text != FromNothing) {
 			rep.addf(from.line, "volumes."+e.key+".x-jaco-from", "must be in %s itself, because the approvers of that file must approve the takeover", composeFiles()[0])
 		}
 	}

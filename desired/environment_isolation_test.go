@@ -65,3 +65,21 @@ func TestFolderNamesResolveInAFurtherEnvironment(t *testing.T) {
 		t.Errorf("aliases %q", got)
 	}
 }
+
+func TestEnvironmentOverridesSharedVolumeHistory(t *testing.T) {
+	folder := files(
+		"compose.yaml", "services: {db: {image: db, volumes: [data:/data]}}\nvolumes: {data: {x-jaco-from: store/data, x-jaco-restore: latest}}\n",
+		"env/prod/.gitkeep", "", "env/staging/jaco.yaml", "files: [compose.yaml, override.yaml]\n",
+		"env/staging/override.yaml", "volumes: {data: {x-jaco-from: none, x-jaco-restore: !reset null}}\n")
+	if prod := mustCompileIn(t, folder, "shop", "prod"); len(prod.Ignored) != 1 || !strings.Contains(prod.Ignored[0].Message, "applies to every environment") {
+		t.Errorf("notes of production: %v", prod.Ignored)
+	}
+	staging := mustCompileIn(t, folder, "shop--staging", "staging")
+	if got := staging.EngineVolume("data"); got != "jaco_shop--staging_data" || len(staging.Ignored) > 0 {
+		t.Errorf("staging has the volume %s and the notes %v", got, staging.Ignored)
+	}
+	folder["env/staging/override.yaml"].Data = []byte("volumes: {data: {x-jaco-from: other/data}}\n")
+	if _, err := compileIn(folder, "shop--staging", "staging"); err == nil {
+		t.Error("an override file took over a volume")
+	}
+}

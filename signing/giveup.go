@@ -63,7 +63,7 @@ func (s *step) recordGiveUps(c *Commit, who Approval) {
 		problem("the commit is signed by %s, but needs a root signer (%s)", who.Signer, strings.Join(s.verifier.trust.Root, ", "))
 		return
 	}
-	given, wrong := parseGiveUps(values)
+	given, wrong := parseGiveUps(s.ownGiveUps(values, problem))
 	for _, text := range wrong {
 		problem("expected NODE/VOLUME, such as node-3/jaco_shop_data, got %s", text)
 	}
@@ -76,6 +76,36 @@ func (s *step) recordGiveUps(c *Commit, who Approval) {
 		found.given = append(found.given, g)
 	}
 }
+
+// ownGiveUps returns the items of Give-Up trailers that are meant for this cluster, without their
+// environment. Clusters of different environments can have nodes and volumes with the same names, so
+// a cluster with environments needs the form NODE/VOLUME@ENVIRONMENT.
+func (s *step) ownGiveUps(values []string, problem func(format string, args ...any)) []string {
+	trust, pinned := s.verifier.trust, s.verifier.environments
+	if len(trust.Environments) == 0 && len(pinned) == 0 {
+		return values
+	}
+	var own []string
+	for _, value := range values {
+		items := strings.FieldsFunc(value, isGiveUpSeparator)
+		if len(items) == 0 {
+			own = append(own, value) // parseGiveUps reports it
+		}
+		for _, item := range items {
+			switch copyName, environment := SplitQualifiedName(item); {
+			case environment == "" && len(pinned) > 0:
+				problem("%q names no environment: if it is for this cluster, append %s", clip([]byte(item)), qualifier+pinned[0])
+			case environment == "", slices.Contains(pinned, environment):
+				own = append(own, copyName)
+			case !trust.Declares(environment):
+				problem("%q names an environment that trust.yaml does not declare", clip([]byte(item)))
+			}
+		}
+	}
+	return own
+}
+
+func isGiveUpSeparator(r rune) bool { return r == ' ' || r == '\t' || r == '\r' || r == ',' }
 
 // hasLine reports whether a line of the message starts with the given text, ignoring case.
 func hasLine(message, begin string) bool {
@@ -92,7 +122,7 @@ func hasLine(message, begin string) bool {
 // display.
 func parseGiveUps(values []string) (given []GiveUp, wrong []string) {
 	for _, value := range values {
-		texts := strings.FieldsFunc(value, func(r rune) bool { return r == ' ' || r == '\t' || r == '\r' || r == ',' })
+		texts := strings.FieldsFunc(value, isGiveUpSeparator)
 		if len(texts) == 0 {
 			wrong = append(wrong, "an empty value")
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // channelSender posts notifications to one channel.
@@ -64,19 +65,22 @@ type payload struct {
 }
 
 type payloadData struct {
-	ClusterID  string `json:"cluster_id"`
-	Cluster    string `json:"cluster"`
-	Deployment string `json:"deployment,omitempty"`
-	Node       string `json:"node,omitempty"`
-	Revision   string `json:"revision,omitempty"`
-	Message    string `json:"message"`
-	Command    string `json:"command,omitempty"`
+	ClusterID   string `json:"cluster_id"`
+	Cluster     string `json:"cluster"`
+	Deployment  string `json:"deployment,omitempty"`
+	Environment string `json:"environment,omitempty"`
+	Node        string `json:"node,omitempty"`
+	Revision    string `json:"revision,omitempty"`
+	Message     string `json:"message"`
+	Command     string `json:"command,omitempty"`
 }
 
 func newPayload(m message) payload {
 	n := m.notice
+	_, environment := signing.SplitUnitName(m.info.environments, n.Deployment)
 	return payload{"jaco." + string(n.Kind), m.at.UTC(), payloadData{
-		ClusterID: m.info.id, Cluster: m.info.name, Deployment: n.Deployment, Node: n.Node, Revision: n.Revision, Message: n.Text, Command: n.Command,
+		ClusterID: m.info.id, Cluster: m.info.name, Deployment: n.Deployment, Environment: environment,
+		Node: n.Node, Revision: n.Revision, Message: n.Text, Command: n.Command,
 	}}
 }
 
@@ -107,7 +111,7 @@ const maxSlackText = 3000
 // command follows in a code block.
 func slackText(m message) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
-	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.name), escape(truncate(m.notice.Text, maxSlackText/2)))
+	text := fmt.Sprintf("*%s* [%s] %s", m.notice.Kind, escape(m.info.qualifiedName()), escape(truncate(m.notice.Text, maxSlackText/2)))
 	if command := truncate(strings.ReplaceAll(m.notice.Command, "```", ""), maxSlackText/4); command != "" {
 		text += "\n```" + escape(command) + "```"
 	}

@@ -79,9 +79,9 @@ func (s *forgeSender) advice(response *responseError) string {
 // https://docs.gitlab.com/api/commits/#set-commit-pipeline-status, and repoCreateStatus in
 // https://docs.gitea.com/api/ and https://forgejo.org/docs/latest/user/api-usage/.
 func (s *forgeSender) request(m message, token string) (postRequest, error) {
-	name := "jaco/" + m.info.name
+	name := "jaco/" + m.info.qualifiedName()
 	if m.status.unit != "" {
-		name += "/" + m.status.unit
+		name = "jaco/" + m.info.name + "/" + m.info.qualify(m.status.unit)
 	}
 	fields := map[string]string{"state": s.stateName(m.status.state), "context": name, "description": truncate(m.status.description, maxDescription)}
 	if s.config.Link != "" {

@@ -169,7 +169,7 @@ func (n *Notifier) start(ctx context.Context, snapshot *cluster.Snapshot, r *act
 	r.scanned, r.wake = r.tracker.sent.lastDriftEntry(), make(chan struct{}, 1)
 	r.record, r.now, r.logger = n.config.Record, n.config.Now, n.config.Logger
 	if meta := snapshot.Meta(); meta != nil {
-		r.info = clusterInfo{meta.ID, meta.Name}
+		r.info = clusterInfo{id: meta.ID, name: meta.Name}
 	}
 	ctx, r.stop = context.WithCancel(ctx)
 	working.Go(func() { r.run(ctx) })
@@ -192,6 +192,9 @@ func (n *Notifier) evaluate() (next time.Time) {
 			in.drift = drift[first:]
 		}
 		r.scanned = snapshot.AuditHead().Number
+		if in.view != nil {
+			r.info.environments = in.view.Environments
+		}
 		if due := r.enqueueNew(r.facts(in), now); !due.IsZero() && (next.IsZero() || due.Before(next)) {
 			next = due
 		}

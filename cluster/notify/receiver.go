@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
@@ -48,7 +49,22 @@ type message struct {
 }
 
 // clusterInfo identifies the cluster in messages.
-type clusterInfo struct{ id, name string }
+type clusterInfo struct {
+	id, name     string
+	environments []string
+}
+
+// qualify returns the name of a unit with its environment, such as shop@staging. It returns the name
+// unchanged on a cluster without environments.
+func (c clusterInfo) qualify(unit string) string {
+	return signing.QualifiedName(signing.SplitUnitName(c.environments, unit))
+}
+
+// qualifiedName returns the cluster's name with its first environment, if it has any.
+func (c clusterInfo) qualifiedName() string {
+	_, first := signing.SplitUnitName(c.environments, "")
+	return signing.QualifiedName(c.name, first)
+}
 
 // errPermanent marks a permanent error, which is not retried.
 var errPermanent = errors.New("permanent failure")
@@ -69,7 +85,7 @@ func (e *retryError) Unwrap() error { return e.err }
 type receiver struct {
 	name   string
 	sender sender
-	info   clusterInfo
+	info   clusterInfo // used only by the notifier's loop
 	record func(ctx context.Context, events []cluster.Event) (index uint64, err error)
 	now    func() time.Time
 	logger *slog.Logger

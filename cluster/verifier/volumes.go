@@ -15,7 +15,7 @@ import (
 // new revisions, so it must be called before record.Units is replaced.
 func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
 	renaming := cluster.Renaming{
-		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit,
+		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit, Environments: e.Verdict.Position.Environments,
 		Old: func(name string) *desired.Deployment { return v.deploymentOf(name, record.Units[name].Active, nil) },
 		New: func(name string) *desired.Deployment { return v.deploymentOf(name, e.Units[name].Active, e.compiled) },
 	}

@@ -1,0 +1,24 @@
+package notify
+
+import (
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
+)
+
+// Clusters with the same name and different environments write different commit statuses.
+func TestCommitStatusesNameTheEnvironment(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
+		stop := r.lead()
+		defer stop()
+		r.set(func(_ *status.Status, view *cluster.View) { view.Environments = []string{"live", "staging"} })
+		r.deployment(shop("", revisionA, status.HealthProgressing, ""))
+		r.wantStatuses("first environment", "pending jaco/prod/shop@live aa deploying")
+		r.deployment(status.Deployment{Name: "shop--staging", Target: revisionB, Health: status.HealthProgressing})
+		r.wantStatuses("further environment", "pending jaco/prod/shop@staging bb deploying")
+	})
+}
