@@ -235,6 +235,22 @@ func TestBotKeepsChangesUnapproved(t *testing.T) {
 	f.wantRefused("is not approved", setWeb)
 }
 
+// TestBotAfterForge checks the bot after a forge has proposed a tag, and after a forge has chosen a
+// tag under image_tags_by.
+func TestBotAfterForge(t *testing.T) {
+	f := newFleet(t)
+	hub := rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "hub", "ed25519"))
+	trust := strings.NewReplacer("version: 1", "version: 2", "rules:", fmt.Sprintf("  hub: {class: forge, commits: propose, keys: [%q]}\nrules:", hub.Public)).Replace(fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public))
+	f.push(f.alice, map[string]string{"trust.yaml": trust + "  - {paths: [deployments/media/images.env], signers: [alice, bot], image_tags_by: [hub]}\n"})
+	const mediaImages = "deployments/media/images.env"
+	f.push(f.alice, map[string]string{shopCompose: twoServices, shopImages: "API=1\n", "deployments/media/compose.yaml": twoServices, mediaImages: "API=1\n"})
+	squash := f.push(hub, map[string]string{shopImages: "API=2\n", mediaImages: "API=2\n"})
+	f.mustSet(1, "media/WEB=a")
+	f.wantRefused("is not approved", func() (*Report, error) { return f.set(1, "shop/WEB=a") })
+	f.approve("approve/shop/1", squash)
+	f.mustSet(1, "shop/WEB=a")
+}
+
 func TestEnvironments(t *testing.T) {
 	const staging, prod = "deployments/shop/env/staging/images.env", "deployments/shop/env/prod/images.env"
 	f := newFleet(t)
@@ -276,8 +292,13 @@ environments: [staging, prod]
 	rig.Must[*Report](t)(u.Run(t.Context()))
 	f.wantFile(prod, "# order WEB 2", "WEB="+pinned("web", "bb"), "DB="+pinned("db", "1.1"))
 
-	f.push(bob, map[string]string{staging: "WEB=proposed\n"})
+	proposed := f.push(bob, map[string]string{staging: "WEB=proposed\n"})
 	f.wantRefused("is not approved", promote(signing.Hash{}))
+	f.approve("approve/shop@prod/1", proposed)
+	f.wantRefused("is not approved", promote(signing.Hash{}))
+	f.approve("approve/shop@staging/1", proposed)
+	rig.Must[*Report](t)(promote(signing.Hash{})())
+	f.wantFile(prod, "# order WEB 2", "WEB=proposed", "DB="+pinned("db", "1.1"))
 }
 
 // TestConcurrentPushers runs twenty bots at once, against git over HTTP and a real registry. Each

@@ -134,11 +134,15 @@ func (c approvalChecker) approvedSince(base *snapshot, tip *signing.Commit, t Ta
 	if base.trust == nil {
 		return direct, nil // the file is as old as the trust policy
 	}
-	computed := signing.Objects{}
-	position, err := base.approvedPosition(t, environment, computed)
-	if err != nil {
-		return false, err
+	var pinned []string
+	if environment != "" {
+		pinned = []string{environment}
 	}
+	position, computed, err := base.trust.PositionOfTree(c.Repository, base.commit.Tree, pinned)
+	if err != nil {
+		return false, fmt.Errorf("read commit %s: %w", base.commit.ID.Short(), err)
+	}
+	position.Commit = base.commit.ID
 	verdict, err := signing.Verify(computed.Over(c.Repository), position, tip.ID, signing.Options{Now: c.Now(), Branch: c.Branch, Tags: c.Repository.Tags()})
 	if err != nil {
 		return false, fmt.Errorf("verify the history of %s: %w", t.file(), err)
@@ -150,32 +154,4 @@ func (c approvalChecker) approvedSince(base *snapshot, tip *signing.Commit, t Ta
 		return false, nil
 	}
 	return !slices.ContainsFunc(verdict.Pending, func(p signing.Pending) bool { return slices.Contains(p.Paths, t.file()) }), nil
-}
-
-// approvedPosition returns the position of a cluster that has one environment, and has approved the
-// target's content at this commit. It adds trees that the repository lacks to computed.
-func (s *snapshot) approvedPosition(t Target, environment string, computed signing.Objects) (signing.Position, error) {
-	position := signing.Position{Commit: s.commit.ID}
-	if environment != "" {
-		position.Environments = []string{environment}
-	}
-	targets, err := s.targets(t.Folder)
-	if len(targets) == 0 {
-		return position, err
-	}
-	unit := signing.Unit{Revision: s.commit.ID}
-	if unit.Tree, err = s.folder(t.Folder); err != nil {
-		return position, err
-	}
-	if targets[0].Environment != "" {
-		if !slices.Contains(targets, Target{t.Folder, environment}) {
-			return position, nil
-		}
-		unit.Folder, unit.Environment = t.Folder, environment
-		if unit.Tree, err = signing.EnvironmentTree(s.src, unit.Tree, environment, computed); err != nil {
-			return position, err
-		}
-	}
-	position.Units = map[string]signing.Unit{t.Folder: unit}
-	return position, nil
 }
