@@ -1,0 +1,27 @@
+# .github/workflows/plan.yaml in the fleet repository.
+# Shows what a pull request would change, and fails if the cluster would refuse it.
+name: plan
+on: pull_request
+permissions: {contents: read}
+jobs:
+  plan:
+    runs-on: ubuntu-latest
+    container: ghcr.io/jaco-sh/jaco:vX.Y.Z
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # GitHub's test merge is not one of the commits that will reach the branch.
+          ref: ${{ github.event.pull_request.head.sha }}
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Plan
+        env:
+          JACO_SERVER: https://status.staging.example.com
+          JACO_TOKEN: ${{ secrets.STAGING_READ_TOKEN }}
+        run: |
+          git config --global --add safe.directory "$PWD"
+          if [ -n "$JACO_TOKEN" ]; then
+            jaco status plan
+          else # a pull request from a fork gets no secrets
+            jaco status plan --offline
+          fi

@@ -1,0 +1,16 @@
+# .gitlab-ci.yml in the fleet repository.
+# Shows what a merge request would change, and fails if the cluster would refuse it.
+plan:
+  image: ghcr.io/jaco-sh/jaco:vX.Y.Z
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event"
+  variables:
+    GIT_DEPTH: "0"
+  script:
+    - |
+      git config --global --add safe.directory "$PWD"
+      if [ -n "$STAGING_READ_TOKEN" ]; then
+        jaco --server https://status.staging.example.com --token-file "$STAGING_READ_TOKEN" status plan
+      else # a pipeline in a fork gets no variables
+        jaco status plan --offline
+      fi
