@@ -17,6 +17,9 @@ var (
 	// ErrNotInitialized is returned by a node that belongs to no cluster, for every method except
 	// those that create, join or restore a cluster.
 	ErrNotInitialized = errors.New("this node belongs to no cluster yet: run `jaco bootstrap init` or `jaco bootstrap join`")
+	// ErrStarting is returned to a reader on the dashboard's domain while the node cannot verify
+	// tokens yet. The client reports it as ErrUnreachable.
+	ErrStarting = errors.New("jacod is starting")
 	// ErrNotFound is returned for a container, deployment or commit that the
 	// cluster does not know.
 	ErrNotFound = errors.New("not found")
@@ -147,6 +150,8 @@ func toStatus(err error) error {
 		return nil
 	case errors.Is(err, ErrNotInitialized):
 		return status.Error(codes.FailedPrecondition, err.Error())
+	case errors.Is(err, ErrStarting):
+		return status.Error(codes.Unavailable, err.Error())
 	case errors.Is(err, context.Canceled):
 		return status.Error(codes.Canceled, err.Error())
 	case errors.Is(err, context.DeadlineExceeded):

@@ -18,14 +18,17 @@ import (
 )
 
 // DialServer returns a client that uses a read token to access any member's control port
-// (host:port). It connects on the first call. The member rejects methods that change the cluster.
-// The client uses clock to verify certificates.
+// (host:port), or the dashboard's domain (https://domain). It connects on the first call. The member
+// rejects methods that change the cluster. The client uses clock to verify certificates.
 func DialServer(server string, token Token, clock func() time.Time) (*Client, error) {
-	if err := CheckServer(server); err != nil {
+	if err := CheckReadServer(server); err != nil {
 		return nil, err
 	}
 	if err := token.WantKind(cluster.TokenRead); err != nil {
 		return nil, err
+	}
+	if IsURL(server) {
+		return dialIngress(server, token, clock)
 	}
 	config := identity.StrangerConfig(token.Authority, identity.ProtocolRead, clock)
 	l, err := newLink(func() (string, *tls.Config, error) { return server, config, nil }, nil,

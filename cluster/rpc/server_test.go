@@ -88,6 +88,9 @@ func (m *fakeMember) Refresh(ctx context.Context, revision string) (string, bool
 	return m.refresh(ctx, revision)
 }
 
+// CommitsSince implements Member.
+func (m *fakeMember) CommitsSince(string, string) []cluster.BranchCommit { return nil }
+
 // MoveRepository implements Member.
 func (m *fakeMember) MoveRepository(_ context.Context, operator string, request *MoveRequest) ([]string, error) {
 	m.repositories = append(m.repositories, fmt.Sprintf("%s %+v", operator, *request))

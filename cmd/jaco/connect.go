@@ -78,7 +78,7 @@ func (g *globalFlags) checkRemote(e endpoint) (rpc.Token, error) {
 	if _, err := rpc.ParseToken(e.server); err == nil {
 		return rpc.Token{}, usagef("%s: the server is a token: it must be an address", e.origin)
 	}
-	if err := rpc.CheckServer(e.server); err != nil {
+	if err := rpc.CheckReadServer(e.server); err != nil {
 		return rpc.Token{}, usagef("%s: %v", e.origin, err)
 	}
 	want, err := parseHash(g.caHash)

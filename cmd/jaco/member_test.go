@@ -182,6 +182,9 @@ func (m *fakeMember) Refresh(ctx context.Context, revision string) (string, bool
 	return head, revision != "" && strings.HasPrefix(head, revision), nil
 }
 
+// CommitsSince implements rpc.Member.
+func (m *fakeMember) CommitsSince(string, string) []cluster.BranchCommit { return nil }
+
 // MoveRepository implements rpc.Member.
 func (m *fakeMember) MoveRepository(_ context.Context, _ string, request *rpc.MoveRequest) ([]string, error) {
 	return []string{fmt.Sprintf("url %q key %q token %q hosts %q", request.URL, request.SSHKey, request.Token, request.KnownHosts)}, nil

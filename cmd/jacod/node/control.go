@@ -90,6 +90,12 @@ func (a *controlService) Refresh(ctx context.Context, revision string) (string, 
 	return head, contains, err
 }
 
+// CommitsSince implements rpc.Member.
+func (a *controlService) CommitsSince(revision, deployment string) []cluster.BranchCommit {
+	view := a.member.verifier.View() // read first, so that the state has the view's commits
+	return cluster.CommitsSince(a.member.state.Read(), view, revision, deployment)
+}
+
 // Trace implements rpc.Member. It returns the replica's history from the raft log. If the verifier
 // can prove that signatures approve the replica's spec, the report also names the signers.
 func (a *controlService) Trace(id string) (*cluster.TraceReport, error) {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -96,15 +97,17 @@ func (r dashboardSource) RecheckToken(id string) error {
 	return m.recheckToken(id)
 }
 
-// serveDashboard serves the dashboard on a Unix socket. The edge proxies the dashboard route of
-// cluster.yaml to that socket.
+// serveDashboard serves the dashboard and the read API on a Unix socket. The edge proxies the
+// dashboard route of cluster.yaml to that socket.
 func (d *Node) serveDashboard(ctx context.Context, pages *dashboard.Dashboard) error {
 	listener, err := d.machine.ListenSocket(ctx, d.config.DashboardSocket(), "")
 	if err != nil { // not fatal for the node
 		d.logger.Warn("cannot open the dashboard's socket; the dashboard route will not work", "error", err)
 		return nil
 	}
-	return metrics.Serve(ctx, listener, pages.Remote(), d.logger)
+	return d.control.ServeIngress(ctx, listener, ingressTokens{d}, func(ctx context.Context, listener net.Listener) error {
+		return metrics.Serve(ctx, listener, pages.Remote(), d.logger)
+	})
 }
 
 // Logs passes the log lines of a deployment to the callback, as `jaco status logs` shows them. The

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+)
+
+// ingressTokens verifies the tokens of readers on the dashboard's domain. Unlike the control port,
+// that domain is served while the node is still starting.
+type ingressTokens struct{ node *Node }
+
+var _ rpc.ReadTokens = ingressTokens{}
+
+// Check implements rpc.ReadTokens.
+func (t ingressTokens) Check(ctx context.Context, id string, secret rpc.Secret) (time.Time, error) {
+	m := t.node.member.Load()
+	if m == nil {
+		return time.Time{}, rpc.ErrStarting
+	}
+	expires, err := admissionService{m}.Check(ctx, id, secret)
+	if errors.Is(err, errTokensUnknown) {
+		err = fmt.Errorf("%w: %w", rpc.ErrStarting, err)
+	}
+	return expires, err
+}
+
+// WaitRevoked implements rpc.ReadTokens.
+func (t ingressTokens) WaitRevoked(ctx context.Context, id string) error {
+	m := t.node.member.Load()
+	if m == nil {
+		return rpc.ErrStarting
+	}
+	return admissionService{m}.WaitRevoked(ctx, id)
+}
