@@ -123,9 +123,13 @@ type Deps struct {
 	State    State
 	Views    Views
 	Reporter Reporter
-	// VerifyTag verifies a git tag that requests a job run or a backup, against the trust policy
-	// that this node has accepted. By default, every tag is refused.
+	// VerifyTag verifies a git tag that requests a job run, a backup, a restart or a retry, against
+	// the trust policy that this node has accepted. By default, every tag is refused.
 	VerifyTag func(*cluster.RunRequest) error
+	// VerifyCommand verifies the tags that request and approve a one-off command. It returns the
+	// signed command, and the tags that counted. Commands run only if StartedCommands is also set.
+	VerifyCommand   func(request *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []cluster.RunID, error)
+	StartedCommands StartedCommands
 	// Gate delays container starts until their mesh networks are ready.
 	Gate Gate
 	// Traffic delays container stops until their traffic has drained.
@@ -257,9 +261,10 @@ type Agent struct {
 	demands *demands // set by Run if the node can make backups
 
 	Deps
-	cfg     Config
-	clean   atomic.Uint64 // the index that CleanIndex returns
-	volumes volumeLocks
+	cfg      Config
+	clean    atomic.Uint64 // the index that CleanIndex returns
+	volumes  volumeLocks
+	commands commandHistory
 }
 
 // New returns an agent. Call Run to start it.
@@ -274,7 +279,7 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 	if deps.VerifyTag == nil {
 		deps.VerifyTag = func(*cluster.RunRequest) error { return errors.New("this node cannot verify tags") }
 	}
-	return &Agent{Deps: deps, cfg: cfg}, nil
+	return &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}, nil
 }
 
 // Run runs the agent until ctx ends, and then returns nil. It leaves containers running.

@@ -19,7 +19,6 @@ func diff(in *input) *plan {
 			outcomes: map[string]outcome{},
 			waiting:  map[string]time.Time{},
 		},
-		own:         map[string]*engine.Container{},
 		recorded:    in.recordsByName(),
 		slotUnnamed: in.slotVolumes(),
 	}
@@ -28,7 +27,8 @@ func diff(in *input) *plan {
 	}
 	assigned := slices.Clone(in.assigned)
 	slices.SortFunc(assigned, func(a, b cluster.Replica) int { return cmp.Compare(a.ID, b.ID) })
-	strays := d.match(assigned)
+	var strays []*engine.Container
+	d.own, strays = in.match()
 	d.excess, d.illegitimate = d.excessAssignments()
 	d.starting = slices.ContainsFunc(assigned, func(r cluster.Replica) bool {
 		m := d.memory[r.ID]
@@ -64,33 +64,34 @@ type differ struct {
 	slotUnnamed map[slotKey]map[string]string
 }
 
-// match pairs each assignment with its container, and returns the containers that match no
+// match returns the container of each assignment by replica ID, and the containers that match no
 // assignment. The replica, spec, deployment and service labels must all match. If several
 // containers match, the container with the replica's name wins.
-func (d *differ) match(assigned []cluster.Replica) (strays []*engine.Container) {
-	byID := make(map[string]cluster.Replica, len(assigned))
-	for _, r := range assigned {
+func (in *input) match() (own map[string]*engine.Container, strays []*engine.Container) {
+	own = map[string]*engine.Container{}
+	byID := make(map[string]cluster.Replica, len(in.assigned))
+	for _, r := range in.assigned {
 		byID[r.ID] = r
 	}
-	for _, id := range sortedKeys(d.containers) {
-		c := d.containers[id]
+	for _, id := range sortedKeys(in.containers) {
+		c := in.containers[id]
 		r, ok := byID[c.Labels[engine.LabelReplica]]
 		if !ok || c.Labels[engine.LabelSpec] != r.SpecHash || c.Labels[engine.LabelDeployment] != r.Deployment ||
 			c.Labels[engine.LabelService] != r.Service {
 			strays = append(strays, &c)
 			continue
 		}
-		switch other := d.own[r.ID]; {
+		switch other := own[r.ID]; {
 		case other == nil:
-			d.own[r.ID] = &c
+			own[r.ID] = &c
 		case c.Name == engine.ContainerName(r) && other.Name != c.Name:
-			d.own[r.ID] = &c
+			own[r.ID] = &c
 			strays = append(strays, other)
 		default:
 			strays = append(strays, &c)
 		}
 	}
-	return strays
+	return own, strays
 }
 
 // planReplica plans the next step for one assignment.
@@ -181,9 +182,16 @@ func (d *differ) planStart(r cluster.Replica, c *engine.Container) {
 		d.report(r, cluster.ReplicaReport{ID: r.ID, Phase: cluster.Preparing, Reason: missing})
 		return
 	}
+	verified, unnamed := d.verified[r.ID], d.slotUnnamed[slotKey{r.Deployment, r.Service, r.Slot}]
+	if cluster.IsExecService(r.Service) {
+		if verified.command == nil {
+			return // another action on the replica is in progress, so its tags were not checked
+		}
+		unnamed = d.borrowedUnnamed(r)
+	}
 	d.addAction(action{kind: actStart, key: r.ID, replica: r, service: s, accepted: a, container: c, retry: m.failed == actStart, joins: joins,
 		attachments: attachmentsOf(d.mesh, a.Desired, s), view: d.view, format: d.format, records: d.recorded,
-		unnamed: d.slotUnnamed[slotKey{r.Deployment, r.Service, r.Slot}]})
+		unnamed: unnamed, verifiedRequest: verified})
 	if m.failed == actStart {
 		d.reportLastFailure(r)
 	}

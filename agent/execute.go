@@ -19,29 +19,30 @@ import (
 // starts, and one deployment does not delay another. The loop ensures that actions with the same
 // key never overlap.
 type executor struct {
-	engine  engine.Engine
-	cfg     Config
-	cluster string
-	put     func(message)
-	gate    Gate
-	traffic Traffic
-	bridges *bridgeAllocator
-	prep    *preparer
-	history *imageHistory
-	secrets *secretKeeper
-	files   *fileKeeper
-	lines   *lineKeeper
-	saved   LogFiles      // nil if logs are not saved
-	saves   chan struct{} // semaphore for saving long logs
-	log     *slog.Logger
-	starts  chan struct{}      // semaphore for create and start
-	stops   *deploymentLimiter // limits concurrent stops
-	others  *deploymentLimiter // limits all other operations on a container or volume
-	volumes *volumeLocks
-	data    engine.DataEngine // nil if volumes cannot be copied
-	scratch *scratch          // nil if backups cannot be restored
-	fence   *fence            // nil if this node does not fence
-	state   State
+	engine   engine.Engine
+	cfg      Config
+	cluster  string
+	put      func(message)
+	gate     Gate
+	traffic  Traffic
+	bridges  *bridgeAllocator
+	prep     *preparer
+	history  *imageHistory
+	secrets  *secretKeeper
+	files    *fileKeeper
+	lines    *lineKeeper
+	saved    LogFiles      // nil if logs are not saved
+	saves    chan struct{} // semaphore for saving long logs
+	log      *slog.Logger
+	starts   chan struct{}      // semaphore for create and start
+	stops    *deploymentLimiter // limits concurrent stops
+	others   *deploymentLimiter // limits all other operations on a container or volume
+	volumes  *volumeLocks
+	commands *commandHistory
+	data     engine.DataEngine // nil if volumes cannot be copied
+	scratch  *scratch          // nil if backups cannot be restored
+	fence    *fence            // nil if this node does not fence
+	state    State
 	// reportVolumes commits a volume report to the state.
 	reportVolumes func(context.Context, *cluster.ReportVolumes) error
 	measuring     chan struct{} // semaphore for measuring volumes
@@ -51,22 +52,23 @@ type executor struct {
 func newExecutor(a *Agent, put func(message)) *executor {
 	secrets := newSecretKeeper(a.Keys, a.SecretFiles)
 	x := &executor{
-		engine:  a.Engine,
-		cfg:     a.cfg,
-		cluster: a.cfg.Cluster,
-		volumes: &a.volumes,
-		data:    a.Data,
-		put:     put,
-		gate:    a.Gate,
-		state:   a.State,
-		traffic: a.Traffic,
-		bridges: newBridgeAllocator(),
-		secrets: secrets,
-		files:   newFileKeeper(a.Files),
-		lines:   newLineKeeper(a.LastLines),
-		saved:   a.SavedLogs,
-		saves:   make(chan struct{}, maxConcurrentSaves),
-		log:     a.Log,
+		engine:   a.Engine,
+		cfg:      a.cfg,
+		cluster:  a.cfg.Cluster,
+		volumes:  &a.volumes,
+		commands: &a.commands,
+		data:     a.Data,
+		put:      put,
+		gate:     a.Gate,
+		state:    a.State,
+		traffic:  a.Traffic,
+		bridges:  newBridgeAllocator(),
+		secrets:  secrets,
+		files:    newFileKeeper(a.Files),
+		lines:    newLineKeeper(a.LastLines),
+		saved:    a.SavedLogs,
+		saves:    make(chan struct{}, maxConcurrentSaves),
+		log:      a.Log,
 		prep: newPreparer(a.Engine, a.cfg, func(ctx context.Context, reference string) (*engine.Account, error) {
 			if a.HelperAccount != nil {
 				if account, err := a.HelperAccount(ctx, reference); account != nil || err != nil {
@@ -138,6 +140,9 @@ func (x *executor) wait() {
 func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	x.put(startProgress{key: a.key, progress: progress{phase: cluster.Preparing}})
 	key := x.history.imageKey(a.replica.Deployment, a.accepted.Revision, a.service)
+	if a.keepImage {
+		key.pinned = x.history.pinned(a.replica.Deployment, a.service)
+	}
 	img, err := x.prep.image(ctx, run, key)
 	if err != nil {
 		return x.withError(ctx, d, err)
@@ -148,6 +153,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	spec := containerSpec(x.cluster, a.replica, a.service, a.accepted)
 	spec.Container.Image = x.prep.containerImage(ctx, key, img)
 	mountUnnamed(&spec, unnamed)
+	a.applyCommand(&spec, unnamed)
 	if a.joins != "" {
 		spec.Labels[engine.LabelJoins] = a.joins
 	}

@@ -113,6 +113,9 @@ func (s fakeSnapshot) Backups() []cluster.Backup      { return slices.Collect(ma
 func (s fakeSnapshot) HasInventory(string) bool       { return s.told }
 func (s fakeSnapshot) HasObject(id signing.Hash) bool { return !s.forgotten[id] }
 func (s fakeSnapshot) RunRequest(id cluster.RunID) (cluster.RunRequest, bool) {
+	if i := slices.IndexFunc(s.RunRequests(), func(q cluster.RunRequest) bool { return q.ID == id }); i >= 0 {
+		return s.RunRequests()[i], true
+	}
 	q, found := s.requests[id]
 	return q, found
 }

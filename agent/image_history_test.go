@@ -75,7 +75,7 @@ func (r *movingRegistry) restartAgent() {
 	r.Engine = handle
 	a, err := New(Deps{
 		Engine: r, State: w.state, Views: w.state, Reporter: w.state, Gate: w.gate, Traffic: w.traffic, Keys: w.keys, SecretFiles: w.files,
-		Images: w.images, Pulled: w.pulled, Digests: r, SpecImages: r, Ready: w.ready, Log: slog.New(slog.DiscardHandler),
+		Images: w.images, Pulled: w.pulled, Digests: r, SpecImages: r, VerifyTag: w.requested, Ready: w.ready, Log: slog.New(slog.DiscardHandler),
 	}, DefaultConfig("node-1", testCluster))
 	if err != nil {
 		w.t.Fatal(err)

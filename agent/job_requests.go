@@ -33,7 +33,7 @@ func (l *loop) refusedRuns(snapshot Snapshot, in *input, present map[string]bool
 		s, _ := specOf(in.view, r)
 		job := serviceName(r)
 		switch {
-		case s == nil || !s.Triggered():
+		case s == nil || !s.Triggered() || cluster.IsExecService(r.Service): // verifyActions checks commands
 		case r.Request != cluster.RunID{}:
 			request, found := snapshot.RunRequest(r.Request)
 			if !found || request.Deployment != r.Deployment || request.Job != r.Service {

@@ -165,10 +165,12 @@ func (l *loop) gatherInput(now time.Time) *input {
 		in.nextClaim = claims[0].Index
 	}
 	present, looked := map[string]bool{}, map[string]bool{}
-	for _, c := range l.containers {
-		present[c.Labels[engine.LabelReplica]] = true
+	own, _ := in.match()
+	for id := range own {
+		present[id] = true
 	}
 	in.refused = l.refusedRuns(snapshot, in, present)
+	l.verifyActions(snapshot, in, own)
 	for _, r := range in.assigned {
 		if r.Phase.Final() || r.Stop || present[r.ID] || l.memory[r.ID].outcome != nil || looked[r.Deployment] {
 			continue
@@ -185,6 +187,9 @@ func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
 	l.update(r.ID, func(m *memory) { m.outcome = &o })
 	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service,
 		"phase", string(o.phase), "reason", o.reason)
+	if cluster.IsExecService(r.Service) {
+		l.auditCommand(r, o)
+	}
 	if o.event == "" {
 		return
 	}

@@ -31,8 +31,12 @@ type input struct {
 	// nextClaim is the raft index of the first claim (the leader's statement that a commit is
 	// approved) that this node has not verified yet. It is 0 if all claims are verified.
 	nextClaim uint64
-	// refused holds the new job runs that lack a valid request, by replica ID.
+	// refused holds the new assignments that lack a valid request, by replica ID.
 	refused map[string]refusedRun
+	// verified holds the verified exec and restart tags of new assignments, by replica ID.
+	verified map[string]verifiedRequest
+	// commandTimeouts holds the time limits of one-off commands, by replica ID.
+	commandTimeouts map[string]time.Duration
 	// covered is true for each stopping replica whose service has another serving replica.
 	covered    map[string]bool
 	containers map[string]engine.Container
@@ -180,6 +184,8 @@ type action struct {
 	volume  cluster.PrunedVolume       // for actRemoveVolume, actDiscard and actMeasure
 	drain   drainPolicy                // for actDrain
 	why     string                     // the reason for the action, which is logged
+
+	verifiedRequest // for actStart
 }
 
 // runsOnce reports whether the replica will not be replaced after it ends.

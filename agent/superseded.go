@@ -40,7 +40,7 @@ func (w convergedClaims) update(view *cluster.View, statuses []cluster.Deploymen
 // returns the reason if so, and "" otherwise.
 func (in *input) superseded(r cluster.Replica) string {
 	newest := in.view.Deployments[r.Deployment]
-	_, a := in.view.Spec(r.Deployment, r.Service, r.SpecHash)
+	_, a := in.view.Spec(r.Deployment, cluster.DeclaredService(r.Service), r.SpecHash)
 	var why string
 	switch {
 	case a == nil, a == newest, a == newest.Previous:

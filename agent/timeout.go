@@ -18,6 +18,9 @@ import (
 // not part of the spec hash, so a commit can change it during a run. If that commit also changes
 // the spec, its limit applies only to a run that had none.
 func (d *differ) timeoutOf(r cluster.Replica) time.Duration {
+	if limit, isCommand := d.commandTimeouts[r.ID]; isCommand {
+		return limit
+	}
 	own, _ := specOf(d.view, r)
 	if d.view == nil || own != nil && own.Restart.Condition == desired.RestartAny {
 		return 0
@@ -58,9 +61,13 @@ func (d *differ) timeoutOutcome(r cluster.Replica) (outcome, bool) {
 	if limit == 0 || started.IsZero() || d.now.Before(started.Add(limit)) {
 		return outcome{}, false
 	}
+	setting := "x-jaco-timeout"
+	if cluster.IsExecService(r.Service) {
+		setting = "Timeout: in the tag's message"
+	}
 	return outcome{
 		phase:    cluster.Failed,
-		reason:   fmt.Sprintf("stopped after exceeding its time limit of %s (x-jaco-timeout)", shortDuration(limit)),
+		reason:   fmt.Sprintf("stopped after exceeding its time limit of %s (%s)", shortDuration(limit), setting),
 		exitCode: cmp.Or(m.events.exitCode, 137), // a process that exits with 0 on the stop signal has not finished its work
 	}, true
 }

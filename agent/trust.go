@@ -170,11 +170,25 @@ func (d *differ) cancelObsolete(assigned []cluster.Replica) {
 
 // specOf looks up r's spec and its revision in the desired state that this node has verified. It
 // prefers the revision that the assignment names, and otherwise uses the newest revision with the
-// same spec hash. It returns nil if this node has accepted no such spec.
+// same spec hash. It returns nil if this node has accepted no such spec. The spec of a one-off
+// command lacks the command, which only the verified tags supply.
 func specOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Accepted) {
 	if v == nil {
 		return nil, nil
 	}
+	if cluster.IsExecService(r.Service) {
+		r.Service = cluster.DeclaredService(r.Service)
+		s, a := declaredSpecOf(v, r)
+		if s == nil {
+			return nil, nil
+		}
+		return cluster.ExecSpec(a.Desired, s), a
+	}
+	return declaredSpecOf(v, r)
+}
+
+// declaredSpecOf is specOf for a service of a compose file.
+func declaredSpecOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Accepted) {
 	for a := v.Deployments[r.Deployment]; a != nil; a = a.Previous {
 		if a.Revision != r.Revision || a.Desired == nil {
 			continue

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 )
 
 // volumeMemory holds the loop's local knowledge of volumes, which is not in the replicated state.
@@ -59,7 +60,7 @@ func (l *loop) trackAnonymousVolumes() {
 	}
 	for id, c := range l.containers {
 		unnamed := anonymousVolumes(&c.Container)
-		if len(unnamed) == 0 || c.Labels[engine.LabelReplica] == "" {
+		if len(unnamed) == 0 || c.Labels[engine.LabelReplica] == "" || cluster.IsExecService(c.Labels[engine.LabelService]) {
 			continue
 		}
 		number, _ := strconv.Atoi(c.Labels[engine.LabelSlot]) // every replica's container has this label

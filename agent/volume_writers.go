@@ -101,6 +101,9 @@ func (x *executor) startAsSoleWriter(ctx context.Context, a *action, spec *engin
 	if wait := (*retryAfterError)(nil); errors.As(err, &wait) && (a.container == nil || a.retry) {
 		_ = x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, id) }) // if this fails, the next attempt removes the container
 	}
+	if err == nil && a.command != nil {
+		err = x.commands.record(a.command, a.replica.ID, id, time.Now())
+	}
 	if err != nil {
 		return err
 	}
@@ -155,9 +158,15 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 	case (other.Status == engine.StatusExited || other.Status == engine.StatusCreated) && !ours:
 		return "" // a stopped foreign container runs again only if its owner starts it
 	}
-	self := cluster.ServiceKey{Deployment: a.replica.Deployment, Service: a.replica.Service}
-	its := cluster.ServiceKey{Deployment: other.Labels[engine.LabelDeployment], Service: other.Labels[engine.LabelService]}
-	successor := self == its && other.Labels[engine.LabelSlot] == strconv.Itoa(a.replica.Slot)
+	// A one-off command counts as a further replica of its service.
+	self := cluster.ServiceKey{Deployment: a.replica.Deployment, Service: cluster.DeclaredService(a.replica.Service)}
+	its := cluster.ServiceKey{Deployment: other.Labels[engine.LabelDeployment], Service: cluster.DeclaredService(other.Labels[engine.LabelService])}
+	oneOff := a.command != nil || cluster.IsExecService(other.Labels[engine.LabelService])
+	successor := self == its && !oneOff && other.Labels[engine.LabelSlot] == strconv.Itoa(a.replica.Slot)
+	declared := a.service
+	if a.command != nil {
+		declared = a.accepted.Desired.Service(self.Service)
+	}
 	for _, m := range other.Mounts {
 		switch {
 		case !m.Writable:
@@ -166,10 +175,11 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 				return "volume " + m.Volume
 			}
 		// Many services share a host path, such as a socket, so only two kinds of container
-		// conflict over a path. The first is the replica's predecessor in the same slot, unless the
-		// service allows the two to overlap. The second is a container of a removed service.
+		// conflict over a path. The first is the replica's predecessor in the same slot, or a
+		// command of the same service, unless the service allows its replicas to overlap. The second
+		// is a container of a removed service.
 		case m.Volume == "" && slices.Contains(paths, m.Source):
-			if ours && (successor && cluster.LimitOf(a.service).Slot < 2 || !a.view.Wants(its)) {
+			if ours && ((successor || oneOff && self == its) && cluster.LimitOf(declared).Slot < 2 || !a.view.Wants(its)) {
 				return "path " + m.Source
 			}
 		}

@@ -148,6 +148,9 @@ func (in *input) belongsToSlot(v *cluster.Volume) bool {
 // prepareVolumes creates or restores the volumes that a start needs. A new volume is recorded in
 // the raft log before any replica can write to it, so that the cluster knows about all data.
 func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []replicaVolume) error {
+	if a.command != nil {
+		return x.findCommandVolumes(ctx, a, volumes)
+	}
 	unlock, err := x.lockToFill(ctx, a, volumes)
 	if err != nil {
 		return err

@@ -44,6 +44,8 @@ type world struct {
 	coming       func(*liveness.PrefetchStatus)
 	// requested verifies tags. If it is nil, all tags are refused.
 	requested func(*cluster.RunRequest) error
+	// configure, if set, changes the dependencies of the next agent.
+	configure func(*Deps)
 	// turnedOff is passed to the next agent as Deps.StoppedAtShutdown.
 	turnedOff []string
 	kill      func() // kills the running agent, like kill -9; nil if none is running
@@ -103,6 +105,9 @@ func (w *world) start() {
 	}
 	if w.contact != nil {
 		deps.Contact = w.contact
+	}
+	if w.configure != nil {
+		w.configure(&deps)
 	}
 	a, err := New(deps, DefaultConfig("node-1", testCluster))
 	if err != nil {

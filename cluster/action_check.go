@@ -84,3 +84,15 @@ func (v *View) WaitingRetries(requests []RunRequest, now time.Time) map[string]*
 	}
 	return waiting
 }
+
+// CheckApproval returns an error unless the tag approves the command that q requests. The caller
+// must also verify the tag's signature and content.
+func (q *RunRequest) CheckApproval(tag *signing.ActionTag) error {
+	switch {
+	case tag.Approves != q.Tag || tag.Time.Before(q.SignedAt.Add(-ClockTolerance)):
+		return fmt.Errorf("tag %s is not an approval of the tag %s that was signed at %s", tag.Name, q.Tag, q.SignedAt.UTC().Format(time.RFC3339))
+	case tag.Command.Line != q.Command || tag.Command.Timeout != q.Timeout:
+		return fmt.Errorf("the command or its time limit differs from that of the tag %s: jaco status prints the approval to push", q.Tag)
+	}
+	return nil
+}

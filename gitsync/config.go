@@ -52,8 +52,8 @@ type Limits struct {
 	// With more approval tags, the sync stops. Tags whose approvals have been accepted are stored
 	// in the raft log, and can be deleted from the repository.
 	//
-	// The same limit applies separately to refs/tags/run/… and to refs/tags/backup/…. Too many
-	// tags there disable only that kind of request.
+	// The same limit applies separately to each kind of request tag, such as refs/tags/run/…. Too
+	// many tags there disable only that kind of request.
 	Tags int
 	// ObjectBytes is the maximum size of an object that is read from the mirror. The default is 16
 	// MiB, which equals desired.MaxTotalBytes, the separate limit for all deployment files

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// requestRuns passes the run and backup tags to the log. It skips the tags that the log has
+// requestRuns passes the request tags to the log. It skips the tags that the log has
 // recorded since Syncer.Run started. The log itself detects tags that it handled before then.
 func (s *Syncer) requestRuns(ctx context.Context, state *runState) error {
 	tags := s.mirror.runTags()
@@ -43,7 +43,7 @@ func (s *Syncer) requestRuns(ctx context.Context, state *runState) error {
 	return nil
 }
 
-// runTag reads the object of a run or backup tag.
+// runTag reads the object of a request tag.
 func (s *Syncer) runTag(tag tagRef) (RunTag, error) {
 	request := RunTag{Name: tag.name, ID: tag.id}
 	switch {
@@ -51,6 +51,8 @@ func (s *Syncer) runTag(tag tagRef) (RunTag, error) {
 		action := "runs"
 		if tag.name == signing.BackupPrefix {
 			action = "backups"
+		} else if a := signing.ActionOf(tag.name); a != "" {
+			action = "the action " + string(a)
 		}
 		request.Problem = fmt.Sprintf("the repository has more than %d tags that request %s, so all of them are ignored: delete old tags (git push --delete origin TAG)", s.config.Limits.Tags, action)
 	case tag.light:

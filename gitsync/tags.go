@@ -11,16 +11,22 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Annotated tags below approveRefs are approvals. Tags below runRefs and backupRefs request job
-// runs and backups. A tag's name is its ref without the prefix "refs/tags/".
+// Annotated tags below approveRefs are approvals. A tag's name is its ref without the prefix
+// "refs/tags/".
 const (
 	tagRefs     = "refs/tags/"
 	approveRefs = tagRefs + "approve/"
-	runRefs     = tagRefs + signing.RunPrefix
-	backupRefs  = tagRefs + signing.BackupPrefix
 )
 
-// tagRef is one ref below approveRefs, runRefs or backupRefs.
+// requestPrefixes returns the prefixes of the names of request tags.
+func requestPrefixes() []string {
+	return []string{
+		signing.RunPrefix, signing.BackupPrefix,
+		string(signing.ActionExec) + "/", string(signing.ActionRestart) + "/", string(signing.ActionRetry) + "/",
+	}
+}
+
+// tagRef is an approval tag or a request tag.
 type tagRef struct {
 	name string // "approve/…"
 	id   signing.Hash
@@ -28,18 +34,19 @@ type tagRef struct {
 	light bool
 }
 
-// isRequest reports whether the tag requests a job run or a backup.
+// isRequest reports whether the tag requests a job run, a backup or a signing.Action.
 func (r tagRef) isRequest() bool {
-	return strings.HasPrefix(r.name, signing.RunPrefix) || strings.HasPrefix(r.name, signing.BackupPrefix)
+	return slices.ContainsFunc(requestPrefixes(), func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
 }
 
 // isRelevantTag reports whether a ref is an approval tag or a request tag.
 func isRelevantTag(ref string) bool {
-	return strings.HasPrefix(ref, approveRefs) || strings.HasPrefix(ref, runRefs) || strings.HasPrefix(ref, backupRefs)
+	name, isTag := strings.CutPrefix(ref, tagRefs)
+	return strings.HasPrefix(ref, approveRefs) || isTag && tagRef{name: name}.isRequest()
 }
 
 // sortTags sorts tags by name, and limits each kind of tag to the given maximum. Too many approval
-// tags are an error. Too many run tags, or too many backup tags, disable only that kind of request.
+// tags are an error. Too many request tags of one kind disable only that kind of request.
 // All tags of that kind are then replaced by one placeholder, whose name is the kind's prefix and
 // whose id is zero.
 func sortTags(tags []tagRef, most int) ([]tagRef, error) {
@@ -53,7 +60,7 @@ func sortTags(tags []tagRef, most int) ([]tagRef, error) {
 		return nil, fmt.Errorf("%w: found %d tags below %s, more than %d; delete the tags whose approvals have already been accepted",
 			ErrTooLarge, n, approvals, most)
 	}
-	for _, prefix := range []string{signing.RunPrefix, signing.BackupPrefix} {
+	for _, prefix := range requestPrefixes() {
 		if counts[prefix] > most {
 			tags = slices.DeleteFunc(tags, func(tag tagRef) bool { return strings.HasPrefix(tag.name, prefix) })
 			tags = append(tags, tagRef{name: prefix})
@@ -202,7 +209,7 @@ func (m *Mirror) Tags() []signing.Hash {
 	return m.approvalTags
 }
 
-// runTags returns the run and backup tags of the last Fetch, sorted by name.
+// runTags returns the request tags of the last Fetch, sorted by name.
 // The slice must not be changed.
 func (m *Mirror) runTags() []tagRef {
 	m.mu.Lock()

@@ -141,8 +141,8 @@ const maxTagDirectories = 1000
 // any depth. Approvals come first, so that other tags cannot use up the limit.
 func tagDirectories(git string) []string {
 	dirs := []string{filepath.Join(git, "refs", "tags")}
-	for _, refs := range []string{approveRefs, runRefs, backupRefs} {
-		root := filepath.Join(git, filepath.FromSlash(strings.TrimSuffix(refs, "/")))
+	for _, prefix := range append([]string{strings.TrimPrefix(approveRefs, tagRefs)}, requestPrefixes()...) {
+		root := filepath.Join(dirs[0], prefix)
 		_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			switch {
 			case err != nil:

@@ -34,7 +34,7 @@ type Input struct {
 	Replicas    []cluster.Replica
 	Services    []cluster.Service
 	Deployments []cluster.DeploymentStatus
-	// Requests are the requested runs of jobs, oldest first.
+	// Requests are the tags that request job runs and actions, oldest first.
 	Requests []cluster.RunRequest
 	// Pool, Mesh and Slices are the address pool and its current allocations (see
 	// cluster.AddressPlan). A zero Pool means cluster.DefaultPool.
@@ -118,7 +118,7 @@ func Compute(in Input) Result {
 	}
 	services := p.schedulingOrder()
 	for _, s := range services {
-		if s.spec != nil && !p.steady(s) {
+		if s.spec != nil && !s.runsCommands() && !p.steady(s) {
 			p.chooseSlots(s)
 			s.needsWork = true
 			p.reserveFreed(s)
@@ -128,6 +128,7 @@ func Compute(in Input) Result {
 	p.moveVolumes(services)
 	p.drain(services)
 	p.restartDependents()
+	p.retryRequested()
 	var decided []*service
 	for _, s := range services {
 		if p.out.full() {
@@ -165,8 +166,10 @@ func actionable(v *cluster.View) bool {
 // may need to be written.
 func (p *pass) reconcile(s *service) bool {
 	switch {
-	case s.untouchable:
+	case s.untouchable, s.recorded:
 		return false
+	case s.runsCommands():
+		return p.reconcileCommands(s)
 	case s.spec == nil:
 		p.lose(s)
 		p.retire(s)

@@ -16,7 +16,7 @@ func (p *pass) converge() {
 	}
 	lacking := map[string]bool{}
 	for _, s := range p.services {
-		if !p.inDesiredState(s) {
+		if !s.runsCommands() && !p.inDesiredState(s) {
 			lacking[s.key.Deployment] = true
 		}
 	}

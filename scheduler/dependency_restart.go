@@ -39,7 +39,8 @@ type restartDependency struct {
 	changed bool
 }
 
-// outdated reports whether r must be replaced because a dependency has changed since r was created.
+// outdated reports whether r must be replaced because a dependency has changed, or a tag has
+// requested a restart, since r was created.
 func (s *service) outdated(r *cluster.Replica) bool { return r.Serial < s.rec.ReplaceBefore }
 
 // indexRestartDependencies compares each service's restart dependencies with its record, and updates
@@ -71,7 +72,7 @@ func (p *pass) indexRestartDependencies() {
 			s.restart.dependencies = append(s.restart.dependencies, restartDependency{on: on, digest: now, changed: changed})
 			s.restart.pending = s.restart.pending || changed
 		}
-		if len(s.rec.Dependencies) == 0 {
+		if len(s.rec.Dependencies) == 0 && s.rec.Request == (cluster.RunID{}) {
 			s.rec.ReplaceBefore = 0
 		}
 	}
@@ -114,7 +115,7 @@ func (p *pass) digestOf(s *service) uint64 {
 // restartRecorded reports whether the stored record of s is up to date with its restart
 // dependencies.
 func (s *service) restartRecorded() bool {
-	return !s.restart.pending && s.rec.ReplaceBefore == s.stored.ReplaceBefore && slices.Equal(s.rec.Dependencies, s.stored.Dependencies)
+	return !s.restart.pending && s.rec.Request == s.stored.Request && s.rec.ReplaceBefore == s.stored.ReplaceBefore && slices.Equal(s.rec.Dependencies, s.stored.Dependencies)
 }
 
 // restartDependents marks the replicas of each service as outdated if one of its dependencies has

@@ -84,7 +84,7 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 			}
 		}
 		for _, o := range p.services {
-			if o.spec != nil && !slices.Contains(l.services, o) && p.failsOverWith(o, l.services[i], l) {
+			if o.spec != nil && !o.runsCommands() && !slices.Contains(l.services, o) && p.failsOverWith(o, l.services[i], l) {
 				l.services = append(l.services, o)
 			}
 		}

@@ -57,11 +57,14 @@ func Health(in Input) []DeploymentHealth {
 		byName[name] = &DeploymentHealth{Deployment: name}
 	}
 	for _, s := range p.schedulingOrder() {
-		if s.spec != nil {
+		if s.spec != nil && !s.runsCommands() {
 			p.chooseSlots(s)
 		}
 	}
 	for _, s := range p.services {
+		if s.runsCommands() {
+			continue
+		}
 		d := byName[s.key.Deployment]
 		if d == nil {
 			d = &DeploymentHealth{Deployment: s.key.Deployment}
@@ -194,7 +197,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 // degradedReason returns why the service is degraded, or the zero reason if it is not.
 func (p *pass) degradedReason(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
-		return otherReason("rollout paused: " + s.rec.Rollout.Reason)
+		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.resumeAdvice(s))
 	}
 	switch recorded := s.recordedReason(); {
 	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:

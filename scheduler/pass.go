@@ -46,8 +46,10 @@ type pass struct {
 	migrations map[string][]migration
 	// usersByOwner maps a service to the other services that use its network namespace.
 	usersByOwner map[cluster.ServiceKey][]*service
-	least        *int // cache of leastLoad; nil until first used
-	out          builder
+	// actions holds the requests for restarts, retries and commands that have not expired.
+	actions []*cluster.RunRequest
+	least   *int // cache of leastLoad; nil until first used
+	out     builder
 }
 
 // node is a cluster member with its resource usage. The usage includes all active replicas, even
@@ -131,6 +133,10 @@ type service struct {
 	// dependency (dependency_restart.go).
 	restart        restartState
 	restartsOthers bool
+	// recorded is set if the plan already has the service's record, and must not change it again.
+	recorded bool
+	// command is the request for the next one-off command, or nil (action_exec.go).
+	command *cluster.RunRequest
 
 	quota    quota      // set by reconcile
 	requests []*request // at most one each for the current and the previous spec
@@ -153,6 +159,7 @@ func newPass(in Input) *pass {
 	p.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
 	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
 	p.indexNodes()
+	p.indexActions()
 	p.indexServices()
 	p.freezeHeld()
 	p.freezeQuarantined()
@@ -163,6 +170,7 @@ func newPass(in Input) *pass {
 	p.indexMigrations()
 	p.indexSupersededRuns()
 	p.indexGates()
+	p.indexRequestedRestarts()
 	p.indexRestartDependencies()
 	for _, s := range p.services {
 		s.sharesNetwork = len(p.networkUsers(s)) > 0
@@ -229,11 +237,14 @@ func (p *pass) indexServices() {
 			}
 		}
 	}
+	p.indexCommandRequests()
 	p.assignReplicas()
 	slices.SortFunc(p.services, func(a, b *service) int { return compareKeys(a.key, b.key) })
 	for _, s := range p.services {
 		sortReplicas(s.replicas)
-		if s.accepted != nil {
+		if s.runsCommands() {
+			p.indexCommandSpecs(s)
+		} else if s.accepted != nil {
 			s.previous = previousSpec(s.accepted, s.key.Service, s.spec)
 		}
 	}

@@ -278,7 +278,7 @@ func sameRecord(a, b cluster.Service) bool {
 	x.StartedAt, x.StepAt, y.StartedAt, y.StepAt = time.Time{}, time.Time{}, time.Time{}, time.Time{}
 	times = times && a.Decided.Equal(b.Decided) && a.Schedule == b.Schedule
 	gate := a.RerunFrom == b.RerunFrom && slices.Equal(a.GateData, b.GateData)
-	restart := a.ReplaceBefore == b.ReplaceBefore && slices.Equal(a.Dependencies, b.Dependencies)
+	restart := a.Request == b.Request && a.ReplaceBefore == b.ReplaceBefore && slices.Equal(a.Dependencies, b.Dependencies)
 	return times && gate && restart && a.Completes == b.Completes && x == y && a.NextSerial == b.NextSerial && a.Reason == b.Reason && a.Code() == b.Code()
 }
 

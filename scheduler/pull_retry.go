@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
 )
 
 // failedCredentials returns the value of DeploymentStatus.PullCredentials for a rollback that s
@@ -36,7 +37,7 @@ func (p *pass) failedCredentials(s *service) string {
 // have changed since. The revision rolls out from the next plan on.
 func (p *pass) retryPulls() {
 	for i, status := range p.in.Deployments {
-		if !p.accepted.RetriesPull(status) || p.writesStatus(status.Name) || !p.readyForRetry(status.Name) {
+		if !p.accepted.RetriesPull(status) || p.writesStatus(status.Name) || !p.readyForRetry(status.Name, 0) {
 			continue
 		}
 		a := p.accepted.Deployments[status.Name]
@@ -50,12 +51,13 @@ func (p *pass) retryPulls() {
 }
 
 // readyForRetry reports whether a deployment's rolled-back revision can start a new rollout. Each
-// node that runs the deployment must have checked its images against the new credentials. Until
-// then, its prefetch report omits the revision's images, as if the node had them.
+// node that runs the deployment must have checked its images against the new credentials, or
+// after the retry tag with the raft index "requested". Until then, its prefetch report omits the
+// revision's images, as if the node had them.
 //
 // The rollouts that the failure paused must also be over. A service that the revision added keeps
 // its paused rollout during the rollback, so readyForRetry resets that rollout.
-func (p *pass) readyForRetry(deployment string) bool {
+func (p *pass) readyForRetry(deployment string, requested uint64) bool {
 	ready := true
 	for _, s := range p.services {
 		if s.key.Deployment != deployment {
@@ -71,7 +73,7 @@ func (p *pass) readyForRetry(deployment string) bool {
 		}
 		for _, r := range s.replicas {
 			beat, heard := p.in.Images[r.Node]
-			if p.in.Images != nil && active(r) && p.isReady(r.Node) && (!heard || beat != nil && beat.Claim < p.accepted.Claim) {
+			if p.in.Images != nil && active(r) && p.isReady(r.Node) && (!heard || beat != nil && (beat.Claim < p.accepted.Claim || beat.Retry < requested)) {
 				ready = false
 			}
 		}
@@ -80,9 +82,14 @@ func (p *pass) readyForRetry(deployment string) bool {
 }
 
 // retryAdvice describes how to retry a revision that was rolled back.
-func retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) string {
+func (p *pass) retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) string {
 	commit := fmt.Sprintf("push a commit that changes a file in deployments/%s (an empty commit has no effect)", d.Name)
+	byTag := p.in.Format >= cluster.FormatDelivery && a.CanRetry(d)
 	switch {
+	case byTag && d.PullCredentials != "":
+		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
+	case byTag:
+		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
 	case d.PullCredentials == "":
 		return "to fix or retry it, " + commit
 	case a.CanRetry(d):

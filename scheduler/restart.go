@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -223,7 +224,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		Attempt:    v.attempt,
 		Phase:      cluster.Assigned,
 		Due:        v.due,
-		Request:    v.request,
+		Request:    cmp.Or(v.request, p.rolloutRequest(s, sl, spec)),
 	}
 	if v.isRestart && p.in.Format >= cluster.FormatServing {
 		r.Restarts = cluster.RestartsAfter(sl.last)

@@ -14,7 +14,7 @@ func (p *pass) heldReasons() map[string]string {
 	for _, d := range p.in.Deployments {
 		if a := p.accepted.Deployments[d.Name]; a.TakenBack(d) {
 			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; %s",
-				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), retryAdvice(a, d))
+				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), p.retryAdvice(a, d))
 		}
 	}
 	return reasons

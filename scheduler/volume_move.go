@@ -168,7 +168,7 @@ func (p *pass) moveVolumes(services []*service) {
 func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	var moves []*volumeMove
 	for _, s := range services {
-		if s.spec == nil || s.refused || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
+		if s.spec == nil || s.refused || s.runsCommands() || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
 			continue
 		}
 		m := p.volumeMoveOf(s)
@@ -325,7 +325,7 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 // otherWriter returns a running service that writes to d but is not part of the move, or nil.
 func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
 	for _, s := range p.services {
-		if slices.Contains(m.services, s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
+		if slices.Contains(m.services, s) || s.runsCommands() || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Engine == d.Engine && !u.ReadOnly }) {

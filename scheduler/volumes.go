@@ -172,6 +172,10 @@ func (s *service) usesOf(spec *desired.Service) []volumeUse {
 // indexVolumeUse marks the copies that the replicas of s use or have used, and infers the copies
 // that have no record. Newer replicas take precedence.
 func (p *pass) indexVolumeUse(s *service) {
+	if s.runsCommands() {
+		p.indexCommandVolumes(s)
+		return
+	}
 	s.unnamed = len(p.volumes.unnamed[s.key]) > 0
 	if !s.unnamed && !hasVolume(s.spec) && !hasVolume(s.previous) {
 		return

@@ -231,6 +231,10 @@ func (b *builder) replicas(deployment string) []cluster.Replica {
 // endpoints adds the replicas of a deployment to its services.
 func (b *builder) endpoints(deployment string, found map[string]*Service) {
 	for _, r := range b.replicas(deployment) {
+		if cluster.IsExecService(r.Service) {
+			b.addCommand(&r, found)
+			continue
+		}
 		s := found[r.Service]
 		if s == nil || r.ContainerID == "" && r.Addresses == "" {
 			continue
@@ -246,6 +250,25 @@ func (b *builder) endpoints(deployment string, found map[string]*Service) {
 			return cmp.Or(cmp.Compare(x.Slot, y.Slot), strings.Compare(x.Replica, y.Replica))
 		})
 	}
+}
+
+// addCommand adds a one-off command that runs on this node, so that it gets the DNS view and the
+// node access of its service. Its endpoint is marked as stopping, so no name resolves to it.
+func (b *builder) addCommand(r *cluster.Replica, found map[string]*Service) {
+	declared := found[cluster.DeclaredService(r.Service)]
+	if declared == nil || r.Node != b.node || r.Addresses == "" {
+		return
+	}
+	s := found[r.Service]
+	if s == nil {
+		s = &Service{Deployment: r.Deployment, Name: r.Service, DNS: slices.Clone(declared.DNS)}
+		found[r.Service] = s
+	}
+	for _, at := range declared.Networks {
+		s.attach(Attachment{Network: at.Network})
+	}
+	s.HostGateway = declared.HostGateway
+	s.Endpoints = append(s.Endpoints, Endpoint{Replica: r.ID, Slot: r.Slot, Node: r.Node, Addresses: b.addressesOf(r), Stopping: true})
 }
 
 // namesOf returns the value of Endpoint.Names. The architecture of other nodes is unknown, so a host

@@ -98,6 +98,7 @@ func Build(in Input) *Status {
 		Keys:           keysStatus(in),
 	}
 	addFailoverNotes(in, status.Deployments)
+	addActions(in, status.Deployments)
 	status.Cluster = Cluster{
 		Version:  in.Soft.Version,
 		Node:     in.Soft.Node,
@@ -314,7 +315,9 @@ func serviceStatuses(in Input, deployment string, specs map[string]*desired.Serv
 		byService[name] = nil
 	}
 	for _, r := range replicas {
-		byService[r.Service] = append(byService[r.Service], r)
+		if !cluster.IsExecService(r.Service) { // Deployment.Actions has the one-off commands
+			byService[r.Service] = append(byService[r.Service], r)
+		}
 	}
 	out := make([]Service, 0, len(byService))
 	for name, list := range byService {

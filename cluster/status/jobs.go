@@ -152,11 +152,11 @@ const (
 )
 
 // runTagWarnings returns warnings for the run tags that were refused or expired within the last
-// day.
+// day, followed by the result of actionWarnings.
 func runTagWarnings(in Input) []string {
 	var out []string
 	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
-		if q.IsBackup() {
+		if q.IsBackup() || q.Action() != "" {
 			continue
 		}
 		expiry := q.SignedAt.Add(cluster.RunRequestAge)
@@ -174,5 +174,5 @@ func runTagWarnings(in Input) []string {
 		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more %s did not start a job run\nRun `jaco audit --type %s` to list the refused tags.",
 			more, cluster.OneOrMany(more, "tag", "tags"), cluster.EventRunRefused))
 	}
-	return out
+	return append(out, actionWarnings(in)...)
 }

@@ -143,6 +143,9 @@ type Deployment struct {
 	Services []Service  `json:"services"`
 	// Ignored lists the fields in the deployment's files that are parsed but have no effect.
 	Ignored []IgnoredField `json:"ignored"`
+	// Actions lists the exec, restart and retry tags that are pending or from the last day, newest
+	// first.
+	Actions []Action `json:"actions,omitempty"`
 }
 
 // IgnoredField describes a field that has no effect.

@@ -4,21 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
 )
 
-// TagState is the progress of the work that a run or backup tag requested.
+// TagState is the progress of the work that a tag requested.
 type TagState string
 
 // The states of a tag.
 const (
-	TagPending TagState = "pending" // the run or backup is queued or in progress
+	TagPending TagState = "pending" // the work is queued or in progress
 	TagDone    TagState = "done"
 	TagFailed  TagState = "failed" // the tag was refused or expired, or its run failed
 )
 
-// Tag is the outcome of a run or backup tag.
+// Tag is the outcome of a run, backup, exec, restart or retry tag.
 type Tag struct {
 	Tag        string   `json:"tag"`
 	Deployment string   `json:"deployment"` // "" if the tag does not name a deployment
@@ -28,23 +30,36 @@ type Tag struct {
 
 // tagStatuses lists the pending tags, and the finished tags that are still current, newest first. A
 // finished tag is current until the cluster accepts another commit or approval, or records a newer
-// tag for the same job or the same deployment's backups.
+// tag for the same job, the same action or the same deployment's backups.
 func tagStatuses(in Input) []Tag {
 	if in.View == nil {
 		return nil
 	}
 	type subject struct {
-		deployment, job string
-		backup          bool
+		deployment, job, service string
+		action                   signing.Action
+		backup, approval         bool
 	}
 	var out []Tag
 	seen := map[subject]bool{}
 	var backups map[string][]BackupRequest // by tag; computed only if a backup tag exists
-	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
-		tag := Tag{Tag: q.Tag, Deployment: q.Deployment}
+	all := in.Snapshot.RunRequests()
+	for _, q := range slices.Backward(all) {
+		tag, changed, blocking := Tag{Tag: q.Tag, Deployment: q.Deployment}, q.CreateIndex, true
+		approval := q.Action() == signing.ActionExec && strings.Contains(q.Tag, signing.ApprovalSeparator)
+		about := subject{q.Deployment, q.Job, q.Service, q.Action(), q.IsBackup(), approval}
 		switch {
 		case q.Refused != "":
 			tag.State, tag.Reason = TagFailed, "the tag was refused: "+q.Refused
+		case approval:
+			seen[about] = true
+			continue
+		case q.Action() != "":
+			tag.State, tag.Reason, blocking = actionTagState(in, &q, all)
+			changed = q.ModifyIndex // a command can begin long after its request
+			approvals := about
+			approvals.approval = true
+			seen[approvals] = true // a new request supersedes earlier refused approvals
 		case q.IsBackup():
 			if backups == nil {
 				backups = backupRequestsByTag(in)
@@ -53,8 +68,7 @@ func tagStatuses(in Input) []Tag {
 		default:
 			tag.State, tag.Reason = runTagState(in, &q)
 		}
-		about := subject{q.Deployment, q.Job, q.IsBackup()}
-		if tag.State == TagPending || !seen[about] && q.CreateIndex > in.View.ClaimIndex {
+		if tag.State == TagPending && blocking || !seen[about] && changed > in.View.ClaimIndex {
 			out = append(out, tag)
 		}
 		seen[about] = true

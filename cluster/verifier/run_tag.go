@@ -34,12 +34,8 @@ const maxRunTagDepth = 1000
 //   - by each node, before it starts the run or backup.
 func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer string, err error) {
 	now, record := v.config.Now(), v.Record()
-	if now.Sub(tag.Time) > cluster.RunRequestAge+slack {
-		return "", fmt.Errorf("%w: it is dated %s and was valid for %s: push a new tag", ErrTooOld, timeText(tag.Time), cluster.RunRequestAge)
-	}
-	if tag.Time.Sub(now) > cluster.ClockTolerance+slack {
-		return "", fmt.Errorf("%w: its date is %s, but this node's time is %s: the tag takes effect at that date, or when the wrong clock is corrected",
-			ErrTooEarly, timeText(tag.Time), timeText(now))
+	if err := checkTagTime(tag.Time, now, slack); err != nil {
+		return "", err
 	}
 	unit := record.Units[tag.Deployment]
 	if unit.Active == nil || tag.Deployment == signing.ClusterUnit {
@@ -57,6 +53,18 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 			tag.Commit.Short(), maxRunTagDepth, record.Position.Commit.Short())
 	}
 	return signer, nil
+}
+
+// checkTagTime returns an error unless a request tag with the given date is valid now.
+func checkTagTime(date, now time.Time, slack time.Duration) error {
+	if now.Sub(date) > cluster.RunRequestAge+slack {
+		return fmt.Errorf("%w: it is dated %s and was valid for %s: push a new tag", ErrTooOld, timeText(date), cluster.RunRequestAge)
+	}
+	if date.Sub(now) > cluster.ClockTolerance+slack {
+		return fmt.Errorf("%w: its date is %s, but this node's time is %s: the tag takes effect at that date, or when the wrong clock is corrected",
+			ErrTooEarly, timeText(date), timeText(now))
+	}
+	return nil
 }
 
 // acceptedBefore reports whether the second commit is the first commit or an ancestor of it. It

@@ -61,6 +61,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 		}
 	}
 	renderSchedules(out, st.Jobs)
+	renderActions(out, st.Deployments, "")
 	renderNotes(out, st.Deployments, "")
 	renderIgnored(out, st.Deployments, "", wide)
 	return nil
@@ -167,6 +168,7 @@ func renderDeployment(out io.Writer, d *status.Deployment, service string, wide 
 	if err := t.flush(); err != nil {
 		return err
 	}
+	renderActions(out, []status.Deployment{*d}, service)
 	renderNotes(out, []status.Deployment{*d}, service)
 	renderIgnored(out, []status.Deployment{*d}, service, true)
 	return nil

@@ -187,6 +187,8 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
 		case d.Sync == status.AxisPolicyOutdated || d.Sync == status.AxisSuspect: // waiting cannot resolve these states
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s is %s: %s", d.Name, d.Sync, d.Reason)}
+		case awaitsRetry(d):
+			pending = append(pending, d.Name+" is being retried")
 		case d.Sync == status.AxisHeld:
 			return waitOutcome{done: true, message: fmt.Sprintf("deployment %s: %s", d.Name, d.Reason)}
 		case pausedService(d) != "":

@@ -3,15 +3,17 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // checkRequests decides whether the work that a converged commit or a tag started has finished.
-// That work is an upgrade of jacod, and the job runs and backups that tags requested.
+// That work is an upgrade of jacod, and the job runs, backups and actions that tags requested.
 func checkRequests(st *status.Status, t target) waitOutcome {
 	var pending []string
 	for _, tag := range st.Sync.Tags {
@@ -38,6 +40,12 @@ func checkRequests(st *status.Status, t target) waitOutcome {
 		return waitOutcome{message: strings.Join(pending, "; ")}
 	}
 	return waitOutcome{done: true, converged: true}
+}
+
+// awaitsRetry reports whether a deployment is held or paused, but a retry tag is about to end that.
+func awaitsRetry(d *status.Deployment) bool {
+	return (d.Sync == status.AxisHeld || pausedService(d) != "") &&
+		slices.ContainsFunc(d.Actions, func(a status.Action) bool { return a.Action == signing.ActionRetry && a.State == status.TagPending })
 }
 
 // upgradingNodes returns the nodes that have not completed the upgrade that cluster.yaml requests.

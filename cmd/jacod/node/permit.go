@@ -23,7 +23,7 @@ var (
 	nodeEvents = []cluster.EventType{
 		cluster.EventDriftCorrected, cluster.EventEngineLost, cluster.EventEngineBack, cluster.EventVolumePruned, cluster.EventStopUnconfirmed,
 		cluster.EventLeaderMisbehaviour, cluster.EventReanchored, cluster.EventUpgraded, cluster.EventUpgradeFailed,
-		cluster.EventFirewallRepaired, cluster.EventMeshRepaired, cluster.EventReplicaCrashed, cluster.EventManualExec,
+		cluster.EventFirewallRepaired, cluster.EventMeshRepaired, cluster.EventReplicaCrashed, cluster.EventExecEnded, cluster.EventManualExec,
 	}
 	repositoryEvents = []cluster.EventType{
 		cluster.EventInvalid, cluster.EventAwaitingApproval, cluster.EventPolicyOutdated, cluster.EventRunRefused, cluster.EventBackupRefused,
@@ -86,7 +86,7 @@ func (m *member) permitSync(node string) error {
 	return nil
 }
 
-// permitRun checks a proposed request to run a job or backup. Unless the request is marked as
+// permitRun checks a proposed request for a job run, a backup or an action. Unless the request is marked as
 // refused, the leader verifies its signed tag against the trust policy that the leader has
 // accepted.
 func (m *member) permitRun(node string, request *cluster.RunRequest) error {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
@@ -22,6 +21,9 @@ func (l *syncLog) RequestRun(ctx context.Context, tag gitsync.RunTag) (bool, err
 	m, snapshot := l.member, l.member.state.Read()
 	if snapshot.Format() < cluster.FormatJobs || m.verifier.View() == nil {
 		return false, nil
+	}
+	if signing.ActionOf(tag.Name) != "" {
+		return l.requestAction(ctx, tag)
 	}
 	request, err := m.requestOf(tag, snapshot)
 	if _, known := snapshot.RunRequest(request.ID); known || tag.Earlier && errors.Is(err, verifier.ErrTooOld) {
@@ -112,16 +114,16 @@ func readTag(q *cluster.RunRequest) (*signing.RunTag, error) {
 // checkRequest verifies the signed tag of a recorded or proposed request against the trust policy
 // that this node has accepted. It also checks that the request matches the tag.
 func (m *member) checkRequest(q *cluster.RunRequest) error {
+	if q.Action() != "" {
+		return markTooEarly(m.verifier.VerifyActionRequest(q))
+	}
 	run, err := readTag(q)
 	if err != nil {
 		return err
 	}
 	signer, err := m.verifier.JudgeRun(run, cluster.ClockTolerance)
-	if errors.Is(err, verifier.ErrTooEarly) {
-		return fmt.Errorf("%w: %w", agent.ErrTooEarly, err)
-	}
 	if err != nil {
-		return err
+		return markTooEarly(err)
 	}
 	if run.ID != q.ID || run.Name != q.Tag || run.Deployment != q.Deployment || run.Job != q.Job || signer != q.Signer || !run.Time.Equal(q.SignedAt) {
 		return fmt.Errorf("the request does not match its tag %s, signed by %s", run.Name, signer)

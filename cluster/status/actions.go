@@ -1,0 +1,193 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Action describes an accepted exec, restart or retry tag.
+type Action struct {
+	Tag     string         `json:"tag"`
+	Action  signing.Action `json:"action"`
+	Service string         `json:"service"` // "" for a retry
+	Signers []string       `json:"signers"`
+	State   TagState       `json:"state"`
+	Reason  string         `json:"reason"`
+	// The remaining fields are set only for a one-off command.
+	Command string `json:"command,omitempty"`
+	Need    int    `json:"need,omitempty"`    // the required number of signers
+	Approve string `json:"approve,omitempty"` // the shell command that adds an approval, if one is missing
+	Logs    string `json:"logs,omitempty"`    // the shell command that prints the logs
+	Run     *Run   `json:"run,omitempty"`     // absent until the command is assigned to a node
+}
+
+// addActions adds the pending actions and the other actions of the last day to their deployments,
+// newest first. An approval is shown as part of its request, and a refused tag as a warning.
+func addActions(in Input, deployments []Deployment) {
+	if in.View == nil {
+		return
+	}
+	all := in.Snapshot.RunRequests()
+	for i := range slices.Backward(all) {
+		q := &all[i]
+		at := slices.IndexFunc(deployments, func(d Deployment) bool { return d.Name == q.Deployment })
+		if at < 0 || !q.Requests(q.Action()) {
+			continue
+		}
+		since := cmp.Or(q.BeganAt, q.SignedAt.Add(cluster.RunRequestAge))
+		if a := actionStatus(in, q, all); a.State == TagPending || in.Now.Sub(since) < tagWarningPeriod {
+			deployments[at].Actions = append(deployments[at].Actions, a)
+		}
+	}
+}
+
+// actionWarnings returns warnings for the exec, restart and retry tags that were refused within the
+// last day.
+func actionWarnings(in Input) []string {
+	var out []string
+	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+		if q.Action() != "" && q.Refused != "" && in.Now.Sub(q.CreatedAt) < tagWarningPeriod {
+			out = append(out, fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused))
+		}
+	}
+	if more := len(out) - maxTagWarnings; more > 0 {
+		out = append(out[:maxTagWarnings], fmt.Sprintf("%d more %s refused\nRun `jaco audit --type %s` to list them.",
+			more, cluster.OneOrMany(more, "tag was", "tags were"), cluster.EventActionRefused))
+	}
+	return out
+}
+
+// actionTagState returns the state of an accepted request for an action. The result blocking is
+// false for a command that lacks approvals, which must not make the wait for a later commit hang.
+func actionTagState(in Input, q *cluster.RunRequest, all []cluster.RunRequest) (state TagState, reason string, blocking bool) {
+	a := actionStatus(in, q, all)
+	switch {
+	case a.Approve != "":
+		return a.State, a.Reason + "\n" + a.Approve, false
+	case a.State == TagFailed && a.Logs != "" && !strings.Contains(a.Reason, a.Logs):
+		a.Reason += "\n" + a.Logs
+	}
+	return a.State, a.Reason, a.State == TagPending
+}
+
+// actionStatus describes the accepted request q, which is one of all requests.
+func actionStatus(in Input, q *cluster.RunRequest, all []cluster.RunRequest) Action {
+	a := Action{Tag: q.Tag, Action: q.Action(), Service: q.Service, Signers: []string{q.Signer}, Command: q.Command, Need: q.Need}
+	if q.Need > 1 {
+		a.Signers = q.Signers(all)
+	}
+	begun := !q.BeganAt.IsZero()
+	switch {
+	case !begun && a.Action != signing.ActionRestart && q.Overtaken(in.View):
+		a.State, a.Reason = TagFailed, "a commit changed the deployment before the tag took effect: push a new tag"
+	case !begun && !q.Waits(in.Now):
+		a.State, a.Reason = TagFailed, fmt.Sprintf("the tag did not take effect within %s: push a new tag", cluster.RunRequestAge)
+	case a.Action == signing.ActionRestart:
+		a.State, a.Reason = restartState(in, q)
+	case a.Action == signing.ActionRetry:
+		a.State, a.Reason = retryState(in, q)
+	case begun:
+		a.setRun(in, q)
+	case len(a.Signers) < q.Need:
+		others := slices.DeleteFunc(slices.Clone(q.Eligible), func(name string) bool { return slices.Contains(a.Signers, name) })
+		a.State, a.Approve = TagPending, approveCommand(q, all)
+		a.Reason = fmt.Sprintf("the command has %d of %d approvals, and waits for one of: %s", len(a.Signers), q.Need, cmp.Or(strings.Join(others, ", "), "none"))
+	default:
+		service, _ := in.Snapshot.Service(q.Deployment, cluster.ExecService(q.Service))
+		a.State, a.Reason = TagPending, cluster.JoinReasons("the command has not started", service.Reason)
+	}
+	return a
+}
+
+// setRun describes the replica of a command that has begun.
+func (a *Action) setRun(in Input, q *cluster.RunRequest) {
+	r, found := in.Snapshot.Replica(q.Replica)
+	if !found {
+		a.State, a.Reason = TagFailed, "the record of the command was removed: find its result with jaco audit --type "+string(cluster.EventExecEnded)
+		return
+	}
+	run := runStatus(&r)
+	a.Run = &run
+	if r.ContainerID != "" {
+		a.Logs = "jaco status logs " + r.Deployment + "/" + r.Service
+	}
+	switch {
+	case run.Phase == cluster.Complete:
+		a.State, a.Reason = TagDone, "exited with code 0 on node "+r.Node
+	case r.Phase == cluster.Lost:
+		a.State, a.Reason = TagFailed, "the command may have run, and is not repeated: "+r.Reason
+	case r.Phase.Final():
+		a.State, a.Reason = TagFailed, fmt.Sprintf("the command failed on node %s: %s", r.Node, cmp.Or(r.Reason, string(r.Phase)))
+	default:
+		a.State, a.Reason = TagPending, cluster.JoinReasons(fmt.Sprintf("the command is %s on node %s", run.Phase, r.Node), r.Reason)
+	}
+}
+
+// restartState returns the state of a restart that has begun or is still waiting.
+func restartState(in Input, q *cluster.RunRequest) (TagState, string) {
+	service, found := in.Snapshot.Service(q.Deployment, q.Service)
+	switch begun := !q.BeganAt.IsZero(); {
+	case !found && !in.View.Wants(cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}):
+		return TagFailed, "the service was removed"
+	case !begun:
+		return TagPending, "the restart begins when the service is not being updated or moved"
+	case service.Request != q.ID:
+		return TagDone, ""
+	case service.Rollout.State == cluster.RolloutPaused:
+		return TagFailed, "the rollout is paused: " + service.Rollout.Reason
+	}
+	return TagPending, cluster.JoinReasons("the replicas are being replaced", service.Reason)
+}
+
+// retryState returns the state of a retry that has begun or is still waiting.
+func retryState(in Input, q *cluster.RunRequest) (TagState, string) {
+	a := in.View.Deployments[q.Deployment]
+	recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment)
+	switch {
+	case q.BeganAt.IsZero():
+		return TagPending, "the retry begins when the rollback has started and the nodes have checked their images"
+	case q.Overtaken(in.View) || recorded.Request != q.ID:
+		return TagDone, "a later commit or retry has followed"
+	case a.TakenBack(recorded):
+		return TagFailed, "the revision was rolled back again: " + recorded.Failure
+	case in.Snapshot.HasPausedRollout(a):
+		return TagFailed, "a rollout is paused again"
+	case recorded.Converged != q.Revision:
+		return TagPending, "revision " + q.Revision.Short() + " is being rolled out"
+	}
+	return TagDone, ""
+}
+
+// approveCommand returns the shell command that approves the request q, which is one of all requests.
+func approveCommand(q *cluster.RunRequest, all []cluster.RunRequest) string {
+	var name string
+	for n := 2; name == "" || slices.ContainsFunc(all, func(o cluster.RunRequest) bool { return o.Tag == name }); n++ {
+		name = fmt.Sprint(q.Tag, signing.ApprovalSeparator, n)
+	}
+	message := "-m " + ShellQuote(q.Command)
+	if q.Timeout != signing.DefaultCommandTimeout {
+		message += " -m 'Timeout: " + q.Timeout.String() + "'"
+	}
+	return tagCommand(message, name, q.Revision)
+}
+
+// RetryCommand returns the shell command that retries revision a of the view. The parameter requests
+// holds the recorded tags, whose names it avoids.
+func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.RunRequest) string {
+	deployment := signing.QualifiedName(signing.SplitUnitName(v.Environments, a.Name))
+	var name string
+	for n := 1; name == "" || slices.ContainsFunc(requests, func(o cluster.RunRequest) bool { return o.Tag == name }); n++ {
+		name = fmt.Sprintf("%s/%s/%s-%d", signing.ActionRetry, deployment, a.Revision.Short(), n)
+	}
+	return tagCommand("-m Retry", name, a.Revision)
+}
+
+// tagCommand returns the shell command that signs and pushes a tag.
+func tagCommand(message, name string, commit signing.Hash) string {
+	return fmt.Sprintf("git tag -s %s %s %s && git push origin %[2]s", message, ShellQuote(name), commit.Short())
+}

@@ -1,0 +1,134 @@
+package verifier
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// actionTag creates a tag that is dated at b.now, and returns its raw content.
+func (b *bench) actionTag(key *rig.Key, name, message string, of signing.Hash) []byte {
+	b.t.Helper()
+	text := rig.Must[string](b.t)(b.repo.Tag(b.t.Context(), name, of.String(), rig.CommitOptions{Message: message, Key: key, Date: b.now}))
+	all := allObjects(b.t.Context(), b.t, b.repo.Dir)
+	for _, o := range all {
+		if o.ID.String() == text {
+			return o.Data
+		}
+	}
+	b.t.Fatalf("no tag %s", text)
+	return nil
+}
+
+// recordOf returns the record that a leader would write for a tag, without verifying the tag.
+func (b *bench) recordOf(signer string, content []byte, revision signing.Hash, approves cluster.RunID) cluster.RunRequest {
+	tag := rig.Must[*signing.ActionTag](b.t)(signing.ReadActionTag(content))
+	return cluster.RunRequest{
+		ID: tag.ID, Tag: tag.Name, Deployment: tag.Deployment, Signer: signer, SignedAt: tag.Time, Content: content,
+		ActionDetails: cluster.ActionDetails{Service: tag.Service, Revision: revision, Command: tag.Command.Line, Timeout: tag.Command.Timeout, Need: 1, Approves: approves},
+	}
+}
+
+// TestVerifyCommand checks what a lying leader can make of the tags for a command that needs two
+// signers.
+func TestVerifyCommand(t *testing.T) {
+	b := newBench(t)
+	old := b.deploy(b.alice, "shop", "nginx:1")
+	b.claim(old, nil)
+	current := b.deploy(b.alice, "shop", "nginx:2")
+	b.claim(current, nil)
+	bob := b.mallory
+	head := b.commit(b.alice, map[string]string{"keys/bob.pub": bob.Public, "trust.yaml": `version: 2
+root: {threshold: 1, signers: [alice]}
+signers:
+  alice: {keys: [keys/alice.pub]}
+  bob: {keys: [keys/bob.pub]}
+rules:
+  - {paths: ["deployments/**"], approvals: 2}
+`})
+	b.claim(head, nil)
+	const name = "exec/shop/web/1"
+	request := b.recordOf("alice", b.actionTag(b.alice, name, "seed 'a b'", head), current, cluster.RunID{})
+	approval := func(signer string, key *rig.Key, tag, message string, of signing.Hash) cluster.RunRequest {
+		return b.recordOf(signer, b.actionTag(key, tag, message, of), current, request.ID)
+	}
+	good := approval("bob", bob, name+"+2", "seed 'a b'", current)
+	command, tags, err := b.VerifyCommand(&request, []cluster.RunRequest{good})
+	if err != nil || !slices.Equal(command.Args, []string{"seed", "a b"}) || !slices.Equal(tags, []cluster.RunID{request.ID, good.ID}) {
+		t.Fatalf("got %+v with %d tags: %v", command, len(tags), err)
+	}
+
+	b.now = b.now.Add(-time.Hour)
+	earlier := approval("bob", bob, name+"+earlier", "seed 'a b'", head)
+	b.now = b.now.Add(time.Hour)
+	for what, tt := range map[string]struct {
+		approval cluster.RunRequest
+		want     string
+	}{
+		"the same signer":         {approval("alice", b.alice, name+"+3", "seed 'a b'", head), "1 of 2 signers"},
+		"a false signer":          {approval("bob", b.alice, name+"+4", "seed 'a b'", head), "does not match its tag"},
+		"no signature":            {approval("bob", nil, name+"+5", "seed 'a b'", head), "no signature"},
+		"another command":         {approval("bob", bob, name+"+6", "seed", head), "the command or its time limit differs"},
+		"another time limit":      {approval("bob", bob, name+"+7", "seed 'a b'\n\nTimeout: 1m", head), "the command or its time limit differs"},
+		"other content":           {approval("bob", bob, name+"+8", "seed 'a b'", old), "is for other files"},
+		"another request's":       {approval("bob", bob, "exec/shop/web/2+2", "seed 'a b'", head), "is not an approval of"},
+		"another service's":       {approval("bob", bob, "exec/shop/db/1+2", "seed 'a b'", head), "is not an approval of"},
+		"an earlier request's":    {earlier, "is not an approval of"},
+		"a restart tag":           {approval("bob", bob, "restart/shop/web/1+2", "seed 'a b'", head), "does not match its tag"},
+		"the request, duplicated": {request, "1 of 2 signers"},
+	} {
+		if _, _, err := b.VerifyCommand(&request, []cluster.RunRequest{tt.approval}); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s as the approval: error %v, want %q", what, err, tt.want)
+		}
+	}
+	for what, lie := range map[string]func(*cluster.RunRequest){
+		"the command":    func(q *cluster.RunRequest) { q.Command = "drop" },
+		"the time limit": func(q *cluster.RunRequest) { q.Timeout *= 2 },
+		"the service":    func(q *cluster.RunRequest) { q.Service = "db" },
+		"the deployment": func(q *cluster.RunRequest) { q.Deployment = "blog" },
+		"the revision":   func(q *cluster.RunRequest) { q.Revision = old },
+		"the ID":         func(q *cluster.RunRequest) { q.ID[0]++ },
+		"the job":        func(q *cluster.RunRequest) { q.Job = "web" },
+	} {
+		q, a := request, good
+		lie(&q)
+		lie(&a)
+		if _, _, err := b.VerifyCommand(&q, []cluster.RunRequest{a}); err == nil {
+			t.Errorf("the leader can change %s", what)
+		}
+	}
+	b.now = b.now.Add(cluster.RunRequestAge + time.Hour)
+	if _, _, err := b.VerifyCommand(&request, []cluster.RunRequest{good}); err == nil {
+		t.Error("the command is still valid after a day")
+	}
+}
+
+func TestVerifyActionNames(t *testing.T) {
+	b := newBench(t)
+	accepted := b.deploy(b.alice, "shop", "nginx:1")
+	b.claim(accepted, nil)
+	newer := b.commit(b.alice, map[string]string{"README.md": "not accepted yet"})
+	b.load()
+	for name, tt := range map[string]struct {
+		of   signing.Hash
+		want string
+	}{
+		"restart/blog/web/1":      {accepted, "deployment blog has no accepted revision"},
+		"restart/cluster/web/1":   {accepted, "deployment cluster has no accepted revision"},
+		"restart/shop@prod/web/1": {accepted, "deployment shop@prod has no accepted revision"},
+		"exec/shop/web/1":         {newer, "tag an accepted commit"},
+	} {
+		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(b.alice, name, "true", tt.of)))
+		if _, err := b.VerifyAction(tag, 0); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: error %v, want %q", name, err, tt.want)
+		}
+	}
+	if b.IsForeign("shop") || !b.IsForeign("shop@prod") {
+		t.Error("a cluster without environments must ignore exactly the tags that name one")
+	}
+}

@@ -1,0 +1,194 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// The one-off commands of a service are the replicas of its cluster.ExecService. That service has no
+// slots. It has a spec only while a command waits or runs, so that the command's resources, networks
+// and volumes are accounted for. A command never creates or owns a volume, and is never repeated.
+
+// commandRecordAge is how long the record of a finished command is kept.
+const commandRecordAge = cluster.RunRequestAge
+
+// runsCommands reports whether the replicas of s are one-off commands.
+func (s *service) runsCommands() bool { return cluster.IsExecService(s.key.Service) }
+
+// declaredBy returns the service whose commands s runs, or nil.
+func (p *pass) declaredBy(s *service) *service {
+	return p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: cluster.DeclaredService(s.key.Service)}]
+}
+
+// indexCommandRequests finds the oldest approved request of each service that can begin now.
+func (p *pass) indexCommandRequests() {
+	for _, q := range p.actions {
+		if q.Action() != signing.ActionExec || !q.Waits(p.now) || q.Overtaken(p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
+			continue
+		}
+		declared := p.byKey[cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}]
+		if declared != nil && declared.spec != nil && declared.revisionOf(declared.spec) == q.Revision {
+			s := p.service(cluster.ServiceKey{Deployment: q.Deployment, Service: cluster.ExecService(q.Service)})
+			s.command = cmp.Or(s.command, q)
+		}
+	}
+}
+
+// indexCommandSpecs sets the specs of s if s has a command that waits or runs.
+func (p *pass) indexCommandSpecs(s *service) {
+	declared := p.declaredBy(s)
+	if declared == nil || declared.spec == nil || s.command == nil && !slices.ContainsFunc(s.replicas, active) {
+		return
+	}
+	s.spec = cluster.ExecSpec(s.accepted.Desired, declared.spec)
+	if previous := previousSpec(s.accepted, declared.key.Service, declared.spec); previous != nil {
+		s.previous = cluster.ExecSpec(s.accepted.Previous.Desired, previous)
+	}
+}
+
+// indexCommandVolumes marks the copies that the running commands of s use.
+func (p *pass) indexCommandVolumes(s *service) {
+	for _, r := range s.replicas {
+		if !active(r) || p.isLost(s, r, p.node(r.Node)) {
+			continue
+		}
+		for _, u := range p.usesOfReplica(s, r) {
+			if d := p.copyOn(u.Engine, r.Node); d != nil {
+				d.used = true
+			}
+		}
+	}
+}
+
+// lendVolumes records that a new command of s uses the copies on a node. A short command can end
+// before its start is reported, so each writable copy counts as written from now on.
+func (p *pass) lendVolumes(s *service, node string) {
+	for _, u := range s.usesOf(s.spec) {
+		d := p.copyOn(u.Engine, node)
+		d.used, d.changed = true, true // writing the record makes the plan conditional on it
+		if !u.ReadOnly {
+			d.UsedAt = p.now
+			p.recordWrites(d, &cluster.Replica{StartedAt: p.now})
+		}
+	}
+}
+
+// reconcileCommands starts the next command of s, and removes the records of old commands. It
+// reports whether the service's record may need to be written.
+func (p *pass) reconcileCommands(s *service) bool {
+	p.lose(s)
+	if declared := p.declaredBy(s); declared == nil || declared.spec == nil && !declared.untouchable || s.command == nil && len(s.replicas) == 0 {
+		p.retire(s)
+		return false
+	}
+	for _, r := range s.replicas {
+		expiry := r.FinishedAt.Add(commandRecordAge)
+		switch {
+		case active(r):
+			p.watchCommand(s, r)
+		case p.now.Before(expiry):
+			p.out.wakeAt(expiry)
+		default:
+			p.out.remove(s, r, "the record of an old command is no longer needed")
+		}
+	}
+	if s.command == nil {
+		return true
+	}
+	p.out.wakeAt(s.command.SignedAt.Add(cluster.RunRequestAge + clockSlack))
+	if i := slices.IndexFunc(s.replicas, p.remains); i >= 0 {
+		s.addReason(reasonGate, otherReason("waiting for the previous command to end on node "+s.replicas[i].Node))
+	} else if why := p.startCommand(s); why != "" {
+		s.addReason(reasonGate, otherReason(why))
+	}
+	return true
+}
+
+// watchCommand stops the command r if its node cannot start it within progressDeadline.
+func (p *pass) watchCommand(s *service, r *cluster.Replica) {
+	if r.Reason == "" || !r.StartedAt.IsZero() || r.Stop || !p.isReady(r.Node) {
+		return
+	}
+	if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
+		p.out.wakeAt(at)
+		return
+	}
+	p.out.stop(s, r, "the command cannot start"+causeSuffix(r))
+}
+
+// startCommand creates the replica for s.command. It returns the reason if the command must wait.
+func (p *pass) startCommand(s *service) string {
+	sl, prefer, why := p.commandSlot(s)
+	if why != "" {
+		return why
+	}
+	q := p.request(s, s.spec)
+	q.pin, q.slot = sl.pin, sl
+	i := p.place(q, prefer)
+	if i < 0 {
+		return "cannot place the command: " + p.describeRefusals(q, "")
+	}
+	r := cluster.Replica{
+		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
+		Deployment: s.key.Deployment, Service: s.key.Service, Slot: sl.number, Serial: s.rec.NextSerial, Node: p.nodes[i].name,
+		Revision: s.command.Revision, SpecHash: s.spec.SpecHash, Phase: cluster.Assigned, Due: s.command.SignedAt, Request: s.command.ID,
+	}
+	s.rec.NextSerial++
+	p.lendVolumes(s, r.Node)
+	p.book(s, s.spec, i, r.ID)
+	p.out.create(r, &p.nodes[i], "requested by "+s.command.Signer+" with tag "+s.command.Tag)
+	p.out.dependOnService(s)
+	return ""
+}
+
+// commandSlot returns the slot for a command of s, and the node that it should preferably run on.
+// The slot is pinned to that node if the command needs the node's data or a container's network. If
+// the command cannot run now, why is the reason.
+func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
+	declared, uses := p.declaredBy(s), s.usesOf(s.spec)
+	if declared.refused {
+		return nil, "", "waiting for the service, whose revision may not use its volumes (see jaco status)"
+	}
+	node = p.liveNode(declared)
+	if d := p.dataOf(declared); node == "" && d != nil {
+		node = d.Node
+	}
+	owner := p.networkOwner(s)
+	if owner != nil {
+		if node = cmp.Or(node, p.liveNode(owner)); node == "" {
+			return nil, "", "waiting for service " + owner.key.Service + ", whose network the command shares"
+		}
+	}
+	sl = &slot{number: 1}
+	binds := slices.ContainsFunc(s.spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.BindMount })
+	if len(uses) > 0 || declared.unnamed || binds || owner != nil {
+		sl.pin = node
+	}
+	for _, u := range uses {
+		d := p.copyOn(u.Engine, node)
+		if d == nil || !d.Binds() {
+			return nil, "", fmt.Sprintf("waiting for service %s to create or restore volume %s", declared.key.Service, u.Engine)
+		}
+		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
+			return nil, "", fmt.Sprintf("waiting for volume %s to move to node %s", u.Engine, c.Node)
+		}
+		sl.home, sl.data, sl.ranOnHome = d, append(sl.data, d), true
+		why = cmp.Or(why, p.unavailableReason(d))
+	}
+	return sl, node, cmp.Or(why, p.awaitFence(sl, uses))
+}
+
+// liveNode returns the Ready node of the lowest slot of s that runs the current spec, or "".
+func (p *pass) liveNode(s *service) string {
+	for _, r := range s.replicas {
+		if r.Phase.Live() && !r.Stop && p.isReady(r.Node) && s.spec != nil && r.SpecHash == s.spec.SpecHash {
+			return r.Node
+		}
+	}
+	return ""
+}
