@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -103,6 +104,10 @@ func (f *fixture) prepare(key *rig.Key) signing.Hash {
 	defer src.Close()
 	position, trust, err := signing.Anchor(src, anchor)
 	check(t, err)
+	position.Environments = f.options.Request.Environments
+	if !slices.Equal(slices.Sorted(slices.Values(trust.Environments)), slices.Sorted(slices.Values(position.Environments))) {
+		t.Fatalf("trust.yaml declares the environments %q, want %q", trust.Environments, position.Environments)
+	}
 	if s := trust.Signers[0]; s.Name != "alice" || len(s.Keys) != 1 || s.Keys[0].Fingerprint != key.Fingerprint {
 		t.Fatalf("the first signer is %+v, want alice with %s", s, key.Fingerprint)
 	}
@@ -181,6 +186,12 @@ func TestPrepareFindsKey(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPrepareDeclaresEnvironments(t *testing.T) {
+	f := newFixture(t)
+	f.options.Request.Environments = []string{"staging", "prod"}
+	f.prepare(f.install(f.newKey("alice", "ed25519"), "id_ed25519"))
 }
 
 // TestPrepareAfterFailures makes one mistake after another. Each must leave the repository empty,
