@@ -51,6 +51,12 @@ func (t *Trust) Proposers() []string {
 	return names
 }
 
+// OnlyProposals reports whether a forge that may propose changes signed all newly accepted commits.
+// Such commits do not show that the branch is current, because the forge can create them at any time.
+func (v *Verdict) OnlyProposals() bool {
+	return v.Reanchored == nil && !slices.ContainsFunc(v.Commits, func(c SignedCommit) bool { return !c.Proposal })
+}
+
 // proposalSet holds proposals by path.
 type proposalSet map[string]Proposal
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -87,6 +88,7 @@ func (p *proposing) verifyStepwise(tip Hash, tags []Hash) Position {
 		if err != nil {
 			p.tb.Fatal(err)
 		}
+		maps.Copy(p.objects, v.Computed)
 		at = p.stored(v.Position)
 	}
 	return at
