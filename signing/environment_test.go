@@ -294,6 +294,9 @@ func TestEnvironmentClusterFile(t *testing.T) {
 	f.want(prod, "cluster=Edit waits")
 	f.approve("bob", "cluster@prod")
 	f.want(prod, "cluster@prod=Merge")
+	f.push("carol", "Unused", edits{"cluster.yaml": "sync: {a: 5}"})
+	f.push("bob", "Delete", edits{"clusters/prod.yaml": gone})
+	f.want(prod, "cluster@prod=Merge waits")
 }
 
 func TestEnvironmentReview(t *testing.T) {

@@ -60,6 +60,9 @@ func (p pattern) checkReach(text string) error {
 	if first == trustFile || first == keysDir {
 		return fmt.Errorf("pattern %q: rules do not apply to trust.yaml and keys/, which only root signers may change", text)
 	}
+	if first == clustersDir {
+		return fmt.Errorf("pattern %q: for a file in clusters/, use the path cluster.yaml and the rule's field environments", text)
+	}
 	if first != anyDepth && (len(p.segments) < 2 || !matchSegment(first, deployDir)) {
 		return fmt.Errorf("pattern %q: rules apply only to cluster.yaml and to paths under deployments/", text)
 	}

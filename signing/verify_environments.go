@@ -56,10 +56,12 @@ func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
 	return targeted, nil
 }
 
-// withholdFromOtherFolders withholds a commit's changes from the cluster's first environment if
-// their folder has only other environments in that commit. If a later commit removes the other
-// environments, the folder runs on every cluster, which the signer did not approve.
-func (s *step) withholdFromOtherFolders(c *Commit, changes []change) error {
+// withholdUnseen withholds two kinds of a commit's changes from the cluster's first environment:
+//   - Changes to a folder that has only other environments in that commit. If a later commit removes
+//     those environments, the folder runs on every cluster, which the signer did not approve.
+//   - The return to cluster.yaml. While the cluster has its own file, any signer can edit
+//     cluster.yaml without an approval.
+func (s *step) withholdUnseen(c *Commit, changes []change) error {
 	l := s.verifier.layout()
 	if len(l.pinned) == 0 || len(changes) == 0 {
 		return nil
@@ -70,6 +72,17 @@ func (s *step) withholdFromOtherFolders(c *Commit, changes []change) error {
 	}
 	absent := make(map[string]bool)
 	for _, change := range changes {
+		if change.area == areaCluster && own[surfaceOwnCluster].id.IsZero() && !change.now.id.IsZero() {
+			for _, parent := range c.Parents {
+				before, err := l.history.surface(parent)
+				if err != nil {
+					return err
+				}
+				if !before[surfaceOwnCluster].id.IsZero() {
+					s.withhold(l.pinned[0], clusterFile)
+				}
+			}
+		}
 		if change.area != areaDeploy || change.unit == "" {
 			continue
 		}

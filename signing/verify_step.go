@@ -144,7 +144,7 @@ func (s *step) verifyMember(id Hash) error {
 	if err := s.trackProposals(c, changes, who); err != nil {
 		return err
 	}
-	if err := s.withholdFromOtherFolders(c, changes); err != nil {
+	if err := s.withholdUnseen(c, changes); err != nil {
 		return err
 	}
 	held := s.inherit(c)
