@@ -21,8 +21,8 @@ type RunTag struct {
 	// object id is not unique enough: some signatures have two encodings, so anyone could derive
 	// a second valid object from a signed tag.
 	ID         [sha256.Size]byte
-	Name       string // "run/shop/report/2026-12-21"
-	Deployment string
+	Name       string    // "run/shop/report/2026-12-21"
+	Deployment string    // "shop" or "shop@prod"; see Position.Resolve
 	Job        string    // empty for a backup tag
 	Commit     Hash      // the tagged commit
 	Time       time.Time // by the tagger's clock
@@ -68,13 +68,14 @@ func readRequestTag(data []byte, backup bool) (*RunTag, error) {
 // SignedRun verifies a run or backup tag and returns its signer. The signer must be allowed to
 // approve the deployment's compose file, and both signer and key must be valid at the given time.
 // One signature is enough, because the request changes no configuration. The parameter "folder" is
-// the id of the deployment's git tree.
+// the id of the deployment's git tree. With environments, the policy must be the result of Trust.For.
 func (t *Trust) SignedRun(r *RunTag, src Source, folder Hash, now time.Time) (signer string, err error) {
 	who, err := t.signature(r.tag.Payload, r.tag.Signature, now)
 	if err != nil {
 		return "", err
 	}
-	path, err := composeFile(src, r.Deployment, folder)
+	name, _ := SplitQualifiedName(r.Deployment)
+	path, err := composeFile(src, name, folder)
 	if err != nil {
 		return "", err
 	}

@@ -34,15 +34,11 @@ func (v *Verifier) VerifyAction(tag *signing.ActionTag, slack time.Duration) (Ve
 	if err := checkTagTime(tag.Time, now, slack); err != nil {
 		return VerifiedAction{}, err
 	}
-	name, found := record.Position.Resolve(tag.Deployment)
+	name, err := record.taggedUnit(tag.Deployment)
+	if err != nil {
+		return VerifiedAction{}, err
+	}
 	unit := record.Units[name]
-	if active := record.Units[tag.Deployment].Active; !found && active != nil && active.Environment != "" {
-		return VerifiedAction{}, fmt.Errorf("deployment %s has environments: name one in the tag, such as %s",
-			tag.Deployment, signing.QualifiedName(active.Folder, active.Environment))
-	}
-	if !found || unit.Active == nil || name == signing.ClusterUnit {
-		return VerifiedAction{}, fmt.Errorf("deployment %s has no accepted revision: check the name with `jaco status`, and push a new tag", tag.Deployment)
-	}
 	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
 	if err != nil {
 		return VerifiedAction{}, err

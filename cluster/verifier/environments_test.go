@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -123,6 +124,28 @@ func TestEnvironmentOfLeader(t *testing.T) {
 	for _, pinned := range [][]string{{"qa"}, {"prod", "prod"}} {
 		if _, err := PinAnchor(filepath.Join(t.TempDir(), "trust"), testCluster, b.objects, anchor, pinned...); err == nil {
 			t.Errorf("pinned %v", pinned)
+		}
+	}
+}
+
+func TestEnvironmentRunTags(t *testing.T) {
+	b, gained := environmentBench(t)
+	b.claimWithTrees(gained)
+	for i, test := range []struct {
+		key        *rig.Key
+		name, want string
+	}{
+		{b.alice, "shop@prod", ""},
+		{b.mallory, "shop@staging", ""},
+		{b.mallory, "shop@prod", "mallory may not request job runs"},
+		{b.alice, "shop@staging", "alice may not request job runs"},
+		{b.alice, "shop", "name one in the tag, such as shop@prod"},
+		{b.mallory, "shop--staging", "name one in the tag, such as shop@staging"},
+		{b.alice, "blog@prod", "has no accepted revision"},
+	} {
+		_, err := b.JudgeRun(b.runTag(test.key, fmt.Sprintf("run/%s/job/%d", test.name, i), gained), 0)
+		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%s: error %v, want %q", test.name, err, test.want)
 		}
 	}
 }

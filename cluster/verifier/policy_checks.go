@@ -68,7 +68,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if err != nil {
 		return err
 	}
-	e.refuseTakeOvers(results, cluster.TakeOver{Trust: e.Trust, Before: before, Now: options.Now})
+	e.refuseTakeOvers(results, cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now})
 	next, active, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
 	for name, result := range results {
 		if result.deployment != nil && result.invalid == nil {

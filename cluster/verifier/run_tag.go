@@ -37,15 +37,15 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 	if err := checkTagTime(tag.Time, now, slack); err != nil {
 		return "", err
 	}
-	unit := record.Units[tag.Deployment]
-	if unit.Active == nil || tag.Deployment == signing.ClusterUnit {
-		return "", fmt.Errorf("deployment %s has no accepted revision: check the name with `jaco status`, and push a new tag", tag.Deployment)
+	name, err := record.taggedUnit(tag.Deployment)
+	if err != nil {
+		return "", err
 	}
 	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
 	if err != nil {
 		return "", err
 	}
-	if signer, err = trust.SignedRun(tag, v.config.Objects, unit.Active.Tree, now); err != nil {
+	if signer, err = trust.For(record.Position, name).SignedRun(tag, v.config.Objects, record.Units[name].Active.Tree, now); err != nil {
 		return "", err
 	}
 	if !acceptedBefore(v.config.Objects, record.Position.Commit, tag.Commit) {
@@ -53,6 +53,29 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 			tag.Commit.Short(), maxRunTagDepth, record.Position.Commit.Short())
 	}
 	return signer, nil
+}
+
+// DeploymentOfTag returns this cluster's name for the deployment in a request tag, such as
+// "shop--staging" for "shop@staging". It returns a name that matches no deployment unchanged.
+func (v *Verifier) DeploymentOfTag(name string) string {
+	if unit, found := v.Record().Position.Resolve(name); found {
+		return unit
+	}
+	return name
+}
+
+// taggedUnit returns the unit for the deployment name in a request tag. The unit has an active
+// revision.
+func (r *Record) taggedUnit(tagged string) (string, error) {
+	name, found := r.Position.Resolve(tagged)
+	if active := r.Units[tagged].Active; !found && active != nil && active.Folder != "" {
+		return "", fmt.Errorf("deployment %s has environments: name one in the tag, such as %s",
+			tagged, signing.QualifiedName(active.Folder, active.Environment))
+	}
+	if !found || r.Units[name].Active == nil || name == signing.ClusterUnit {
+		return "", fmt.Errorf("deployment %s has no accepted revision: check the name with `jaco status`, and push a new tag", tagged)
+	}
+	return name, nil
 }
 
 // checkTagTime returns an error unless a request tag with the given date is valid now.

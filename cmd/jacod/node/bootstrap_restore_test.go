@@ -24,7 +24,7 @@ import (
 // TestRestore backs up a cluster's state and stops the node. It then restores the cluster on two
 // new machines with the same node name, one after the other.
 func TestRestore(t *testing.T) {
-	n, target, anchor := backedUp(t)
+	n, target, anchor := backedUp(t, "prod", "staging")
 	first := n.waitLeader(t)
 	if _, err := n.client.Restore(t.Context(), &rpc.RestoreRequest{Target: target}); err == nil || !strings.Contains(err.Error(), "belongs to cluster "+first.Cluster.ID) {
 		t.Errorf("on a node of a cluster: %v", err)
@@ -75,6 +75,9 @@ func (n *testNode) isRestored(t *testing.T, before *status.Status, anchor string
 	})
 	if now.Cluster.ID != before.Cluster.ID || now.Sync.Anchor != anchor || now.Sync.Accepted != before.Sync.Accepted {
 		t.Errorf("status is %+v %+v, want %+v %+v", now.Cluster, now.Sync, before.Cluster, before.Sync)
+	}
+	if len(now.Deployments) != 2 || len(now.Deployments[0].Services) != 1 || len(now.Deployments[1].Services) != 1 {
+		t.Errorf("want shop in both environments, got %+v", now.Deployments)
 	}
 	recipient, err := n.client.Recipient(t.Context(), "cluster")
 	check(t, err)
@@ -190,21 +193,25 @@ func flip(t *testing.T, path string) {
 }
 
 // backedUp starts a cluster and waits for a verified backup of its state. It returns the target in
-// the form that an operator would keep.
-func backedUp(t *testing.T) (n *testNode, target []byte, anchor string) {
+// the form that an operator would keep. A deployment runs in each of the environments.
+func backedUp(t *testing.T, environments ...string) (n *testNode, target []byte, anchor string) {
 	t.Helper()
 	n = newTestNode(t)
 	n.start(t)
 	git := rig.StartGit(t)
 	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
-	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
+	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}, Environments: environments})
 	check(t, err)
 	n.waitLeader(t)
 	repo := rig.Must[*rig.Repo](t)(git.Clone(t.Context(), result.Repo, ""))
 	folder := filepath.Join(t.TempDir(), "backups")
-	rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{
+	files := map[string]string{
 		"cluster.yaml": "backup:\n  targets: {main: {path: " + folder + "}}\n  cluster: {schedule: \"0 * * * *\"}\n",
-	}, rig.CommitOptions{Message: "Back up", Key: alice}))
+	}
+	for _, name := range environments {
+		files["deployments/shop/env/"+name+"/compose.yaml"] = "services: {web: {image: 'web:1'}}\n"
+	}
+	rig.Must[string](t)(repo.CommitFiles(t.Context(), files, rig.CommitOptions{Message: "Back up", Key: alice}))
 	check(t, repo.Push(t.Context()))
 	n.eventually(t, "a backup that was proved", func() bool {
 		st, err := n.client.Status(t.Context())

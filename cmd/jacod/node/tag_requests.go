@@ -26,7 +26,7 @@ func (l *syncLog) RequestRun(ctx context.Context, tag gitsync.RunTag) (bool, err
 		return l.requestAction(ctx, tag)
 	}
 	request, err := m.requestOf(tag, snapshot)
-	if _, known := snapshot.RunRequest(request.ID); known || tag.Earlier && errors.Is(err, verifier.ErrTooOld) {
+	if _, known := snapshot.RunRequest(request.ID); known || errors.Is(err, errOtherEnvironment) || tag.Earlier && errors.Is(err, verifier.ErrTooOld) {
 		return true, nil
 	}
 	if errors.Is(err, verifier.ErrTooEarly) {
@@ -75,6 +75,9 @@ func upgradeNotice(q *cluster.RunRequest) cluster.RunRequest {
 	}
 }
 
+// errOtherEnvironment is returned for a tag that is meant for another cluster. It is not recorded.
+var errOtherEnvironment = errors.New("the tag names an environment that this cluster does not have")
+
 // requestOf builds the request for a tag that asks for a job run or a backup. A non-nil error is
 // the reason to refuse the request.
 func (m *member) requestOf(tag gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.RunRequest, error) {
@@ -91,16 +94,19 @@ func (m *member) requestOf(tag gitsync.RunTag, snapshot *cluster.Snapshot) (clus
 		request.Content = nil
 		return request, err
 	}
-	request.ID, request.Deployment, request.Job, request.SignedAt = run.ID, run.Deployment, run.Job, run.Time
+	if m.verifier.IsForeign(run.Deployment) {
+		return request, errOtherEnvironment
+	}
+	request.ID, request.Deployment, request.Job, request.SignedAt = run.ID, m.verifier.DeploymentOfTag(run.Deployment), run.Job, run.Time
 	if request.Signer, err = m.verifier.JudgeRun(run, 0); err != nil {
 		return request, err
 	}
 	view := m.verifier.View().InForce(snapshot.DeploymentStatuses())
 	if request.IsBackup() {
-		request.Volumes, err = view.BackupVolumes(run.Deployment)
+		request.Volumes, err = view.BackupVolumes(request.Deployment)
 		return request, err
 	}
-	return request, view.CheckOnDemand(run.Deployment, run.Job)
+	return request, view.CheckOnDemand(request.Deployment, run.Job)
 }
 
 // readTag decodes the tag of a request.
@@ -125,7 +131,7 @@ func (m *member) checkRequest(q *cluster.RunRequest) error {
 	if err != nil {
 		return markTooEarly(err)
 	}
-	if run.ID != q.ID || run.Name != q.Tag || run.Deployment != q.Deployment || run.Job != q.Job || signer != q.Signer || !run.Time.Equal(q.SignedAt) {
+	if run.ID != q.ID || run.Name != q.Tag || m.verifier.DeploymentOfTag(run.Deployment) != q.Deployment || run.Job != q.Job || signer != q.Signer || !run.Time.Equal(q.SignedAt) {
 		return fmt.Errorf("the request does not match its tag %s, signed by %s", run.Name, signer)
 	}
 	return nil
