@@ -65,6 +65,7 @@ need_test() {
   need_engine
   need nft nftables
   need sshd openssh-server
+  need openssl openssl
   need gpg gnupg
   need docker-registry docker-registry
   need dig bind9-dnsutils

@@ -175,6 +175,7 @@ func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (s
 		v.warn("claim %d of commit %s is invalid (%s), and the nodes refused it (%s)",
 			claim.Number, claim.Commit.Short(), problem, said)
 	} else {
+		reported.Promotions = verdict.Position.PromotedSince(at)
 		at, v.last, v.leftOut = verdict.Position, claim.Time, nil
 		var signers set
 		for _, c := range verdict.Commits {

@@ -57,6 +57,8 @@ type BundleClaim struct {
 	Tags []BundleTag `json:"tags"`
 	// Reapproved names the units whose unchanged content was approved again, sorted.
 	Reapproved []string `json:"reapproved,omitempty"`
+	// Promotions lists the receipts and overrides that met a verified_in rule.
+	Promotions []signing.UnitPromotion `json:"promotions,omitempty"`
 	// Reanchored reports that the claim switched to a rewritten git history. Either a root signer
 	// approved the new history, or an operator manually reanchored a node to it.
 	Reanchored bool `json:"reanchored,omitempty"`

@@ -45,7 +45,10 @@ type TraceReport struct {
 	// Signers and PolicyVersion are empty until Prove fills them in.
 	Signers       []signing.Approval `json:"signers"`
 	PolicyVersion int                `json:"policy_version"`
-	CreatedAt     time.Time          `json:"created_at"`
+	// Promotion is set if the revision was approved under a verified_in rule. The caller of Prove
+	// sets it first.
+	Promotion *signing.Promotion `json:"promotion,omitempty"`
+	CreatedAt time.Time          `json:"created_at"`
 	// Forgotten is true if the replica is no longer in the state and was reconstructed from the
 	// audit log.
 	Forgotten bool `json:"forgotten"`
@@ -114,6 +117,11 @@ func (t *TraceReport) listFacts(desired FactSource) {
 	}
 	for _, a := range t.Signers {
 		add(FactSigned, "signer", fmt.Sprintf("%s with %s in %s", a.Signer, a.Key, a.Commit))
+	}
+	if t.Promotion != nil {
+		for _, line := range t.Promotion.Describe() {
+			add(FactSigned, "promotion", line)
+		}
 	}
 	if t.PolicyVersion > 0 {
 		add(FactSigned, "policy_version", strconv.Itoa(t.PolicyVersion))

@@ -39,6 +39,8 @@ type UnitReview struct {
 	Paths []string
 	// Needs lists the required approvals, strictest first. All of them must be met.
 	Needs []Requirement
+	// VerifiedIn lists the receipts that the change needs besides its approvals.
+	VerifiedIn []VerifiedIn
 }
 
 // Requirement states how many distinct signers must approve some paths, and which signers are
@@ -112,12 +114,13 @@ type reviewer struct {
 	layout        layout
 	now           time.Time
 	sections      SectionReader // nil under RulesWholeFile
+	images        ImageReader
 	before, after surface
 	review        *Review
 }
 
 func (t *Trust) newReviewer(src Source, at Position, opts Options) *reviewer {
-	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, review: &Review{}}
+	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, images: opts.Images, review: &Review{}}
 	r.history.environment = firstEnvironment(at.Environments)
 	r.layout = layout{history: r.history, pinned: at.Environments, declared: t.Environments, units: unitStates(at)}
 	if opts.Guards(t) {
@@ -232,6 +235,9 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		return bytes.Compare([]byte(a.Paths[0]), []byte(b.Paths[0]))
 	})
 	slices.Sort(u.Paths)
+	if err := r.reviewPromotion(&u, at, approved); err != nil {
+		return err
+	}
 	r.review.Computed = r.history.exportTree(u.Tree, r.review.Computed)
 	r.review.Units = append(r.review.Units, u)
 	return nil

@@ -120,7 +120,8 @@ type rule struct {
 	approvals int           // at least 1
 	imageTags *ImageTagRule // nil without image_tags_by
 
-	environments []string // nil means every environment
+	environments []string   // nil means every environment
+	verifiedIn   VerifiedIn // zero if the rule needs no receipt
 }
 
 // LoadTrust reads the trust policy of a commit: trust.yaml and the key files that it references.

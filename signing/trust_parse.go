@@ -356,7 +356,7 @@ func (r *trustReader) rules(n *yaml.Node) error {
 
 // rule reads one rule.
 func (r *trustReader) rule(n *yaml.Node) error {
-	f, err := fields(n, "rule", "paths", "signers", "approvals", "image_tags_by", "environments")
+	f, err := fields(n, "rule", "paths", "signers", "approvals", "image_tags_by", "environments", "verified_in")
 	if err != nil {
 		return err
 	}
@@ -382,6 +382,9 @@ func (r *trustReader) rule(n *yaml.Node) error {
 		made.patterns = append(made.patterns, parsed)
 	}
 	if made.environments, err = r.environmentList(f["environments"], "rule"); err != nil {
+		return err
+	}
+	if err := r.verifiedIn(&made, f["verified_in"]); err != nil {
 		return err
 	}
 	if err := r.imageTagsBy(&made, f["image_tags_by"], paths); err != nil {

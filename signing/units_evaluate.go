@@ -48,7 +48,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	}
 	state.proposed = s.applyProposals(at, state, differing)
 	if len(differing) == 0 { // no difference, except perhaps empty folders
-		state.vouched, state.since, state.waits = nil, Hash{}, Hash{}
+		state.vouched, state.since, state.waits, state.promoting = nil, Hash{}, Hash{}, nil
 		return state, false, nil
 	}
 	if err := s.addImageTagApprovals(at, trust, state, differing); err != nil {
@@ -59,7 +59,10 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	}
 	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
 	approved.folder, approved.environment = at.origin()
-	waiting := state.blocked != nil
+	if approved.promotion, err = s.checkPromotion(at, trust, &state, here, since, differing); err != nil {
+		return state, false, err
+	}
+	waiting := state.blocked != nil || !state.promoting.met(trust)
 	var grounded []difference
 	previous := state
 	for _, d := range differing {

@@ -30,16 +30,19 @@ func (rv *rangeVerifier) pendingUnit(name string, state unitState) (Pending, boo
 		p.Revision = rv.commit
 	}
 	at := rv.layout().site(name)
-	lack := rv.trust.In(at.environment).missingApprovals(&p, state.vouched, rv.opts.Now)
-	if len(p.Paths) == 0 {
-		return p, false
+	trust := rv.trust.In(at.environment)
+	if lack := trust.missingApprovals(&p, state.vouched, rv.opts.Now); len(p.Paths) > 0 {
+		p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
+		explainProposal(&p, state.proposed)
+		if len(p.Eligible) > 0 {
+			p.Command = tagCommand(at.scope(), p.Revision, len(p.Have)+1, "Approve "+at.scope())
+		}
 	}
-	p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
-	explainProposal(&p, state.proposed)
-	if len(p.Eligible) > 0 {
-		p.Command = tagCommand(at.scope(), p.Revision, len(p.Have)+1, "Approve "+at.scope())
+	if !state.promoting.met(trust) {
+		trust.describePromotion(&p, at.scope(), state, rv.opts.Now)
+		return p, true
 	}
-	return p, true
+	return p, len(p.Paths) > 0
 }
 
 // shortfall summarizes the approvals that a unit lacks.

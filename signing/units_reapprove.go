@@ -255,6 +255,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 		return state, false, nil
 	}
 	renewed := unitState{revision: state.revision, tree: state.tree, folder: state.folder, environment: state.environment, at: rv.opts.Now.UTC()}
+	renewed.promotion = state.promotion
 	for _, d := range paths {
 		good := trust.countingApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)

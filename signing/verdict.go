@@ -71,6 +71,10 @@ type Unit struct {
 	Blocked *Blocked `json:"blocked,omitempty"`
 	// Reapprovals are the approvals collected so far for an incomplete Reapproval.
 	Reapprovals []Approval `json:"reapprovals,omitempty"`
+	// Promotion is set if Tree was approved under a verified_in rule. Promoting is set if such a
+	// rule applies to the pending content.
+	Promotion *Promotion        `json:"promotion,omitempty"`
+	Promoting *PendingPromotion `json:"promoting,omitempty"`
 }
 
 // Blocked describes a problem in a deployment's folder or in cluster.yaml that requires a new
@@ -217,7 +221,8 @@ type Pending struct {
 	Need int
 	// Eligible lists the signers who can give the missing approvals, sorted.
 	Eligible []string
-	// Paths lists the paths that have too few approvals, sorted.
+	// Paths lists the paths that have too few approvals, sorted. It is empty if the change lacks
+	// only a receipt.
 	Paths []string
 	// Reason is a human-readable explanation.
 	Reason string
@@ -285,6 +290,8 @@ type Options struct {
 	Rules Rules
 	// Sections parses cluster.yaml. RulesSections requires it.
 	Sections SectionReader
+	// Images finds the images of a deployment. Without it, no receipt meets a verified_in rule.
+	Images ImageReader
 	// ClusterID selects the entry of the "clusters" section of trust.yaml that extends
 	// Position.Environments.
 	ClusterID string

@@ -60,6 +60,9 @@ type Member interface {
 	BackupKeys(ctx context.Context, operator string) ([]BackupKey, error)
 	// Trace links a container or replica to the signatures that approved it.
 	Trace(id string) (*cluster.TraceReport, error)
+	// Receipt returns this node's signed statement that a deployment is healthy, and since when. The
+	// name may have an environment, as in "shop@staging".
+	Receipt(ctx context.Context, deployment string) (string, error)
 	// Export writes an audit bundle.
 	Export(ctx context.Context, w io.Writer) error
 	// Plan previews the changes that the cluster would make if the files of a working tree were

@@ -14,6 +14,9 @@ import (
 type Keys struct {
 	CA     CA     `json:"ca"`
 	Secret Secret `json:"secret"`
+	// ClustersEntry is this cluster's line for the section "clusters" of trust.yaml. It lets the
+	// cluster's nodes sign receipts. It is "" if the cluster has no environment.
+	ClustersEntry string `json:"clusters_entry,omitempty"`
 }
 
 // Key holds the status fields that the CA and the cluster secret have in common.
@@ -55,6 +58,10 @@ func keysStatus(in Input) Keys {
 	}
 	ca, secret := &status.CA, &status.Secret
 	ca.Generation, ca.Hash, secret.Generation = meta.CAGeneration(), cluster.CAHashText(meta.CurrentCA()), meta.Keys.Secret.CurrentGeneration()
+	if in.View != nil && len(in.View.Environments) > 0 {
+		status.ClustersEntry = fmt.Sprintf("%s: {id: %s, environments: [%s], ca: [%q]}",
+			in.View.Environments[0], meta.ID, strings.Join(in.View.Environments, ", "), ca.Hash)
+	}
 
 	stale := meta.Keys.Secret.Stale
 	secret.Rotating, secret.StaleCount = meta.Keys.Secret.OldValid, stale.Count

@@ -18,6 +18,7 @@ type Proof struct {
 	Signers      []signing.Approval
 	TrustVersion int // version of the policy under which the revision was approved
 	Claim        cluster.Claim
+	Promotion    *signing.Promotion // nil unless a verified_in rule applied
 }
 
 // Prove checks that a service's spec was compiled from a signed revision. It verifies the whole
@@ -74,7 +75,7 @@ func (v *Verifier) Prove(deployment, service string, revision signing.Hash, spec
 			continue
 		}
 		if spec := result.deployment.Service(cluster.DeclaredService(service)); spec != nil && spec.SpecHash == specHash {
-			return &Proof{revision, unit.Signers, trust.Version, claim}, nil
+			return &Proof{revision, unit.Signers, trust.Version, claim, unit.Promotion}, nil
 		}
 	}
 	return nil, fmt.Errorf("%s/%s at %s: %w", deployment, service, revision.Short(), ErrUnproved)

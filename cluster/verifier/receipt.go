@@ -28,7 +28,7 @@ func (v *Verifier) DescribeContent(deployment string, receipt *signing.Receipt) 
 		return fmt.Errorf("revision %s is no longer the accepted revision; try again", receipt.Revision.Short())
 	}
 	if len(record.Position.Environments) == 0 {
-		return errors.New("this cluster has no environment; add it to clusters in trust.yaml, with the entry that `jaco status keys` prints")
+		return errors.New("this cluster has no environment; add the cluster and its environment to clusters in trust.yaml")
 	}
 	receipt.Folder, receipt.Environment = cmp.Or(pin.Folder, deployment), cmp.Or(pin.Environment, record.Position.Environments[0])
 	var err error

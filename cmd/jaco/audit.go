@@ -410,5 +410,13 @@ func showBundleReport(out io.Writer, report *cluster.BundleReport, output string
 		t.add(textCell(strconv.FormatUint(c.Number, 10)), textCell(strconv.FormatUint(c.Index, 10)), textCell(c.Commit.Short()),
 			textCell(strconv.Itoa(c.Commits)), signed)
 	}
-	return t.flush()
+	if err := t.flush(); err != nil {
+		return err
+	}
+	for _, c := range report.Claims {
+		for _, p := range c.Promotions {
+			fmt.Fprintf(out, "claim %d promoted %s to %s: %s\n", c.Number, sanitize(p.Unit), p.Revision.Short(), sanitize(strings.Join(p.Describe(), "; ")))
+		}
+	}
+	return nil
 }

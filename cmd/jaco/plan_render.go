@@ -93,6 +93,9 @@ func renderUnits(out io.Writer, p *preview.Plan, wide bool) error {
 			}
 			t.add(textCell(name), textCell(change), cell{needs, colour}, textCell(strings.Join(n.Have, ", ")), textCell(files))
 		}
+		for _, v := range u.VerifiedIn {
+			t.add(textCell(name), textCell(change), textCell("a receipt: "+v.For+" healthy in "+v.Environment), textCell(""), textCell(""))
+		}
 	}
 	return t.flush()
 }

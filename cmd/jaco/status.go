@@ -22,6 +22,7 @@ type statusFlags struct {
 	revision string
 	timeout  time.Duration
 	exitCode bool
+	receipt  bool
 }
 
 func newStatus(global *globalFlags) *cobra.Command {
@@ -70,6 +71,7 @@ func (f *statusFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.revision, "revision", "", "with --wait, wait for a head that contains this `commit`")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "time limit for --wait")
 	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with 3 unless everything shown is synced and healthy")
+	cmd.Flags().BoolVar(&f.receipt, "receipt", false, "print a signed receipt that the deployment is healthy, for a promotion")
 }
 
 // target is the deployment or service that the positional argument selects. The zero value selects
@@ -100,6 +102,9 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 	}
 	if flags.revision != "" && !flags.wait {
 		return usagef("--revision requires --wait")
+	}
+	if flags.receipt {
+		return showReceipt(ctx, client, t, flags, out)
 	}
 	if flags.wait {
 		return waitConverged(ctx, client, t, flags, out)
@@ -196,8 +201,8 @@ func newStatusSubcommand(global *globalFlags, flags *statusFlags, name, help str
 //   - Table output shows the deployment above the subcommand's own output.
 //   - JSON and YAML output show only the deployment.
 //
-// The flags --watch, --wait, --revision and --exit-code always refer to the deployment of that
-// name.
+// The flags --watch, --wait, --revision, --exit-code and --receipt always refer to the deployment
+// of that name.
 func newUnreservedSubcommand(global *globalFlags, flags *statusFlags, name, help string,
 	list func(io.Writer, *status.Status, bool) error, part func(*status.Status) any,
 ) *cobra.Command {
@@ -223,7 +228,7 @@ func newUnreservedSubcommand(global *globalFlags, flags *statusFlags, name, help
 	flags.addTo(cmd)
 	show := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flags.watch || flags.wait || flags.exitCode || flags.revision != "" {
+		if flags.watch || flags.wait || flags.exitCode || flags.receipt || flags.revision != "" {
 			return runStatusCommand(cmd, global, named, *flags)
 		}
 		return show(cmd, args)

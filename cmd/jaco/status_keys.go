@@ -30,6 +30,9 @@ func renderKeys(out io.Writer, st *status.Status, _ bool) error {
 		return err
 	}
 	fmt.Fprintf(out, "\nCA hash: %s\n", keys.CA.Hash)
+	if keys.ClustersEntry != "" {
+		fmt.Fprintf(out, "\nTo let this cluster sign receipts, add it to trust.yaml:\nclusters:\n  %s\n", sanitize(keys.ClustersEntry))
+	}
 	if keys.Secret.StaleCount == 0 {
 		return nil
 	}

@@ -70,6 +70,14 @@ type Unit struct {
 	Change      ChangeKind `json:"change"`
 	Files       []string   `json:"files"`
 	Needs       []Need     `json:"needs"` // all must be met
+	// VerifiedIn lists the receipts that the change needs besides its approvals.
+	VerifiedIn []VerifiedIn `json:"verified_in,omitempty"`
+}
+
+// VerifiedIn is a requirement for a receipt from another environment.
+type VerifiedIn struct {
+	Environment string `json:"environment"`
+	For         string `json:"for"` // such as "30m0s"
 }
 
 // Need is a requirement for approvals from a number of distinct signers in Eligible.

@@ -178,6 +178,9 @@ func unitOf(u signing.UnitReview, environment string) Unit {
 	for _, n := range u.Needs {
 		out.Needs = append(out.Needs, Need{Need: n.Need, Eligible: nonNil(n.Eligible), Have: nonNil(n.Have), Files: nonNil(n.Paths)})
 	}
+	for _, v := range u.VerifiedIn {
+		out.VerifiedIn = append(out.VerifiedIn, VerifiedIn{Environment: v.Environment, For: v.For.String()})
+	}
 	return out
 }
 

@@ -165,6 +165,7 @@ func (m *member) waitClaimVerified(ctx context.Context, number uint64) error {
 // for each new case of:
 //   - a deployment that does not compile
 //   - a revision that the new trust policy would not approve
+//   - a change that met a verified_in rule
 //   - a deployment or cluster.yaml that awaits a signature
 func newEvents(before, after *verifier.Record) []cluster.Event {
 	var events []cluster.Event
@@ -177,6 +178,7 @@ func newEvents(before, after *verifier.Record) []cluster.Event {
 		}
 	}
 	events = append(events, outdatedEvents(before, after)...)
+	events = append(events, cluster.PromotionEvents(before.Position, after.Position)...)
 	waiting := map[string]signing.Hash{}
 	for _, p := range before.Pending {
 		waiting[p.Unit] = p.Revision

@@ -41,6 +41,8 @@ type attackStep struct {
 	Refused  *attackRefusal    `yaml:"refused"`
 	Pending  map[string]string `yaml:"pending"` // pending commit, by unit
 	Runs     map[string]string `yaml:"runs"`    // approved revision, by unit
+	// Reasons holds a substring of the reason why a unit is pending, by unit.
+	Reasons map[string]string `yaml:"reasons"`
 	// Invalid lists the units whose approved revision cannot run, so that the previous revision
 	// keeps running. Each value is a substring of the reason.
 	Invalid map[string]string `yaml:"invalid"`
@@ -113,7 +115,7 @@ func TestAttacks(t *testing.T) {
 // TestAttacksAreReproducible regenerates the cases and compares all IDs, to check that the
 // committed histories match their scripts. With -short it checks every tenth case.
 func TestAttacksAreReproducible(t *testing.T) {
-	for _, tool := range []string{"git", "ssh-keygen", "bash"} {
+	for _, tool := range []string{"git", "ssh-keygen", "bash", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed", tool)
 		}
@@ -233,6 +235,9 @@ func (f *attackFixture) want(where string, n *attackNode, step attackStep) {
 	pending := make(map[string]string)
 	for _, p := range record.Pending {
 		pending[p.Unit] = f.nameOf(p.Revision)
+		if !strings.Contains(p.Reason, step.Reasons[p.Unit]) {
+			f.t.Errorf("%s: %s is pending with the reason %q, want %q in it", where, p.Unit, p.Reason, step.Reasons[p.Unit])
+		}
 		if len(p.Eligible) > 0 && (p.Command == "" || p.Need == 0) {
 			f.t.Errorf("%s: %s is pending without an explanation: %+v", where, p.Unit, p)
 		}

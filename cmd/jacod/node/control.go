@@ -110,6 +110,7 @@ func (a *controlService) Trace(id string) (*cluster.TraceReport, error) {
 	case err != nil:
 		return nil, err
 	default:
+		report.Promotion = proof.Promotion
 		report.Prove(proof.Signers, proof.TrustVersion)
 	}
 	return report, nil

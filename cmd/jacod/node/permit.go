@@ -27,6 +27,7 @@ var (
 	}
 	repositoryEvents = []cluster.EventType{
 		cluster.EventInvalid, cluster.EventAwaitingApproval, cluster.EventPolicyOutdated, cluster.EventRunRefused, cluster.EventBackupRefused,
+		cluster.EventPromoted, cluster.EventPromotionOverridden,
 	}
 )
 

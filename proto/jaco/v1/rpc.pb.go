@@ -1839,6 +1839,96 @@ func (x *JoinClusterResponse) GetLines() []string {
 	return nil
 }
 
+type ReceiptRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A deployment's name, such as "shop" or "shop@staging".
+	Deployment    string `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiptRequest) Reset() {
+	*x = ReceiptRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiptRequest) ProtoMessage() {}
+
+func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiptRequest.ProtoReflect.Descriptor instead.
+func (*ReceiptRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ReceiptRequest) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+type ReceiptResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The text for the message of an approval tag.
+	Receipt       string `protobuf:"bytes,1,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiptResponse) Reset() {
+	*x = ReceiptResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiptResponse) ProtoMessage() {}
+
+func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiptResponse.ProtoReflect.Descriptor instead.
+func (*ReceiptResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ReceiptResponse) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
 type RecipientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A deployment's name, or "cluster".
@@ -1849,7 +1939,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1951,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1964,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -1894,7 +1984,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1996,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2009,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -1939,7 +2029,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2041,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2054,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -1986,7 +2076,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2088,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2101,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2038,7 +2128,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2140,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2153,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2082,7 +2172,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2184,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2197,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2127,7 +2217,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2229,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2242,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2179,7 +2269,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2281,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2294,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2233,7 +2323,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2335,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2348,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2329,7 +2419,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2431,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2444,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2381,7 +2471,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2483,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2496,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2429,7 +2519,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2531,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2544,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2488,7 +2578,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2590,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2603,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2533,7 +2623,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2635,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2648,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2576,7 +2666,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2678,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2691,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 type SoftResponse struct {
@@ -2614,7 +2704,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2716,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2729,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -2663,7 +2753,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2765,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2778,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2720,7 +2810,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2822,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2835,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 type PokeRequest struct {
@@ -2756,7 +2846,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2858,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2871,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 type PokeResponse struct {
@@ -2792,7 +2882,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2894,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2907,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 type ProbeRequest struct {
@@ -2829,7 +2919,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2931,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2944,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -2873,7 +2963,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +2975,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +2988,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -2919,7 +3009,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3021,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3034,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -2970,7 +3060,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3072,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3085,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3015,7 +3105,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3117,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3130,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3067,7 +3157,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3169,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3182,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3158,7 +3248,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3260,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3273,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3255,7 +3345,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3357,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3370,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3310,7 +3400,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3412,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3425,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MemberKey) GetName() string {
@@ -3370,7 +3460,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3472,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3485,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -3414,7 +3504,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3516,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3529,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -3459,7 +3549,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3561,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3574,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -3504,7 +3594,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3606,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3619,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -3560,7 +3650,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3662,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3675,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -3662,7 +3752,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3674,7 +3764,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3687,7 +3777,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -3773,7 +3863,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +3875,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +3888,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -3839,7 +3929,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3941,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +3954,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -3889,7 +3979,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +3991,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +4004,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 type ReadIndexResponse struct {
@@ -3926,7 +4016,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4028,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4041,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -3974,7 +4064,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3986,7 +4076,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3999,7 +4089,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4040,7 +4130,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4142,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4155,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4084,7 +4174,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4186,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4199,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4131,7 +4221,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4233,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4246,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4193,7 +4283,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4295,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4308,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4254,7 +4344,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4356,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4369,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4314,7 +4404,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4326,7 +4416,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4339,7 +4429,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -4387,7 +4477,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4489,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4502,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -4437,7 +4527,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4539,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4552,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 type BackupKeysResponse struct {
@@ -4474,7 +4564,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4486,7 +4576,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4499,7 +4589,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -4521,7 +4611,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4623,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4636,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -4578,7 +4668,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4680,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4693,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 type LogEndResponse struct {
@@ -4623,7 +4713,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4725,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4738,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -4703,7 +4793,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4805,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4818,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -4753,7 +4843,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4855,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4868,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -4927,7 +5017,13 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
 	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x14\n" +
-	"\x05lines\x18\x04 \x03(\tR\x05lines\"&\n" +
+	"\x05lines\x18\x04 \x03(\tR\x05lines\"0\n" +
+	"\x0eReceiptRequest\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\"+\n" +
+	"\x0fReceiptResponse\x12\x18\n" +
+	"\areceipt\x18\x01 \x01(\tR\areceipt\"&\n" +
 	"\x10RecipientRequest\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\"1\n" +
 	"\x11RecipientResponse\x12\x1c\n" +
@@ -5110,14 +5206,16 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\rCutOffRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x10\n" +
-	"\x0eCutOffResponse2\xc2\t\n" +
+	"\x0eCutOffResponse2\x80\n" +
+	"\n" +
 	"\aControl\x123\n" +
 	"\x04Init\x12\x14.jaco.v1.InitRequest\x1a\x15.jaco.v1.InitResponse\x12;\n" +
 	"\x06Status\x12\x16.jaco.v1.StatusRequest\x1a\x17.jaco.v1.StatusResponse0\x01\x12<\n" +
 	"\aRefresh\x12\x17.jaco.v1.RefreshRequest\x1a\x18.jaco.v1.RefreshResponse\x12<\n" +
 	"\aCommits\x12\x17.jaco.v1.CommitsRequest\x1a\x18.jaco.v1.CommitsResponse\x128\n" +
 	"\x05Audit\x12\x15.jaco.v1.AuditRequest\x1a\x16.jaco.v1.AuditResponse0\x01\x126\n" +
-	"\x05Trace\x12\x15.jaco.v1.TraceRequest\x1a\x16.jaco.v1.TraceResponse\x12;\n" +
+	"\x05Trace\x12\x15.jaco.v1.TraceRequest\x1a\x16.jaco.v1.TraceResponse\x12<\n" +
+	"\aReceipt\x12\x17.jaco.v1.ReceiptRequest\x1a\x18.jaco.v1.ReceiptResponse\x12;\n" +
 	"\x06Export\x12\x16.jaco.v1.ExportRequest\x1a\x17.jaco.v1.ExportResponse0\x01\x125\n" +
 	"\x04Logs\x12\x14.jaco.v1.LogsRequest\x1a\x15.jaco.v1.LogsResponse0\x01\x126\n" +
 	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12E\n" +
@@ -5178,7 +5276,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5210,180 +5308,184 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*RevokeTokenResponse)(nil),         // 27: jaco.v1.RevokeTokenResponse
 	(*JoinClusterRequest)(nil),          // 28: jaco.v1.JoinClusterRequest
 	(*JoinClusterResponse)(nil),         // 29: jaco.v1.JoinClusterResponse
-	(*RecipientRequest)(nil),            // 30: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 31: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 32: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 33: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 34: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 35: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 36: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 37: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 38: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 39: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 40: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 41: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 42: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 43: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 44: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 45: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 46: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 47: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 48: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 49: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 50: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 51: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 52: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 53: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 54: jaco.v1.HelloRequest
-	(*HelloResponse)(nil),               // 55: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 56: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 57: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 58: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 59: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 60: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 61: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 62: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 63: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 64: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 65: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 66: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 67: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 68: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 69: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 70: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 71: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 72: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 73: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 74: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 75: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 76: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 77: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 78: jaco.v1.BackupKeysResponse
-	(*BackupKey)(nil),                   // 79: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 80: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 81: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 82: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 83: jaco.v1.CutOffResponse
-	nil,                                 // 84: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 85: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 86: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 87: jaco.v1.CopyResponse
+	(*ReceiptRequest)(nil),              // 30: jaco.v1.ReceiptRequest
+	(*ReceiptResponse)(nil),             // 31: jaco.v1.ReceiptResponse
+	(*RecipientRequest)(nil),            // 32: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 33: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 34: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 35: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 36: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 37: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 38: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 39: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 40: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 41: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 42: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 43: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 44: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 45: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 46: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 47: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 48: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 49: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 50: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 51: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 52: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 53: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 54: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 55: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 56: jaco.v1.HelloRequest
+	(*HelloResponse)(nil),               // 57: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 58: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 59: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 60: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 61: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 62: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 63: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 64: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 65: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 66: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 67: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 68: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 69: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 70: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 71: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 72: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 73: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 74: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 75: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 76: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 77: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 78: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 79: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 80: jaco.v1.BackupKeysResponse
+	(*BackupKey)(nil),                   // 81: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 82: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 83: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 84: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 85: jaco.v1.CutOffResponse
+	nil,                                 // 86: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 87: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 88: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 89: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	85, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	85, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	84, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	85, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	85, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	85, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	58, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	65, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	66, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	66, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	85, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	85, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	79, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	85, // 15: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	85, // 16: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	85, // 17: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	87, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	87, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	86, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	87, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	87, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	87, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	60, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	67, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	68, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	68, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	87, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	87, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	81, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	87, // 15: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	87, // 16: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	87, // 17: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,  // 18: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,  // 19: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,  // 20: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
 	9,  // 21: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
 	12, // 22: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
 	14, // 23: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	16, // 24: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	20, // 25: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	22, // 26: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	24, // 27: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	26, // 28: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	28, // 29: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	30, // 30: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	18, // 31: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	71, // 32: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	69, // 33: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	73, // 34: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	77, // 35: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	75, // 36: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	40, // 37: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	42, // 38: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	44, // 39: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	48, // 40: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,  // 41: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	50, // 42: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	20, // 43: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	52, // 44: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	86, // 45: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	24, // 46: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	26, // 47: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	56, // 48: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	30, // 49: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	32, // 50: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	34, // 51: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	36, // 52: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	38, // 53: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	67, // 54: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	46, // 55: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	80, // 56: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	82, // 57: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	22, // 58: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	54, // 59: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	56, // 60: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	59, // 61: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	61, // 62: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	63, // 63: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 64: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 65: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 66: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 67: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 68: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	13, // 69: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	15, // 70: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	17, // 71: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	21, // 72: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	23, // 73: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	25, // 74: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	27, // 75: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	29, // 76: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	31, // 77: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	19, // 78: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	72, // 79: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	70, // 80: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	74, // 81: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	78, // 82: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	76, // 83: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	41, // 84: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	43, // 85: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	45, // 86: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	49, // 87: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 88: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	51, // 89: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	21, // 90: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	53, // 91: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	87, // 92: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	25, // 93: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	27, // 94: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	57, // 95: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	31, // 96: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	33, // 97: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	35, // 98: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	37, // 99: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	39, // 100: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	68, // 101: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	47, // 102: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	81, // 103: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	83, // 104: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	23, // 105: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	55, // 106: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	57, // 107: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	60, // 108: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	62, // 109: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	64, // 110: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 111: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	65, // [65:112] is the sub-list for method output_type
-	18, // [18:65] is the sub-list for method input_type
+	30, // 24: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	16, // 25: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	20, // 26: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	22, // 27: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	24, // 28: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	26, // 29: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	28, // 30: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	32, // 31: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	18, // 32: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	73, // 33: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	71, // 34: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	75, // 35: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	79, // 36: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	77, // 37: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	42, // 38: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	44, // 39: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	46, // 40: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	50, // 41: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,  // 42: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	52, // 43: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	20, // 44: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	54, // 45: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	88, // 46: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	24, // 47: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	26, // 48: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	58, // 49: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	32, // 50: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	34, // 51: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	36, // 52: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	38, // 53: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	40, // 54: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	69, // 55: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	48, // 56: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	82, // 57: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	84, // 58: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	22, // 59: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	56, // 60: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	58, // 61: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	61, // 62: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	63, // 63: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	65, // 64: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 65: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 66: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 67: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 68: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 69: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	13, // 70: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	15, // 71: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	31, // 72: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	17, // 73: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	21, // 74: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	23, // 75: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	25, // 76: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	27, // 77: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	29, // 78: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	33, // 79: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	19, // 80: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	74, // 81: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	72, // 82: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	76, // 83: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	80, // 84: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	78, // 85: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	43, // 86: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	45, // 87: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	47, // 88: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	51, // 89: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 90: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	53, // 91: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	21, // 92: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	55, // 93: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	89, // 94: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	25, // 95: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	27, // 96: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	59, // 97: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	33, // 98: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	35, // 99: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	37, // 100: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	39, // 101: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	41, // 102: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	70, // 103: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	49, // 104: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	83, // 105: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	85, // 106: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	23, // 107: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	57, // 108: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	59, // 109: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	62, // 110: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	64, // 111: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	66, // 112: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 113: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	66, // [66:114] is the sub-list for method output_type
+	18, // [18:66] is the sub-list for method input_type
 	18, // [18:18] is the sub-list for extension type_name
 	18, // [18:18] is the sub-list for extension extendee
 	0,  // [0:18] is the sub-list for field type_name
@@ -5401,7 +5503,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   85,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

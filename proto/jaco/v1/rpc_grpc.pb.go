@@ -25,6 +25,7 @@ const (
 	Control_Commits_FullMethodName        = "/jaco.v1.Control/Commits"
 	Control_Audit_FullMethodName          = "/jaco.v1.Control/Audit"
 	Control_Trace_FullMethodName          = "/jaco.v1.Control/Trace"
+	Control_Receipt_FullMethodName        = "/jaco.v1.Control/Receipt"
 	Control_Export_FullMethodName         = "/jaco.v1.Control/Export"
 	Control_Logs_FullMethodName           = "/jaco.v1.Control/Logs"
 	Control_Usage_FullMethodName          = "/jaco.v1.Control/Usage"
@@ -62,6 +63,8 @@ type ControlClient interface {
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AuditResponse], error)
 	// Trace links a container or replica to the signatures that approved it.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
+	// Receipt returns the node's signed statement that a deployment is healthy, and since when.
+	Receipt(ctx context.Context, in *ReceiptRequest, opts ...grpc.CallOption) (*ReceiptResponse, error)
 	// Export streams an audit bundle.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error)
 	// Logs streams the log lines of a deployment's replicas from all nodes, including replicas that
@@ -177,6 +180,16 @@ func (c *controlClient) Trace(ctx context.Context, in *TraceRequest, opts ...grp
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TraceResponse)
 	err := c.cc.Invoke(ctx, Control_Trace_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *controlClient) Receipt(ctx context.Context, in *ReceiptRequest, opts ...grpc.CallOption) (*ReceiptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReceiptResponse)
+	err := c.cc.Invoke(ctx, Control_Receipt_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -356,6 +369,8 @@ type ControlServer interface {
 	Audit(*AuditRequest, grpc.ServerStreamingServer[AuditResponse]) error
 	// Trace links a container or replica to the signatures that approved it.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
+	// Receipt returns the node's signed statement that a deployment is healthy, and since when.
+	Receipt(context.Context, *ReceiptRequest) (*ReceiptResponse, error)
 	// Export streams an audit bundle.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error
 	// Logs streams the log lines of a deployment's replicas from all nodes, including replicas that
@@ -416,6 +431,9 @@ func (UnimplementedControlServer) Audit(*AuditRequest, grpc.ServerStreamingServe
 }
 func (UnimplementedControlServer) Trace(context.Context, *TraceRequest) (*TraceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Trace not implemented")
+}
+func (UnimplementedControlServer) Receipt(context.Context, *ReceiptRequest) (*ReceiptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Receipt not implemented")
 }
 func (UnimplementedControlServer) Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error {
 	return status.Error(codes.Unimplemented, "method Export not implemented")
@@ -567,6 +585,24 @@ func _Control_Trace_Handler(srv interface{}, ctx context.Context, dec func(inter
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ControlServer).Trace(ctx, req.(*TraceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Control_Receipt_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReceiptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControlServer).Receipt(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Control_Receipt_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControlServer).Receipt(ctx, req.(*ReceiptRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -802,6 +838,10 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Trace",
 			Handler:    _Control_Trace_Handler,
+		},
+		{
+			MethodName: "Receipt",
+			Handler:    _Control_Receipt_Handler,
 		},
 		{
 			MethodName: "Usage",

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"encoding/pem"
+	"errors"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Receipt implements rpc.Member. Only shop@staging gets a valid receipt.
+func (m *fakeMember) Receipt(_ context.Context, deployment string) (string, error) {
+	if deployment != "shop@staging" {
+		return "\x1b[2J", nil
+	}
+	const id = "0123456789abcdef"
+	public, key, errKey := ed25519.GenerateKey(nil)
+	ca, errCA := identity.NewAuthority(id, noon, rand.Reader)
+	if err := errors.Join(errKey, errCA); err != nil {
+		return "", err
+	}
+	certificate, err := ca.Issue("node-1", public, noon, rand.Reader)
+	if err != nil {
+		return "", err
+	}
+	node, _ := pem.Decode(certificate)
+	issuer, _ := pem.Decode(ca.CertificatePEM())
+	receipt := signing.Receipt{Cluster: id, Folder: "shop", Environment: "staging", From: noon.Add(-time.Hour), Until: noon}
+	return receipt.Sign(key, node.Bytes, issuer.Bytes)
+}

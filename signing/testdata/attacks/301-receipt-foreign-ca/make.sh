@@ -1,0 +1,4 @@
+source "$here/receipts.sh"
+start
+change_app alice evil:1
+promote alice bad "$(ca=foreign node=foreign receipt)"

@@ -1,0 +1,4 @@
+source "$here/receipts.sh"
+start
+change_app alice evil:1
+promote alice bad "$(image=app:1 receipt)"
