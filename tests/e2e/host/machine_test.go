@@ -58,6 +58,9 @@ func newMachines(t *testing.T) *machines {
 // newMachinesFrom creates a network for machines that start as copies of template.
 func newMachinesFrom(t *testing.T, template string, gateway netip.Addr) *machines {
 	t.Helper()
+	if _, err := exec.LookPath("systemd-nspawn"); err != nil {
+		t.Fatalf("%v: run build/deps.sh test-all", err)
+	}
 	all := &machines{t: t, prefix: "jaco-" + os.Getenv(rig.RunEnv) + "-host", template: template, gateway: gateway}
 	all.dir = filepath.Join(os.TempDir(), all.prefix)
 	check(t, os.MkdirAll(all.dir, 0o755))
@@ -207,8 +210,11 @@ func (m *machine) leader() (string, error) {
 	pid := strconv.Itoa(m.boots.Process.Pid)
 	children, err := os.ReadFile(filepath.Join("/proc", pid, "task", pid, "children"))
 	first, _, _ := strings.Cut(string(children), " ")
-	if err != nil || first == "" {
-		return "", fmt.Errorf("%s has no first process yet (%w)", m.name, err)
+	if err != nil {
+		return "", fmt.Errorf("find the init process of %s: %w", m.name, err)
+	}
+	if first == "" {
+		return "", fmt.Errorf("%s has no init process", m.name)
 	}
 	return first, nil
 }

@@ -82,13 +82,20 @@ func (c *Cluster) Clone(key *rig.Key) *rig.Repo {
 // Init runs "jaco bootstrap init" on the first node.
 func (c *Cluster) Init() {
 	c.T.Helper()
-	first := c.Member(0)
+	c.InitOn(c.Member(0), "stage")
+}
+
+// InitOn creates a cluster with the given name on a node, passing flags to "jaco bootstrap init".
+// Calls for different nodes create separate clusters that follow the same repository, unless the
+// transport is Embedded.
+func (c *Cluster) InitOn(first Member, name string, flags ...string) {
+	c.T.Helper()
 	file := func(name, data string) string {
 		path := filepath.Join(first.Node.Dir, name)
 		c.Check(os.WriteFile(path, []byte(data), 0o600))
 		return path
 	}
-	args := []string{"bootstrap", "init", "--cluster", "stage"}
+	args := append([]string{"bootstrap", "init", "--cluster", name}, flags...)
 	switch c.config.Transport {
 	case Embedded:
 		args = append(args, "--signer", "alice="+file("alice.pub", c.Alice.Public))
