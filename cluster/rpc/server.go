@@ -49,6 +49,9 @@ type Member interface {
 	// repository, that node polls. Otherwise the leader does. The boolean result reports whether
 	// the head is the given revision or descends from it. The revision may be empty.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
+	// CommitsSince returns an accepted commit and the accepted commits after it, as described for
+	// cluster.CommitsSince.
+	CommitsSince(revision, deployment string) []cluster.BranchCommit
 	// Reanchor makes this node trust the given commit of a rewritten git history.
 	Reanchor(ctx context.Context, operator string, commit signing.Hash) (*ReanchorResult, error)
 	// MoveRepository changes the URL or the credentials of the cluster's repository. It returns

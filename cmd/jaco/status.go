@@ -92,11 +92,16 @@ func parseTarget(args []string) (target, error) {
 // runStatusCommand connects to the daemon and runs "jaco status" for t.
 func runStatusCommand(cmd *cobra.Command, global *globalFlags, t target, flags statusFlags) error {
 	return withClient(global, func(client *rpc.Client) error {
-		return runStatus(cmd.Context(), client, t, flags, cmd.OutOrStdout())
+		selected, err := global.selectEndpoint()
+		if err != nil {
+			return err
+		}
+		retry := &reconnector{notes: cmd.ErrOrStderr(), viaIngress: rpc.IsURL(selected.server)}
+		return runStatus(cmd.Context(), client, t, flags, cmd.OutOrStdout(), retry)
 	})
 }
 
-func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer) error {
+func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer, retry *reconnector) error {
 	if err := checkOutput(flags.output); err != nil {
 		return err
 	}
@@ -107,7 +112,7 @@ func runStatus(ctx context.Context, client *rpc.Client, t target, flags statusFl
 		return showReceipt(ctx, client, t, flags, out)
 	}
 	if flags.wait {
-		return waitConverged(ctx, client, t, flags, out)
+		return waitConverged(ctx, client, t, flags, out, retry)
 	}
 	if flags.watch {
 		return client.WatchStatus(ctx, func(st *status.Status) error {

@@ -23,20 +23,23 @@ var errStopWatch = errors.New("stop watching")
 
 // waitConverged implements --wait. It makes the leader poll the git remote, then watches the status
 // until the branch head has converged, been refused or failed, and all requested work has finished.
-func waitConverged(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer) error {
+func waitConverged(ctx context.Context, client *rpc.Client, t target, flags statusFlags, out io.Writer, retry *reconnector) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, flags.timeout, errTimeout)
 	defer cancel()
-	head, err := waitHead(ctx, client, flags.revision)
+	head, err := waitHead(ctx, client, flags.revision, retry)
 	if err != nil {
 		why := "no leader has polled the repository"
 		if flags.revision != "" {
 			why = "the branch does not contain commit " + flags.revision
 		}
-		return timeoutError(ctx, err, flags.timeout, why)
+		return timeoutError(ctx, err, flags.timeout, retry.explain(why))
 	}
-	last, outcome, err := watchOutcome(ctx, client, head, t)
+	last, outcome, err := watchOutcome(ctx, client, head, flags.revision, t, retry)
 	if err != nil {
-		return timeoutError(ctx, err, flags.timeout, outcome.message)
+		return timeoutError(ctx, err, flags.timeout, retry.explain(outcome.message))
+	}
+	if outcome.note != "" {
+		defer fmt.Fprintln(retry.notes, outcome.note)
 	}
 	if err := showStatus(last, t, flags.output, out); err != nil && outcome.converged {
 		return err
@@ -48,23 +51,29 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 }
 
 // watchOutcome watches the status until the wait for a commit is over. It returns the last status
-// and its outcome.
+// and its outcome. If the watch breaks, it starts a new watch.
 //
-// During an upgrade it polls instead, and ignores errors. A watch would miss the nodes' progress,
-// which arrives in heartbeats, and would break when the responding node restarts.
-func watchOutcome(ctx context.Context, client *rpc.Client, head string, t target) (last *status.Status, outcome waitOutcome, err error) {
+// During an upgrade it polls instead. A watch would miss the nodes' progress, which arrives in
+// heartbeats.
+func watchOutcome(ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector) (last *status.Status, outcome waitOutcome, err error) {
 	awaited := awaitedHead{client: client, commit: head}
+	own := awaitedRevision{client: client, revision: revision}
 	upgrading := false
 	for {
 		err = client.WatchStatus(ctx, func(st *status.Status) error {
 			last = st
 			upgrading = upgrading || len(upgradingNodes(st)) > 0
-			next, err := awaited.check(ctx, st, t)
+			next, accepted, err := own.check(ctx, st, t)
+			if err == nil && !accepted {
+				next, err = awaited.check(ctx, st, t)
+			}
 			if err != nil {
 				return err
 			}
+			retry.succeeded()
 			if outcome = next; outcome.converged {
 				outcome = checkRequests(st, t)
+				outcome.note = next.note
 			}
 			if outcome.done || upgrading {
 				return errStopWatch
@@ -74,7 +83,7 @@ func watchOutcome(ctx context.Context, client *rpc.Client, head string, t target
 		switch {
 		case outcome.done:
 			return last, outcome, nil
-		case !upgrading:
+		case !errors.Is(err, errStopWatch) && !retry.shouldRetry(ctx, err):
 			return last, outcome, err
 		case !wait.Sleep(ctx, refreshInterval):
 			return last, outcome, ctx.Err()
@@ -94,13 +103,18 @@ func timeoutError(ctx context.Context, err error, after time.Duration, message s
 
 // waitHead returns the branch head. If a revision is given, waitHead polls until the head is that
 // commit or one of its descendants.
-func waitHead(ctx context.Context, client *rpc.Client, revision string) (string, error) {
+func waitHead(ctx context.Context, client *rpc.Client, revision string, retry *reconnector) (string, error) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
 	for {
 		head, contains, err := client.Refresh(ctx, revision)
-		if err != nil || revision == "" || contains {
-			return head, err
+		switch {
+		case err == nil:
+			if retry.succeeded(); revision == "" || contains {
+				return head, nil
+			}
+		case !retry.shouldRetry(ctx, err):
+			return "", err
 		}
 		select {
 		case <-ctx.Done():
@@ -150,6 +164,7 @@ type waitOutcome struct {
 	done      bool
 	converged bool
 	message   string // why the commit has not converged
+	note      string // printed whether or not the commit has converged
 }
 
 // checkConvergence decides whether the wait for a commit is over. The parameter head is that
