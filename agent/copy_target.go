@@ -44,5 +44,5 @@ func (a *Agent) checkTarget(ctx context.Context, engineName string) error {
 	}
 	existing := cluster.Volume{Node: a.cfg.Node, Engine: engineName}
 	return fmt.Errorf("volume %s on node %s holds data that was never moved away, and the move would overwrite it: to discard that data, %s",
-		engineName, a.cfg.Node, existing.GiveUpAdvice())
+		engineName, a.cfg.Node, existing.GiveUpAdvice(a.Views.View()))
 }

@@ -111,11 +111,11 @@ func Survivor(all []Volume, engine string) *Volume {
 
 // MissingAdvice returns the remedies for a copy that is gone from its node. The list all must
 // include the other copies of the volume.
-func (v *Volume) MissingAdvice(all []Volume) string {
+func (v *Volume) MissingAdvice(view *View, all []Volume) string {
 	if other := Survivor(all, v.Engine); other != nil {
-		return "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover, restore a backup, or " + v.GiveUpAdvice()
+		return "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover, restore a backup, or " + v.GiveUpAdvice(view)
 	}
-	return "restore the volume on that node, or " + v.GiveUpAdvice()
+	return "restore the volume on that node, or " + v.GiveUpAdvice(view)
 }
 
 // Redundant reports whether all data in this copy is known to exist elsewhere. Only a redundant
@@ -145,11 +145,13 @@ func (v *Volume) contains(other *Volume) bool {
 }
 
 // GiveUpAdvice returns instructions for discarding the volume's data.
-func (v *Volume) GiveUpAdvice() string {
-	return "give up the data with a commit from a root signer that has the trailer " + v.GiveUpTrailer()
+func (v *Volume) GiveUpAdvice(view *View) string {
+	return "give up the data with a commit from a root signer that has the trailer " + v.GiveUpTrailer(view)
 }
 
-// GiveUpTrailer returns the quoted commit trailer that discards the volume's data.
-func (v *Volume) GiveUpTrailer() string {
-	return fmt.Sprintf(`"Give-Up: %s"`, signing.GiveUp{Node: v.Node, Volume: v.Engine})
+// GiveUpTrailer returns the quoted commit trailer that discards the volume's data. The view
+// supplies the cluster's environments, and may be nil.
+func (v *Volume) GiveUpTrailer(view *View) string {
+	_, environment := view.Locate(v.Deployment)
+	return fmt.Sprintf(`"Give-Up: %s"`, signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.Engine}.String(), environment))
 }

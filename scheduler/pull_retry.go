@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // failedCredentials returns the value of DeploymentStatus.PullCredentials for a rollback that s
@@ -83,7 +84,11 @@ func (p *pass) readyForRetry(deployment string, requested uint64) bool {
 
 // retryAdvice describes how to retry a revision that was rolled back.
 func (p *pass) retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) string {
-	commit := fmt.Sprintf("push a commit that changes a file in deployments/%s (an empty commit has no effect)", d.Name)
+	folder := "deployments/" + d.Name
+	if a.Environment != "" {
+		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")
+	}
+	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
 	byTag := p.in.Format >= cluster.FormatDelivery && a.CanRetry(d)
 	switch {
 	case byTag && d.PullCredentials != "":

@@ -69,7 +69,7 @@ func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but this service shares the network of service %s on node %s; "+
 			"copy the data to that node and set x-jaco-home to it, or %s",
-			sl.home.Engine, sl.home.Node, on.key.Service, at, sl.home.GiveUpAdvice())
+			sl.home.Engine, sl.home.Node, on.key.Service, at, sl.home.GiveUpAdvice(p.in.View))
 	default:
 		sl.pin = at
 	}

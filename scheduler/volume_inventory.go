@@ -34,8 +34,8 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 		}
 		if o.Slot == d.Slot && o != d && o.Begun && o.Binds() && o.UsedAt.IsZero() {
 			return fmt.Sprintf("volume %s exists on node %s and on node %s, and JACO cannot tell which copy is newer; "+
-				"choose a node with x-jaco-home, or discard a copy with a commit by a root signer that has the trailer %q or %q",
-				d.Engine, d.Node, o.Node, "Give-Up: "+cluster.VolumeKey(d.Node, d.Engine), "Give-Up: "+cluster.VolumeKey(o.Node, o.Engine))
+				"choose a node with x-jaco-home, or discard a copy with a commit by a root signer that has the trailer %s or %s",
+				d.Engine, d.Node, o.Node, d.GiveUpTrailer(p.in.View), o.GiveUpTrailer(p.in.View))
 		}
 	}
 	return ""

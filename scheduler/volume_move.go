@@ -313,11 +313,11 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	case c == nil || c.Follows() || !c.GivenUp.IsZero():
 		return ""
 	case c.State == cluster.VolumeHeld && c.Begun:
-		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice())
+		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice(p.in.View))
 	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.Begun && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice())
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice(p.in.View))
 	}
 	return ""
 }

@@ -106,7 +106,7 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 		switch {
 		case d.Node != home.Node:
 			sl.why = reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but volume %s is on node %s; set x-jaco-node to the same node for both, or %s",
-				home.Engine, home.Node, d.Engine, d.Node, d.GiveUpAdvice())
+				home.Engine, home.Node, d.Engine, d.Node, d.GiveUpAdvice(p.in.View))
 		case sl.why.text == "":
 			sl.why = volumeReason(p.unavailableReason(d))
 		}
@@ -299,13 +299,13 @@ func (p *pass) unavailableReason(d *volumeCopy) string {
 		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; remove it with docker volume rm, or set x-jaco-home to that node to use it",
 			d.Engine, d.Node, d.GivenUp.Short())
 	case n == nil:
-		return fmt.Sprintf("%s, which is no longer a cluster member; let the node join again, or %s", where, d.GiveUpAdvice())
+		return fmt.Sprintf("%s, which is no longer a cluster member; let the node join again, or %s", where, d.GiveUpAdvice(p.in.View))
 	case n.removed:
-		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, d.GiveUpAdvice())
+		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, d.GiveUpAdvice(p.in.View))
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.recordsOf(d.Engine)))
+		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.in.View, p.recordsOf(d.Engine)))
 	}
 	return ""
 }

@@ -111,7 +111,10 @@ func Build(in Input) *Status {
 		Warnings: clusterWarnings(in, status.Nodes),
 	}
 	if meta := in.Snapshot.Meta(); meta != nil {
-		status.Cluster.ID, status.Cluster.Name = meta.ID, meta.Name
+		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments
+	}
+	if in.View != nil {
+		status.Cluster.Environments = in.View.Environments
 	}
 	if in.View != nil && in.View.Cluster.Upgrade != nil {
 		status.Cluster.Upgrade = in.View.Cluster.Upgrade.Version
@@ -218,7 +221,11 @@ func deploymentStatuses(in Input) []Deployment {
 	}
 	out := make([]Deployment, 0, len(names))
 	for name := range names {
-		out = append(out, deploymentStatus(in, name, replicas[name]))
+		d := deploymentStatus(in, name, replicas[name])
+		if folder, environment := in.View.Locate(name); environment != "" {
+			d.Folder, d.Environment = folder, environment
+		}
+		out = append(out, d)
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Name < out[j].Name })
 	return out

@@ -57,7 +57,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	removed := s.Availability == string(desired.NodeRemoved)
 	impact := "" // what removing the node would mean for the services that use its volumes
 	if removed || n.State == cluster.NodeDown {
-		impact = removalImpact(uses.boundVolumes(n.Name))
+		impact = removalImpact(in.View, uses.boundVolumes(n.Name))
 	}
 	reasons := []string{stateReason(n, soft, downReason(n, replicas, removed, impact))}
 	if n.State != cluster.NodeDown {

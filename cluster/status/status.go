@@ -40,6 +40,8 @@ type Cluster struct {
 	Voters  int    `json:"voters"`
 	Nodes   int    `json:"nodes"`
 	Ready   int    `json:"ready"`
+	// Environments lists the answering node's pinned environments, in order.
+	Environments []string `json:"environments,omitempty"`
 	// Upgrade is the jacod version that cluster.yaml requests, or "".
 	Upgrade string `json:"upgrade,omitempty"`
 	// Warnings describe problems that affect the whole cluster, and how to fix them.
@@ -133,7 +135,12 @@ const (
 // Deployment describes one deployment. Revision is the last revision that converged, and
 // Target is the newest accepted revision.
 type Deployment struct {
-	Name     string     `json:"name"`
+	Name string `json:"name"`
+	// Folder and Environment are set on a cluster with environments. Folder is the name of the
+	// deployment's folder in deployments/.
+	Folder      string `json:"folder,omitempty"`
+	Environment string `json:"environment,omitempty"`
+
 	Revision string     `json:"revision"`
 	Target   string     `json:"target"`
 	Signers  []string   `json:"signers"`

@@ -98,14 +98,14 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 	case v.FailingOver():
 		text = "a failover is restoring a backup on another node; the service returns to this copy if this copy's node comes back first"
 	case v.State == cluster.VolumeMissing:
-		text = "the volume is missing from its node: " + v.MissingAdvice(c.byEngine[v.Engine])
+		text = "the volume is missing from its node: " + v.MissingAdvice(c.accepted, c.byEngine[v.Engine])
 	case s.Removable && v.State == cluster.VolumeCopying:
 		text = "an unfinished copy of data that exists elsewhere; " + remove
 	case s.Removable:
 		text = "its data was moved, and all its writes exist on another node; " + remove
 	case !s.Live && v.State != cluster.VolumePlanned && c.view != nil:
 		if text = c.rollbackReason(v); text == "" {
-			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + v.GiveUpAdvice()
+			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + v.GiveUpAdvice(c.accepted)
 		}
 	}
 	return cluster.JoinReasons(nodeProblem, text)

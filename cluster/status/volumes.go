@@ -250,7 +250,7 @@ func (u *volumeUses) boundVolumes(node string) []cluster.Volume {
 
 // removalImpact explains what happens to the services that use the given volumes if their node is
 // removed. It returns "" if there are no volumes.
-func removalImpact(volumes []cluster.Volume) string {
+func removalImpact(view *cluster.View, volumes []cluster.Volume) string {
 	if len(volumes) == 0 {
 		return ""
 	}
@@ -258,7 +258,7 @@ func removalImpact(volumes []cluster.Volume) string {
 	for i := range volumes {
 		names[i] = volumes[i].Engine
 	}
-	trailer := volumes[0].GiveUpTrailer()
+	trailer := volumes[0].GiveUpTrailer(view)
 	if len(names) == 1 {
 		return fmt.Sprintf("services that use its volume %s cannot run until x-jaco-home names another node that has the data, "+
 			"or a root signer discards the data with the commit trailer %s", names[0], trailer)

@@ -140,9 +140,6 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	record.KeyRequests = record.KeyRequests.After(record.ClusterKeys, e.Trust.ClusterKeys, claim.Index)
 	record.ClusterKeys = e.Trust.ClusterKeys
 	for _, commit := range e.Verdict.Commits {
-		if commit.RollbackFloor {
-			record.Floor = &Floor{Claim: claim.Number, Commit: commit.Commit}
-		}
 		if commit.Commit == claim.Commit {
 			record.Signers = []string{commit.Signer}
 		}
@@ -154,6 +151,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 			unit.Active.Claim, unit.Active.Index = claim.Number, claim.Index
 		}
 	}
+	record.updateFloors(e, claim.Number, at)
 	if newTrust {
 		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.compiledOf(e.compiled))
 	} else if e.guarded {

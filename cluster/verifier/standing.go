@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -84,12 +85,12 @@ func (p *Pin) outdated() *cluster.Outdated {
 
 // rollbackBlocker returns the reason why a rollback to the revision p is forbidden, or "" if the
 // rollback is allowed.
-func (r *Record) rollbackBlocker(p *Pin) string {
-	switch {
+func (r *Record) rollbackBlocker(deployment string, p *Pin) string {
+	switch floor := cmp.Or(r.UnitFloors[deployment].Active, r.Floor); {
 	case p.Standing != nil:
 		return p.Standing.Reason
-	case r.Floor != nil && p.Claim < r.Floor.Claim:
-		return "commit " + r.Floor.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
+	case floor != nil && p.Claim < floor.Claim:
+		return "commit " + floor.Commit.Short() + " is a rollback floor, which forbids rollbacks to earlier revisions"
 	}
 	return ""
 }

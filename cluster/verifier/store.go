@@ -81,6 +81,8 @@ type Record struct {
 	MaxAge time.Duration `json:"max_age,omitempty"`
 	// Floor is the current rollback floor, or nil if there has never been one.
 	Floor *Floor `json:"floor,omitempty"`
+	// UnitFloors holds the floors that were set after the cluster got environments, by deployment.
+	UnitFloors map[string]UnitFloor `json:"unit_floors,omitempty"`
 	// Units holds the revisions that may run, by unit name.
 	Units map[string]UnitRecord `json:"units,omitempty"`
 	// Prune lists the volumes that may be deleted because signed commits removed them, oldest

@@ -41,7 +41,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			if previous.Desired == nil {
 				break
 			}
-			previous.NoReturn = record.rollbackBlocker(before[0])
+			previous.NoReturn = record.rollbackBlocker(name, before[0])
 			last.Previous, last = previous, previous
 		}
 		if unit.Invalid != nil {

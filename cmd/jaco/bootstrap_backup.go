@@ -40,7 +40,10 @@ func (f *backupKeyFlags) check(args []string) error {
 	case f.passwordFile == "" && len(args) == 0:
 		return errors.New("--deployment requires TARGET or --password-file")
 	}
-	return rpc.CheckUnit(f.deployment)
+	if f.passwordFile != "" { // without a cluster, an environment cannot be resolved
+		return rpc.CheckUnit(f.deployment)
+	}
+	return checkUnitArgument(f.deployment)
 }
 
 func newBackupKey(global *globalFlags) *cobra.Command {
@@ -69,6 +72,9 @@ repository, for use with kopia's CLI.`,
 			return withLocalClient(global, func(client *rpc.Client) error {
 				keys, err := client.BackupKeys(cmd.Context())
 				if err != nil {
+					return err
+				}
+				if flags.deployment, err = resolveDeployment(cmd.Context(), client, flags.deployment); err != nil {
 					return err
 				}
 				return printBackupKeys(cmd.OutOrStdout(), keys, args, &flags)

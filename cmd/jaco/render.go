@@ -26,7 +26,11 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	if leader == "" {
 		leader = "none"
 	}
-	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s\n", c.Name, c.ID, c.Ready, c.Nodes, leader)
+	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s", c.Name, c.ID, c.Ready, c.Nodes, leader)
+	if len(c.Environments) > 0 {
+		fmt.Fprint(out, ", ", describeEnvironments(c.Environments))
+	}
+	fmt.Fprintln(out)
 	renderWarnings(out, &c)
 	renderSyncLine(out, &st.Sync)
 	if invalid := st.Sync.Invalid; invalid != nil {
@@ -49,7 +53,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	t := newTable(out, "DEPLOYMENT", "SYNC", "HEALTH", "REPLICAS", "REVISION", "TARGET", "SIGNED BY", "REASON")
 	for i := range st.Deployments {
 		d := &st.Deployments[i]
-		t.add(textCell(d.Name), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d.Services)),
+		t.add(textCell(displayName(d)), syncCell(d.Sync), healthCell(d.Health), textCell(replicaCount(d.Services)),
 			textCell(revisionText(d.Revision, wide)), textCell(revisionText(d.Target, wide)), textCell(strings.Join(d.Signers, ",")), reasonCell(d.Reason, wide))
 	}
 	if err := t.flush(); err != nil {
@@ -145,7 +149,7 @@ func renderCommand(out io.Writer, command string) {
 // renderDeployment prints one deployment with its replicas.
 func renderDeployment(out io.Writer, d *status.Deployment, service string, wide bool) error {
 	colours := newTable(out).colours
-	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", d.Name,
+	fmt.Fprintf(out, "%s  %s  %s  runs %s, target %s, signed by %s\n", displayName(d),
 		paint(string(d.Sync), syncCell(d.Sync).colour, colours), paint(string(d.Health), healthCell(d.Health).colour, colours),
 		orDash(shortID(d.Revision)), orDash(shortID(d.Target)), orDash(strings.Join(d.Signers, ", ")))
 	if d.Reason != "" {

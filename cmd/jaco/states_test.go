@@ -134,6 +134,11 @@ var states = map[string]func(*status.Status){
 	"unreachable": func(s *status.Status) {
 		s.Sync.State, s.Sync.Reason, s.Sync.FetchedAt = cluster.SyncUnreachable, "repository unreachable: connection refused", nil
 	},
+	"environments": func(s *status.Status) { // shop runs in a further environment
+		s.Cluster.Environments = []string{"prod", "staging"}
+		d := shop(s)
+		d.Name, d.Folder, d.Environment = "shop--staging", "shop", "staging"
+	},
 	"leaderless": func(s *status.Status) {
 		s.Cluster.Leader, s.Cluster.Quorum = "", false
 		s.Cluster.Warnings = []string{"no leader: the cluster cannot make changes until 1 more of the voters node-2 is reachable"}

@@ -30,7 +30,7 @@ func newBackups(global *globalFlags, flags *statusFlags) *cobra.Command {
 		if err := checkOutput(flags.output); err != nil {
 			return err
 		}
-		return withClient(global, func(client *rpc.Client) error {
+		return withDeployment(cmd.Context(), global, &args[0], func(client *rpc.Client) error {
 			st, err := client.Status(cmd.Context())
 			if err != nil {
 				return err

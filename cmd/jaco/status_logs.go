@@ -40,7 +40,7 @@ including the saved logs of containers that were removed in the last 24 hours.`,
 				return usagef("--slot: must be 1 or more, as in the prefix web.1")
 			}
 			printer.stdout, printer.stderr, printer.output = cmd.OutOrStdout(), cmd.ErrOrStderr(), status.output
-			return withClient(global, func(client *rpc.Client) error {
+			return withDeployment(cmd.Context(), global, &request.Deployment, func(client *rpc.Client) error {
 				return client.Logs(cmd.Context(), request, printer.printLine)
 			})
 		},

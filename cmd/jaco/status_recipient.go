@@ -16,14 +16,15 @@ func newRecipient(global *globalFlags) *cobra.Command {
 cluster.yaml. The deployment need not exist yet.
 
 Each deployment has its own recipient, and cannot decrypt secrets that were
-encrypted for another deployment.`,
+encrypted for another deployment. For one environment of a deployment, write
+DEPLOYMENT@ENVIRONMENT, and ask the cluster that runs the environment.`,
 		Example: "  sops encrypt --in-place --age \"$(jaco status recipient shop)\" deployments/shop/db.sops.env",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := rpc.CheckUnit(args[0]); err != nil {
+			if err := checkUnitArgument(args[0]); err != nil {
 				return usagef("%v", err)
 			}
-			return withClient(global, func(client *rpc.Client) error {
+			return withDeployment(cmd.Context(), global, &args[0], func(client *rpc.Client) error {
 				recipient, err := client.Recipient(cmd.Context(), args[0])
 				if err != nil {
 					return err

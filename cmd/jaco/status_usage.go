@@ -32,7 +32,7 @@ func newUsage(global *globalFlags, flags *statusFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return withClient(global, func(client *rpc.Client) error {
+			return withDeployment(cmd.Context(), global, &deployment, func(client *rpc.Client) error {
 				usage, err := client.Usage(cmd.Context(), deployment)
 				if err != nil {
 					return err

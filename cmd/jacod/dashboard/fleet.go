@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // fleetPage is the data of fleet.html: one page of the deployment list, most urgent first.
@@ -94,7 +95,7 @@ func newFleetPage(all []status.Deployment, query url.Values) fleetPage {
 // signers contain text, ignoring case.
 func matchesSearch(d *status.Deployment, text string) bool {
 	text = strings.ToLower(text)
-	return slices.ContainsFunc(append([]string{d.Name, string(d.Health), string(d.Sync), d.Revision, d.Reason}, d.Signers...), func(field string) bool {
+	return slices.ContainsFunc(append([]string{d.Name, signing.QualifiedName(d.Folder, d.Environment), string(d.Health), string(d.Sync), d.Revision, d.Reason}, d.Signers...), func(field string) bool {
 		return strings.Contains(strings.ToLower(field), text)
 	})
 }

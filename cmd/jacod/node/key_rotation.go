@@ -47,6 +47,9 @@ func (t *term) keyCommand(s *cluster.Snapshot, view *cluster.View, voters []stri
 		return nil, err
 	}
 	t.stale.reset(secret.Generation, m.deriveUnitKey)
+	if active := m.verifier.Record().Units[signing.ClusterUnit].Active; active != nil {
+		t.stale.environment = active.Environment
+	}
 	stale, err := t.stale.find(s, view, values)
 	switch {
 	case err != nil:

@@ -8,16 +8,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // staleFinder finds stale files: encrypted files that an earlier cluster secret still decrypts. It
 // caches its results, because during a rotation the leader searches again after every change of the
 // state. It is not safe for concurrent use.
 type staleFinder struct {
-	generation uint32
-	derive     func(unit string) (*identity.UnitKey, error)
-	keys       map[string]*identity.UnitKey
-	answers    map[encryptedItem]cluster.StaleFile // the zero value for a file that is not stale
+	environment string // the environment whose file replaces cluster.yaml, or ""
+	generation  uint32
+	derive      func(unit string) (*identity.UnitKey, error)
+	keys        map[string]*identity.UnitKey
+	answers     map[encryptedItem]cluster.StaleFile // the zero value for a file that is not stale
 }
 
 // encryptedItem identifies a SOPS file or an encrypted value in cluster.yaml. Only a value in
@@ -36,7 +38,7 @@ func (f *staleFinder) reset(generation uint32, derive func(unit string) (*identi
 func (f *staleFinder) find(s *cluster.Snapshot, view *cluster.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
 	var items []encryptedItem
 	for _, value := range values {
-		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: desired.ClusterFile, field: value.Field, data: value.Armored})
+		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: signing.ClusterFilePath(f.environment), field: value.Field, data: value.Armored})
 	}
 	files, err := f.stale(items)
 	if err != nil {
