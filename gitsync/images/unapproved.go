@@ -143,7 +143,7 @@ func (c approvalChecker) approvedSince(base *snapshot, tip *signing.Commit, t Ta
 		return false, fmt.Errorf("read commit %s: %w", base.commit.ID.Short(), err)
 	}
 	position.Commit = base.commit.ID
-	verdict, err := signing.Verify(computed.Over(c.Repository), position, tip.ID, signing.Options{Now: c.Now(), Branch: c.Branch, Tags: c.Repository.Tags()})
+	verdict, err := signing.Verify(computed.Over(c.Repository), position, tip.ID, signing.Options{Now: c.Now(), Branch: c.Branch, Tags: c.Repository.Tags(), SkipUnreadableTags: true})
 	if err != nil {
 		return false, fmt.Errorf("verify the history of %s: %w", t.file(), err)
 	}
