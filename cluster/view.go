@@ -31,8 +31,10 @@ type View struct {
 	// TokenOwners holds the current and former signers by name. It is nil while the node has
 	// not loaded its accepted trust.yaml.
 	TokenOwners map[string]TokenOwner
-	// Advanced is the time of the newest claim that introduced a new commit. Status warns if that
-	// is more than MaxAge ago. A MaxAge of 0 disables the warning.
+	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
+	ImageTagRules []signing.ImageTagRule
+	// Advanced is the time of the newest claim that introduced a commit other than a forge's
+	// proposal. Status warns if that is more than MaxAge ago. A MaxAge of 0 disables the warning.
 	Advanced    time.Time
 	MaxAge      time.Duration
 	Deployments map[string]*Accepted

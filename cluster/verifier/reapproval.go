@@ -96,6 +96,7 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 		v.config.Logger.Warn("cannot list the units that need a new approval", "error", err)
 		return
 	}
+	view.ImageTagRules = trust.ImageTagRules()
 	for name, a := range view.Deployments {
 		a.Allowed = trust.UnitPrivileges(record.Position, name)
 	}

@@ -220,7 +220,9 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 // Evaluation.WaitsFor. The results are the same as with Evaluate, but no deployment is compiled.
 func (v *Verifier) CountedTags(src signing.Source, tip signing.Hash, tags []signing.Hash) ([]signing.Hash, *signing.Pending, error) {
 	record := v.Record()
-	verdict, err := signing.Verify(src, record.Position, tip, v.options(v.Rules(), v.config.Now(), tags))
+	options := v.options(v.Rules(), v.config.Now(), tags)
+	options.SkipUnreadableTags = true
+	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
 		return nil, nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -49,6 +50,10 @@ func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time
 	message := fmt.Sprintf("commit %s: %s", refusal.Commit.Short(), refusal.Detail)
 	if trust.FirstParent {
 		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts this commit only as part of a signed merge.")
+		return nil
+	}
+	if forges := trust.Proposers(); len(forges) > 0 {
+		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts these changes only in a squash merge by "+strings.Join(forges, " or ")+".")
 		return nil
 	}
 	plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(refusal.Reason), Message: message + fmt.Sprintf(

@@ -123,6 +123,7 @@ func (p *planner) review() error {
 	for _, u := range review.Units {
 		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
+		p.warnOfProposals(u)
 	}
 	if err := p.checkMassDeletion(); err != nil {
 		return err
