@@ -132,3 +132,36 @@ func TestVerifyActionNames(t *testing.T) {
 		t.Error("a cluster without environments must ignore exactly the tags that name one")
 	}
 }
+
+// TestVerifyActionInEnvironments checks that a tag is verified under the rules of the environment
+// that it names, and for that environment's content.
+func TestVerifyActionInEnvironments(t *testing.T) {
+	b, gained := environmentBench(t)
+	b.claimWithTrees(gained)
+	head := b.commit(b.mallory, map[string]string{"deployments/shop/env/staging/.env": "TAG=newer\n"})
+	b.claimWithTrees(head)
+	for name, tt := range map[string]struct {
+		key      *rig.Key
+		want     string // the deployment, or part of the error
+		revision signing.Hash
+	}{
+		"exec/shop@prod/web/1":     {b.alice, "shop", gained},
+		"exec/shop@staging/web/1":  {b.mallory, "shop--staging", head},
+		"exec/shop@prod/web/2":     {b.mallory, "mallory may not sign exec tags", signing.Hash{}},
+		"exec/shop/web/1":          {b.alice, "name one in the tag, such as shop@prod", signing.Hash{}},
+		"exec/shop--staging/web/1": {b.alice, "name one in the tag, such as shop@staging", signing.Hash{}},
+	} {
+		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(tt.key, name, "true", head)))
+		got, err := b.VerifyAction(tag, 0)
+		if tt.revision.IsZero() {
+			if err == nil || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("%s: error %v, want %q", name, err, tt.want)
+			}
+		} else if err != nil || got.Request.Deployment != tt.want || !slices.Equal(got.Tagged, []signing.Hash{tt.revision}) {
+			t.Errorf("%s: deployment %q with revisions %v: %v", name, got.Request.Deployment, got.Tagged, err)
+		}
+	}
+	if b.IsForeign("shop@staging") || !b.IsForeign("shop@test") {
+		t.Error("the cluster must ignore exactly the tags for other environments")
+	}
+}

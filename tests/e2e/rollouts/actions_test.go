@@ -78,7 +78,7 @@ volumes: {data: {}}
 
 	a.pushTag(t, a.Alice, "exec/shop/web/bad", "--unknown")
 	wantText(t, wait(), "exited with code 1")
-	wantText(t, a.Any().Jaco("status", "logs", "shop/_exec-web"), "usage: peer")
+	wantText(t, a.Any().Jaco("status", "logs", "shop/_exec-web", "-o", "json"), "usage: peer")
 	a.pushTag(t, nil, "exec/shop/web/unsigned", "-idle")
 	wantText(t, wait(), "the tag was refused")
 	a.pushTag(t, a.Alice, "exec/shop@elsewhere/web/1", "-idle")
@@ -103,10 +103,10 @@ volumes: {data: {}}
 	t.Log("\n" + out)
 	wantText(t, out, "exec/shop/web/probe by alice, bob: done: exited with code 0")
 	a.Eventually(failTime, "the audit log to have three results", func(*status.Status) (bool, string) {
-		out = a.Any().Jaco("audit", "--type", "exec-ended")
+		out = a.Any().Jaco("audit", "--type", "exec-ended", "-o", "json")
 		return strings.Count(out, "the command of tag") == 3, out
 	})
-	wantText(t, a.Any().Jaco("audit", "--type", "exec-approved"), "bob approved the command `-probe 'http://web:8080/healthz'` in shop/web")
+	wantText(t, a.Any().Jaco("audit", "--type", "exec-approved", "-o", "json"), "bob approved the command `-probe 'http://web:8080/healthz'` in shop/web")
 	if warnings := strings.Join(a.Any().Status().Cluster.Warnings, "\n"); strings.Contains(warnings, "elsewhere") {
 		t.Errorf("the tag for another environment was not ignored: %s", warnings)
 	}
@@ -143,7 +143,7 @@ func (a actions) retry(t *testing.T) {
 	a.publish(t, "blog:2", 2)
 	a.follow(t, a.Alice, "blog")
 	a.Converge()
-	wantText(t, a.Any().Jaco("audit", "--type", "retried"), "as alice requested with the tag retry/blog/")
+	wantText(t, a.Any().Jaco("audit", "--type", "retried", "-o", "json"), "as alice requested with the tag retry/blog/")
 }
 
 func (a actions) restart(t *testing.T) {
