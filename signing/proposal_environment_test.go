@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	prodImages    = "deployments/blog/env/prod/images.env"
-	stagingImages = "deployments/blog/env/staging/images.env"
+	blogProdImages    = "deployments/blog/env/prod/images.env"
+	blogStagingImages = "deployments/blog/env/staging/images.env"
 )
 
 // newProposingIn is like newProposing, for a cluster with the pinned environments. Blog has the
@@ -23,7 +23,7 @@ func newProposingIn(t *testing.T, pinned ...string) *proposing {
 		`  - {paths: ["deployments/**"], environments: [staging], image_tags_by: [hub]}`,
 		"environments: [prod, staging]")})
 	base := r.commit("alice", "Start", edits{
-		blogFile: composeWith("blog:$TAG") + "  db:\n    image: db:1\n", prodImages: "TAG=1\n", stagingImages: "TAG=0\n",
+		blogFile: composeWith("blog:$TAG") + "  db:\n    image: db:1\n", blogProdImages: "TAG=1\n", blogStagingImages: "TAG=0\n",
 		"deployments/wiki/compose.yaml": "wiki 1", "deployments/wiki/env/staging/.env": "A=1",
 		clusterFile: "shared", ClusterFilePath("prod"): "prod",
 	}, anchor)
@@ -52,11 +52,11 @@ func TestProposalsPerEnvironment(t *testing.T) {
 	p.check(p.commit("alice", "Edit", edits{blogFile: "blog 2, edited"}, squash), "blog", staging)
 
 	// A change of staging before the squash invalidates only staging's tag.
-	meanwhile := p.commit("alice", "Staging", edits{stagingImages: "TAG=3\n"}, p.base)
+	meanwhile := p.commit("alice", "Staging", edits{blogStagingImages: "TAG=3\n"}, p.base)
 	p.check(p.commit("hub", "Squash", change, meanwhile), "blog--staging", staging, prod)
 
 	proposed := p.commit("hub", "Edit", edits{"deployments/blog/env/staging/.env": "evil"}, p.base)
-	p.check(p.commit("alice", "Production", edits{prodImages: "TAG=3\n"}, proposed), "blog--staging")
+	p.check(p.commit("alice", "Production", edits{blogProdImages: "TAG=3\n"}, proposed), "blog--staging")
 	p.check(p.commit("alice", "Copy", edits{"deployments/blog/env/prod/.env": "evil"}, proposed), "blog blog--staging")
 }
 
@@ -66,8 +66,8 @@ func TestImageTagsPerEnvironment(t *testing.T) {
 		change            edits
 		pending, approved string
 	}{
-		{edits{stagingImages: "TAG=2\n"}, "", "blog--staging"},
-		{edits{prodImages: "TAG=2\n"}, "blog", ""},
+		{edits{blogStagingImages: "TAG=2\n"}, "", "blog--staging"},
+		{edits{blogProdImages: "TAG=2\n"}, "blog", ""},
 		{edits{blogFile: strings.Replace(p.files[p.base][blogFile], "db:1", "db:2", 1)}, "blog", "blog--staging"},
 	} {
 		if v := p.check(p.commit("hub", "Update", c.change, p.base), c.pending); !slices.Equal(v.Approved, strings.Fields(c.approved)) {
