@@ -83,7 +83,7 @@ generate: ## Regenerate the code below proto/ with pinned tools
 
 .PHONY: schemas
 schemas: ## Regenerate the JSON Schemas in docs/schemas from the parsers
-	$(GO) test -vet=off ./desired -run '^TestSchemas$$' -update
+	$(GO) test -vet=off ./desired ./signing -run '^TestSchemas$$' -update
 
 .PHONY: attacks
 attacks: ## Regenerate the git histories of the attack corpus

@@ -143,11 +143,11 @@ func (r *trustReader) clusters(n *yaml.Node) error {
 // cluster reads one entry of the "clusters" section.
 func (r *trustReader) cluster(name string, n *yaml.Node) (Cluster, error) {
 	c, what := Cluster{Name: name}, "cluster "+name
-	f, err := fields(n, what, "id", "environments", "ca")
+	f, err := fields(n, what, clusterSchema.Names()...)
 	if err != nil {
 		return c, err
 	}
-	for _, field := range []string{"id", "environments"} {
+	for _, field := range clusterSchema.Required {
 		if f[field] == nil {
 			return c, trustError(n.Line, "%s: field %q is missing", what, field)
 		}

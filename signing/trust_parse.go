@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -79,13 +78,11 @@ type trustReader struct {
 // document reads the top-level fields of trust.yaml. It reads "signers" first, because "root" and
 // "rules" refer to the signers.
 func (r *trustReader) document(n *yaml.Node) error {
-	top, err := fields(n, trustFile, "version", "root", "signers", "rules", "revoked",
-		"allow", "history", "merges_approve", "require_target", "images", "freshness", "cluster_keys", "cluster_sections",
-		"environments", "clusters")
+	top, err := fields(n, trustFile, trustSchema.Names()...)
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"version", "root", "signers"} {
+	for _, name := range trustSchema.Required {
 		if top[name] == nil {
 			return trustError(r.rootAt, "field %q is missing", name)
 		}
@@ -156,20 +153,20 @@ func (r *trustReader) signers(n *yaml.Node) error {
 // signer reads one signer.
 func (r *trustReader) signer(name, n *yaml.Node) error {
 	what := "signer " + name.Value
-	f, err := fields(n, what, "class", "keys", "valid_until", "commits")
+	f, err := fields(n, what, signerSchema.Names()...)
 	if err != nil {
 		return err
 	}
 	s := Signer{Name: name.Value, Class: Person}
 	if class := f["class"]; class != nil {
-		value, err := choice(class, what+": class", string(Person), string(Bot), string(Forge))
+		value, err := choice(class, what+": class", signerSchema.Fields["class"].Enum...)
 		if err != nil {
 			return err
 		}
 		s.Class = Class(value)
 	}
 	if commits := f["commits"]; commits != nil {
-		value, err := choice(commits, what+": commits", "refuse", "propose")
+		value, err := choice(commits, what+": commits", signerSchema.Fields["commits"].Enum...)
 		if err != nil {
 			return err
 		}
@@ -267,10 +264,11 @@ func (r *trustReader) keyEntry(n *yaml.Node, value, signer string) ([]Key, error
 	return keys, nil
 }
 
-// keyFile reads a key file. The path must be clean, so that it cannot escape keys/.
+// keyFile reads a key file, whose path starts with keys/. The path must be clean, so that it cannot
+// escape that directory.
 func (r *trustReader) keyFile(n *yaml.Node, name string) ([]byte, error) {
 	ext := path.Ext(name)
-	if !filepath.IsLocal(name) || path.Clean(name) != name || (ext != ".asc" && ext != ".pub" && !isAllowedSigners(name)) {
+	if path.Clean(name) != name || (ext != ".asc" && ext != ".pub" && !isAllowedSigners(name)) {
 		return nil, trustError(n.Line, "key file %q: expected keys/NAME.asc, keys/NAME.pub or keys/allowed_signers", clip([]byte(name)))
 	}
 	if data, read := r.files[name]; read {
@@ -289,7 +287,7 @@ func (r *trustReader) keyFile(n *yaml.Node, name string) ([]byte, error) {
 
 // root reads the root signers and their threshold.
 func (r *trustReader) root(n *yaml.Node) error {
-	f, err := fields(n, "root", "threshold", "signers")
+	f, err := fields(n, "root", rootSchema.Names()...)
 	if err != nil {
 		return err
 	}
@@ -356,7 +354,7 @@ func (r *trustReader) rules(n *yaml.Node) error {
 
 // rule reads one rule.
 func (r *trustReader) rule(n *yaml.Node) error {
-	f, err := fields(n, "rule", "paths", "signers", "approvals", "image_tags_by", "environments", "verified_in")
+	f, err := fields(n, "rule", ruleSchema.Names()...)
 	if err != nil {
 		return err
 	}
@@ -435,7 +433,7 @@ func (r *trustReader) revocations(n *yaml.Node) error {
 // revocation reads one revoked key.
 func revocation(n *yaml.Node) (Revocation, error) {
 	var made Revocation
-	f, err := fields(n, "revoked", "key", "since", "compromised", "reason")
+	f, err := fields(n, "revoked", revocationSchema.Names()...)
 	if err != nil {
 		return made, err
 	}

@@ -28,15 +28,15 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 		}
 	}
 	choices := []struct {
-		name, standard, other string
-		to                    *bool
+		name, other string // other is the value that is not the default
+		to          *bool
 	}{
-		{"history", "every-commit", "first-parent", &r.trust.FirstParent},
-		{"images", "any", "pinned", &r.trust.ImagesPinned},
+		{"history", "first-parent", &r.trust.FirstParent},
+		{"images", "pinned", &r.trust.ImagesPinned},
 	}
 	for _, c := range choices {
 		if n := top[c.name]; n != nil {
-			value, err := choice(n, c.name, c.standard, c.other)
+			value, err := choice(n, c.name, trustSchema.Fields[c.name].Enum...)
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func (r *trustReader) clusterKeys(n *yaml.Node) error {
 	if n == nil {
 		return nil
 	}
-	f, err := fields(n, "cluster_keys", "ca", "secret")
+	f, err := fields(n, "cluster_keys", clusterKeysSchema.Names()...)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (r *trustReader) clusterSections(n *yaml.Node) error {
 			continue
 		}
 		what := "cluster_sections: " + name
-		f, err := fields(sections[name], what, "signers", "approvals")
+		f, err := fields(sections[name], what, sectionSchema.Names()...)
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (r *trustReader) freshness(n *yaml.Node) error {
 	if n == nil {
 		return nil
 	}
-	f, err := fields(n, "freshness", "max_age")
+	f, err := fields(n, "freshness", freshnessSchema.Names()...)
 	if err != nil {
 		return err
 	}
@@ -182,11 +182,11 @@ func (r *trustReader) allow(n *yaml.Node) error {
 
 // allowEntry reads one entry of the "allow" section.
 func (r *trustReader) allowEntry(n *yaml.Node) error {
-	f, err := fields(n, "allow", "deployment", "privileges", "environments")
+	f, err := fields(n, "allow", allowSchema.Names()...)
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"deployment", "privileges"} {
+	for _, name := range allowSchema.Required {
 		if f[name] == nil {
 			return trustError(n.Line, "allow: field %q is missing", name)
 		}

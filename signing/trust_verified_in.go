@@ -13,11 +13,11 @@ func (r *trustReader) verifiedIn(made *rule, n *yaml.Node) error {
 		return nil
 	}
 	const what = "rule: verified_in"
-	f, err := fields(n, what, "environment", "for")
+	f, err := fields(n, what, verifiedInSchema.Names()...)
 	if err != nil {
 		return err
 	}
-	for _, field := range []string{"environment", "for"} {
+	for _, field := range verifiedInSchema.Required {
 		if f[field] == nil {
 			return trustError(n.Line, "%s: field %q is missing", what, field)
 		}

@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // fleetFile is a kind of file that has a JSON Schema in docs/schemas.
@@ -36,6 +37,7 @@ func fleetFiles(t *testing.T) []fleetFile {
 	files := []fleetFile{
 		{name: "cluster.yaml", parser: "desired", parse: func(data []byte) error { _, err := desired.ParseCluster(data); return err }},
 		{name: "jaco.yaml", parser: "desired", parse: parseOverlay},
+		{name: "trust.yaml", parser: "signing", parse: parseTrust},
 	}
 	for i, f := range files {
 		var err error
@@ -58,6 +60,23 @@ func parseOverlay(data []byte) error {
 		return nil
 	}
 	return problems
+}
+
+// parseTrust parses a trust.yaml that has no key files.
+func parseTrust(data []byte) error {
+	_, err := signing.ParseTrust(data, func(string) ([]byte, error) { return nil, fs.ErrNotExist })
+	return err
+}
+
+// completed returns a document with the required top-level fields that an excerpt of trust.yaml omits.
+func (f fleetFile) completed(excerpt *yaml.Node) any {
+	document, _ := jsonValue(excerpt).(map[string]any)
+	whole := map[string]any{}
+	if f.name == "trust.yaml" {
+		whole = map[string]any{"version": 1, "root": map[string]any{"signers": []any{"alice"}}, "signers": map[string]any{}}
+	}
+	maps.Copy(whole, document)
+	return whole
 }
 
 // validate checks a document against the schema.
@@ -107,7 +126,9 @@ type example struct {
 
 var (
 	yamlBlock = regexp.MustCompile("(?ms)^ *```ya?ml\n(.*?)^ *```")
-	hereFile  = regexp.MustCompile(`(?ms)\.yaml"? <<'?EOF'?\n(.*?)^EOF$`)
+	// fileComment matches a first line that names the example's file.
+	fileComment = regexp.MustCompile(`^\s*# (\S+\.ya?ml)`)
+	hereFile    = regexp.MustCompile(`(?ms)\.yaml"? <<'?EOF'?\n(.*?)^EOF$`)
 )
 
 // yamlExamples returns the mappings in YAML files, Markdown files, test scripts and the string
@@ -167,7 +188,7 @@ func stringLiterals(s source) (texts []string) {
 }
 
 // resembles reports whether the schema has all top-level fields of an example, and the example does
-// not look like a compose file.
+// not look like another kind of file.
 func (f fleetFile) resembles(e example) bool {
 	for i := 0; i < len(e.root.Content); i += 2 {
 		key, value := e.root.Content[i].Value, e.root.Content[i+1]
@@ -175,7 +196,8 @@ func (f fleetFile) resembles(e example) bool {
 			return false
 		}
 	}
-	return !strings.Contains(e.text, "# compose.yaml")
+	named := fileComment.FindStringSubmatch(e.text)
+	return named == nil || filepath.Base(named[1]) == f.name
 }
 
 // schemaPlace is a value in an example, together with its schema.
@@ -231,7 +253,7 @@ func TestSchemasAgreeWithParsers(t *testing.T) {
 					continue
 				}
 				valid++
-				if err := f.validate(e.root); err != nil {
+				if err := f.schema.Validate(f.completed(e.root)); err != nil {
 					t.Errorf("%s: the schema refuses this example: %v\n%s", e.origin, err, e.text)
 					continue
 				}

@@ -1,0 +1,33 @@
+# Every field of trust.yaml; see TestSchemasAgreeWithParsers.
+version: 3
+root: {threshold: 1, signers: [alice]}
+environments: [staging, prod]
+clusters:
+  test:
+    id: fedcba9876543210
+    environments: [staging]
+    ca: ["sha256:abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"]
+signers:
+  hub:
+    class: forge
+    commits: propose
+    keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH2+y8y5f5h4spoSBE8erAi5xNSH+Ut+EWHsETMn6HrE hub"]
+  alice:
+    keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILnD073/LaAZGfGollySDp+0KxgKGpTLRmdpbBSpb/Q6 alice"]
+    valid_until: 2027-12-31
+rules:
+  - {paths: ["deployments/media-*/**"], approvals: 1, image_tags_by: [hub]}
+  - {paths: ["deployments/shop/**"], environments: [prod], signers: [alice], verified_in: {environment: staging, for: 30m}}
+revoked:
+  - {key: ABCDEF0123456789ABCDEF0123456789ABCDEF01, since: 2026-10-01T00:00:00Z, compromised: true, reason: laptop lost}
+allow:
+  - {deployment: shop, environments: [prod], privileges: ["domain:shop.example.com"]}
+history: every-commit
+merges_approve: false
+require_target: false
+images: any
+freshness: {max_age: 72h}
+cluster_keys: {ca: 1, secret: 1}
+cluster_sections:
+  upgrade: {signers: [alice], approvals: 1}
+  backup: {signers: [alice], approvals: 1}
