@@ -86,7 +86,7 @@ func listAudit(cmd *cobra.Command, global *globalFlags, flags *auditFlags, hide 
 		Revision: flags.revision, Actor: flags.actor, Follow: flags.follow,
 	}
 	out := cmd.OutOrStdout()
-	return withClient(global, func(client *rpc.Client) error {
+	return withDeployment(cmd.Context(), global, &request.Deployment, func(client *rpc.Client) error {
 		var records []cluster.AuditRecord
 		err := client.Audit(cmd.Context(), request, func(r cluster.AuditRecord) error {
 			for _, kind := range hide {

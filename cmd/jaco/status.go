@@ -91,7 +91,7 @@ func parseTarget(args []string) (target, error) {
 
 // runStatusCommand connects to the daemon and runs "jaco status" for t.
 func runStatusCommand(cmd *cobra.Command, global *globalFlags, t target, flags statusFlags) error {
-	return withClient(global, func(client *rpc.Client) error {
+	return withDeployment(cmd.Context(), global, &t.deployment, func(client *rpc.Client) error {
 		selected, err := global.selectEndpoint()
 		if err != nil {
 			return err
