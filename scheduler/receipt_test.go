@@ -148,9 +148,9 @@ func TestReceiptPeriod(t *testing.T) {
 			s.now = s.now.Add(outage)
 			s.apply(&cluster.ApplyPlan{Services: []cluster.Service{healthy}})
 		}, true},
-		"failed run of a job": {func(s *soak, _ cluster.Replica) {
+		"crash of a replica that is gone": {func(s *soak, _ cluster.Replica) {
 			s.now = s.now.Add(outage)
-			s.apply(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventReplicaCrashed, Deployment: "shop", Service: "cleanup"}}})
+			s.apply(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventReplicaCrashed, Deployment: "shop", Service: "web"}}})
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	shopCompose   = "deployments/shop/compose.yaml"
-	prodImages    = "deployments/shop/env/prod/images.env"
-	prodSettings  = "deployments/shop/env/prod/.env"
-	stagingImages = "deployments/shop/env/staging/images.env"
+	shopCompose       = "deployments/shop/compose.yaml"
+	shopProdImages    = "deployments/shop/env/prod/images.env"
+	prodSettings      = "deployments/shop/env/prod/.env"
+	shopStagingImages = "deployments/shop/env/staging/images.env"
 )
 
 // listedImages is an ImageReader for an images.env with lines of the form "SERVICE REFERENCE [idle]".
@@ -65,7 +65,7 @@ func newPromotionRepo(t *testing.T) *promotionRepo {
 	r := &promotionRepo{testRepo: newTestRepo(t), staging: newTestNode(t, stagingID, "staging")}
 	r.tip = r.commit("", "Anchor", edits{"trust.yaml": r.policy(1, r.staging.caHash(), "30m")})
 	r.at = Position{Commit: r.tip, Anchor: true, Environments: []string{"prod"}}
-	r.push("carol", edits{shopCompose: "shop 1", prodImages: pinnedWeb("1"), stagingImages: pinnedWeb("1")})
+	r.push("carol", edits{shopCompose: "shop 1", shopProdImages: pinnedWeb("1"), shopStagingImages: pinnedWeb("1")})
 	r.wantPending(r.sync(), "needs a receipt")
 	r.wantApproved(r.sync(r.promote("carol", r.receipt("1", nil))))
 	return r
@@ -172,7 +172,7 @@ func TestRejectedReceiptIsReportedAndReplaced(t *testing.T) {
 	for _, cause := range slices.Sorted(maps.Keys(newPromotionRepo(t).badPromotions("2"))) {
 		t.Run(cause, func(t *testing.T) {
 			r := newPromotionRepo(t)
-			r.push("carol", edits{shopCompose: "shop 2", prodImages: pinnedWeb("2")})
+			r.push("carol", edits{shopCompose: "shop 2", shopProdImages: pinnedWeb("2")})
 			first := r.sync().Pending[0]
 			bad := r.promote("carol", r.badPromotions("2")[cause])
 			v := r.sync(bad)
@@ -198,13 +198,13 @@ func TestPendingPromotionHasACommand(t *testing.T) {
 	if p := v.Pending[0]; !strings.HasPrefix(p.Command, want) || p.Need != 1 || !slices.Equal(p.Have, []string{"carol"}) {
 		t.Errorf("got %+v", p)
 	}
-	r.push("carol", edits{prodImages: "web web:2"})
+	r.push("carol", edits{shopProdImages: "web web:2"})
 	r.wantPending(r.sync(r.promote("carol", r.receipt("2", nil))), "service web is not pinned by digest")
 }
 
 func TestReceiptIsNoApproval(t *testing.T) {
 	r := newPromotionRepo(t)
-	r.push("erin", edits{shopCompose: "shop 2", prodImages: pinnedWeb("2")})
+	r.push("erin", edits{shopCompose: "shop 2", shopProdImages: pinnedWeb("2")})
 	receipt := r.receipt("2", nil)
 	v := r.sync(r.promote("erin", receipt), r.promote("", receipt), r.tag("carol", "approve/shop@staging/1", r.tip, receipt))
 	if r.wantPending(v, "needs a receipt"); len(v.Tags) > 0 {
@@ -220,7 +220,7 @@ func TestReceiptIsNoApproval(t *testing.T) {
 
 func TestReceiptLapsesWithTheContent(t *testing.T) {
 	r := newPromotionRepo(t)
-	r.push("erin", edits{shopCompose: "shop 2", prodImages: pinnedWeb("2")})
+	r.push("erin", edits{shopCompose: "shop 2", shopProdImages: pinnedWeb("2")})
 	tag := r.promote("ci", r.receipt("2", nil))
 	r.sync(tag)
 	r.push("carol", edits{shopCompose: "shop 3"})
@@ -234,7 +234,7 @@ func TestReceiptLapsesWithThePolicy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newPromotionRepo(t)
-			r.push("erin", edits{shopCompose: "shop 2", prodImages: pinnedWeb("2")})
+			r.push("erin", edits{shopCompose: "shop 2", shopProdImages: pinnedWeb("2")})
 			r.sync(r.promote("ci", r.receipt("2", nil)))
 			r.push("alice", edits{"trust.yaml": policy(r)})
 			r.sync(r.tag("bob", "approve/trust/2", r.tip, "Yes"))
@@ -251,12 +251,12 @@ func TestWhichChangesNeedAReceipt(t *testing.T) {
 	}{
 		"shared file":              {"carol", edits{"deployments/shop/nginx.conf": "x"}, true},
 		"file directly in env":     {"carol", edits{"deployments/shop/env/common": "x"}, true},
-		"image by the bot's rule":  {"ci", edits{prodImages: pinnedWeb("2")}, true},
-		"further service":          {"ci", edits{prodImages: pinnedWeb("1") + "\nworker web:1@" + testDigest("1")}, true},
-		"loss of the environments": {"carol", edits{prodImages: gone, stagingImages: gone, "deployments/shop/images.env": pinnedWeb("1")}, true},
+		"image by the bot's rule":  {"ci", edits{shopProdImages: pinnedWeb("2")}, true},
+		"further service":          {"ci", edits{shopProdImages: pinnedWeb("1") + "\nworker web:1@" + testDigest("1")}, true},
+		"loss of the environments": {"carol", edits{shopProdImages: gone, shopStagingImages: gone, "deployments/shop/images.env": pinnedWeb("1")}, true},
 		"setting of production":    {"carol", edits{prodSettings: "WORKERS=4"}, false},
-		"scaling to 0":             {"carol", edits{prodImages: pinnedWeb("1") + " idle"}, false},
-		"removal":                  {"carol", edits{shopCompose: gone, prodImages: gone, stagingImages: gone}, false},
+		"scaling to 0":             {"carol", edits{shopProdImages: pinnedWeb("1") + " idle"}, false},
+		"removal":                  {"carol", edits{shopCompose: gone, shopProdImages: gone, shopStagingImages: gone}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newPromotionRepo(t)
@@ -310,7 +310,7 @@ func TestReapprovalNeedsNoReceipt(t *testing.T) {
 func TestOverride(t *testing.T) {
 	r := newPromotionRepo(t)
 	before := r.at
-	r.push("erin", edits{shopCompose: "shop 2", prodImages: "web web:latest"})
+	r.push("erin", edits{shopCompose: "shop 2", shopProdImages: "web web:latest"})
 	r.wantPending(r.sync(r.promote("alice", OverrideTrailer+":")), "needs a reason")
 	override := OverrideTrailer + ": staging is \x1bdown"
 	r.wantPending(r.sync(r.promote("alice", override), r.promote("alice", override), r.tag("bob", "approve/all@prod/1", r.tip, "All\n\n"+override)),
@@ -353,7 +353,7 @@ func TestPromotionProperty(t *testing.T) {
 	signers := []string{"alice", "bob", "carol", "dave", "erin", "ci"}
 	for seed := range histories {
 		random, r := rand.New(rand.NewPCG(uint64(seed), 4)), newPromotionRepo(t) //nolint:gosec // the sequence must be repeatable
-		content := func(commit Hash) string { return r.files[commit][shopCompose] + " " + r.files[commit][prodImages] }
+		content := func(commit Hash) string { return r.files[commit][shopCompose] + " " + r.files[commit][shopProdImages] }
 		running, version := content(r.tip), "1"
 		justified := map[string]bool{} // by content and by "receipt" or a root signer's name
 		var tags []Hash
@@ -364,9 +364,9 @@ func TestPromotionProperty(t *testing.T) {
 				r.push(by, edits{shopCompose: fmt.Sprint("shop ", random.IntN(3))})
 			case 1:
 				version = fmt.Sprint(random.IntN(3))
-				r.push(by, edits{prodImages: pinnedWeb(version)})
+				r.push(by, edits{shopProdImages: pinnedWeb(version)})
 			case 2:
-				r.push(by, edits{[]string{prodSettings, stagingImages}[random.IntN(2)]: pinnedWeb(fmt.Sprint(r.clock))})
+				r.push(by, edits{[]string{prodSettings, shopStagingImages}[random.IntN(2)]: pinnedWeb(fmt.Sprint(r.clock))})
 			case 3:
 				tags = append(tags, r.promote(by, r.receipt(version, nil)))
 				justified[content(r.tip)+"receipt"] = justified[content(r.tip)+"receipt"] || by == "carol" || by == "dave" || by == "ci"

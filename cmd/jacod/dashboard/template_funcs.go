@@ -195,7 +195,7 @@ var auditTypes = []string{
 	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan), string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
 	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventTakenBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected), string(cluster.EventJobFailed), string(cluster.EventDrained),
-	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec),
+	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec), string(cluster.EventPromoted), string(cluster.EventPromotionOverridden),
 }
 
 // remedy is one way to fix a refused commit: a description and the command to run.
