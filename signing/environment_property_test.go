@@ -118,11 +118,13 @@ func (h *randomEnvironmentHistory) checkApprovals(c *environmentCluster) (change
 	return changes
 }
 
-// productionOf returns the approved revision and tree of each unit in prod.
-func productionOf(p Position) map[string][2]Hash {
+// productionOf returns the approved revision and tree of each unit in prod. It omits the units that
+// are blocked at the position "start": any signer can complete an approved removal by deleting the
+// invalid folder that blocks it.
+func productionOf(p, start Position) map[string][2]Hash {
 	units := map[string][2]Hash{}
 	for name, u := range p.Units {
-		if _, environment := p.Locate(name); environment == "prod" && !u.Tree.IsZero() {
+		if _, environment := p.Locate(name); environment == "prod" && !u.Tree.IsZero() && start.Units[name].Blocked == nil {
 			units[name] = [2]Hash{u.Revision, u.Tree}
 		}
 	}
@@ -159,7 +161,8 @@ func TestRandomEnvironmentHistories(t *testing.T) {
 			changes += h.checkApprovals(single)
 			whole.follow(h.tip, h.tags)
 			parts.follow(alone, h.tags)
-			before := productionOf(parts.at)
+			start := parts.at
+			before := productionOf(start, start)
 			settled += len(before)
 			parts.follow(h.tip, h.tags)
 			for _, other := range []*environmentCluster{single, parts} {
@@ -167,7 +170,7 @@ func TestRandomEnvironmentHistories(t *testing.T) {
 					t.Fatalf("at once and in parts (-once +parts):\n%s", diff)
 				}
 			}
-			if diff := cmp.Diff(before, productionOf(whole.at)); diff != "" {
+			if diff := cmp.Diff(before, productionOf(whole.at, start)); diff != "" {
 				t.Fatalf("the signer of staging changed production:\n%s", diff)
 			}
 		})
