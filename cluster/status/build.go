@@ -157,7 +157,7 @@ func syncStatus(in Input) Sync {
 	}
 	if v := in.View; v != nil {
 		s.Accepted, s.Claim, s.Anchor = hashText(v.Commit), v.Claim, hashText(v.Anchor)
-		s.Signers = append(s.Signers, v.Signers...)
+		s.Signers, s.ImageTagsBy = append(s.Signers, v.Signers...), v.ImageTagRules
 		if v.ClusterInvalid != nil {
 			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
 		}
@@ -198,7 +198,7 @@ func refusedHead(snapshot *cluster.Snapshot) signing.Hash {
 func pendingStatus(p signing.Pending) Pending {
 	return Pending{
 		Deployment: p.Unit, Revision: hashText(p.Revision), Have: emptyNotNil(p.Have), Need: p.Need,
-		Eligible: emptyNotNil(p.Eligible), Command: p.Command, Reason: p.Reason,
+		Eligible: emptyNotNil(p.Eligible), Command: p.Command, Reason: p.Reason, ProposedBy: p.ProposedBy,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Status is the output of `jaco status -o json`. Its JSON is a stable contract: fields may be added
@@ -72,6 +73,9 @@ type Sync struct {
 	// Tags lists the run and backup tags that are pending, or that finished since the last
 	// accepted commit.
 	Tags []Tag `json:"tags,omitempty"`
+	// ImageTagsBy lists the rules of trust.yaml under which a forge may change image tags without
+	// an approval.
+	ImageTagsBy []signing.ImageTagRule `json:"image_tags_by,omitempty"`
 }
 
 // Invalid describes an approved revision whose content is invalid.
@@ -90,6 +94,8 @@ type Pending struct {
 	Eligible   []string `json:"eligible"`
 	Command    string   `json:"command"`
 	Reason     string   `json:"reason"`
+	// ProposedBy is the forge that proposed the change or a part of it.
+	ProposedBy string `json:"proposed_by,omitempty"`
 }
 
 // Refusal describes a branch head that was refused.

@@ -131,7 +131,7 @@ func (v *Verifier) refuse(record Record, claim cluster.Claim, refusal *signing.R
 func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at time.Time) error {
 	record.Claim, record.Judged, record.Accepted, record.Diverged = claim.Number, markOf(claim), markOf(claim), false
 	record.Owners = v.ownersAfter(&record, e, claim.Index)
-	if e.Verdict.Position.Commit != record.Position.Commit {
+	if e.Verdict.Position.Commit != record.Position.Commit && (record.Advanced.IsZero() || !e.Verdict.OnlyProposals()) {
 		record.Advanced = at
 	}
 	record.Position, record.Digest, record.Time, record.MaxAge = e.Verdict.Position, e.Digest, at, e.Trust.MaxAge

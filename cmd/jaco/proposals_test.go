@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -21,5 +22,14 @@ func TestUnsignedCommitsCanBeSquashed(t *testing.T) {
 	check(t, verifyCommits(t.Context(), s.repo.Dir, plan, noon))
 	if len(plan.Refused) != 0 || len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "squash merge by hub") {
 		t.Errorf("refused %+v, warnings %q", plan.Refused, plan.Warnings)
+	}
+}
+
+func TestSyncShowsImageTagRules(t *testing.T) {
+	var out strings.Builder
+	rules := []signing.ImageTagRule{{Paths: []string{"deployments/media-*/**"}, Forges: []string{"hub"}, Environments: []string{"staging"}}}
+	check(t, renderSync(&out, &status.Status{Sync: status.Sync{ImageTagsBy: rules}}, false))
+	if want := "hub may change image tags without approval in deployments/media-*/** (staging)\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("got:\n%s", out.String())
 	}
 }

@@ -101,6 +101,13 @@ func renderSync(out io.Writer, st *status.Status, _ bool) error {
 	if s.FetchedAt != nil {
 		fmt.Fprintf(out, "Fetched  %s\n", s.FetchedAt.Local().Format("2006-01-02 15:04:05"))
 	}
+	for _, r := range s.ImageTagsBy {
+		where := strings.Join(r.Paths, ", ")
+		if len(r.Environments) > 0 {
+			where += " (" + strings.Join(r.Environments, ", ") + ")"
+		}
+		fmt.Fprintf(out, "Forge    %s may change image tags without approval in %s\n", strings.Join(r.Forges, ", "), where)
+	}
 	if s.Invalid != nil {
 		fmt.Fprintf(out, "\nInvalid  cluster.yaml at %s; the last valid version stays in force\n%s\n", shortID(s.Invalid.Revision), indent(s.Invalid.Reason))
 	}
