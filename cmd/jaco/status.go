@@ -91,12 +91,20 @@ func parseTarget(args []string) (target, error) {
 
 // runStatusCommand connects to the daemon and runs "jaco status" for t.
 func runStatusCommand(cmd *cobra.Command, global *globalFlags, t target, flags statusFlags) error {
-	return withDeployment(cmd.Context(), global, &t.deployment, func(client *rpc.Client) error {
+	return withClient(global, func(client *rpc.Client) error {
 		selected, err := global.selectEndpoint()
 		if err != nil {
 			return err
 		}
 		retry := &reconnector{notes: cmd.ErrOrStderr(), viaIngress: rpc.IsURL(selected.server)}
+		if flags.wait {
+			t.deployment, err = retry.resolveDeployment(cmd.Context(), client, t.deployment, flags.timeout)
+		} else {
+			t.deployment, err = resolveDeployment(cmd.Context(), client, t.deployment)
+		}
+		if err != nil {
+			return err
+		}
 		return runStatus(cmd.Context(), client, t, flags, cmd.OutOrStdout(), retry)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // reconnector decides whether --wait continues after a call has failed.
@@ -49,4 +50,16 @@ func (r *reconnector) explain(message string) string {
 		return r.failure.Error()
 	}
 	return message
+}
+
+// resolveDeployment calls the function of that name until the server responds or the timeout ends.
+func (r *reconnector) resolveDeployment(ctx context.Context, client *rpc.Client, name string, timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		resolved, err := resolveDeployment(ctx, client, name)
+		if err == nil || !r.shouldRetry(ctx, err) || !wait.Sleep(ctx, refreshInterval) {
+			return resolved, err
+		}
+	}
 }

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // acceptedCommits is a fake client whose CommitsSince returns fixed values.
@@ -70,6 +72,29 @@ func TestAwaitedRevision(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestResolveRetries checks that a wait for shop@staging does not end at its first failed call.
+func TestResolveRetries(t *testing.T) {
+	token, err := newFakeToken(cluster.TokenRead, [32]byte{1})
+	check(t, err)
+	client, err := rpc.DialServer("https://"+rig.LoopbackAddress(t), token, time.Now)
+	check(t, err)
+	defer client.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := reconnector{notes: cancelingWriter(cancel), viaIngress: true}
+	if _, err := r.resolveDeployment(ctx, client, "shop@staging", time.Hour); !errors.Is(err, rpc.ErrUnreachable) || ctx.Err() == nil {
+		t.Errorf("error %v, want ErrUnreachable after a note about the retry", err)
+	}
+}
+
+// cancelingWriter cancels a context at the first write.
+type cancelingWriter context.CancelFunc
+
+func (w cancelingWriter) Write(p []byte) (int, error) {
+	w()
+	return len(p), nil
 }
 
 func TestReconnector(t *testing.T) {
