@@ -110,8 +110,10 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		c.rep.addf(0, "", "%s", err)
 		return nil, "", nil, c.rep.err()
 	}
-	if err := CheckFiles(c.fsys.folder, ".", c.prefix); err != nil {
-		return nil, "", nil, err
+	if !c.skipValidation { // CheckFiles reads every file
+		if err := CheckFiles(c.fsys.folder, ".", c.prefix); err != nil {
+			return nil, "", nil, err
+		}
 	}
 	if c.environmentName != "" {
 		if err := c.fsys.selectEnvironment(c.environmentName); err != nil {

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"io/fs"
 	"reflect"
 	"strings"
 	"testing"
@@ -51,5 +52,31 @@ jobs:
 	files["compose.yaml"].Data = []byte(strings.Replace(string(files["compose.yaml"].Data), "{image: worker}", "{image: worker, future: 1, x-jaco-future: 1}", 1))
 	if got, err := ServiceImages(files, "shop", "deployments/shop", "prod"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("with unknown fields: got %v, %v, want %v", got, err, want)
+	}
+}
+
+// openedFiles records the paths that are opened.
+type openedFiles struct {
+	files fs.FS
+	names map[string]bool
+}
+
+func (o openedFiles) Open(name string) (fs.File, error) {
+	o.names[name] = true
+	return o.files.Open(name)
+}
+
+func TestServiceImagesIgnoresOtherFiles(t *testing.T) {
+	files := openedFiles{names: map[string]bool{}, files: fstest.MapFS{
+		"compose.yaml":      {Data: []byte(`services: {web: {image: "web:1", volumes: ["./dump.sql:/dump.sql"]}}`)},
+		"dump.sql":          {Data: make([]byte, MaxFileBytes+1)},
+		"env/prod/dump.sql": {Data: make([]byte, MaxFileBytes+1)},
+	}}
+	got, err := ServiceImages(files, "shop", "deployments/shop", "prod")
+	if err != nil || !reflect.DeepEqual(got, []ServiceImage{{"web", "web:1", false}}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if files.names["dump.sql"] || files.names["env/prod/dump.sql"] {
+		t.Errorf("opened %v", files.names)
 	}
 }
