@@ -93,19 +93,22 @@ func (c *contentChange) isShared(path string) bool {
 }
 
 // bringsNewImages reports whether a service has an image that it did not have in the approved
-// content. Files that cannot be read count as new images.
+// content. Files that cannot be read count as new images. So does a service that is no longer idle,
+// because its image may have been promoted without running anywhere.
 func (c *contentChange) bringsNewImages() bool {
 	if c.approved.tree.IsZero() {
 		return true
 	}
 	before, errBefore := c.readImages(c.approved)
 	after, errAfter := c.readImages(c.now)
-	known := make(map[string]string, len(before))
+	known := make(map[string]DeclaredImage, len(before))
 	for _, image := range before {
-		known[image.Service] = image.Reference
+		known[image.Service] = image
 	}
-	return errBefore != nil || errAfter != nil ||
-		slices.ContainsFunc(after, func(image DeclaredImage) bool { return known[image.Service] != image.Reference })
+	return errBefore != nil || errAfter != nil || slices.ContainsFunc(after, func(image DeclaredImage) bool {
+		was := known[image.Service]
+		return was.Reference != image.Reference || was.Idle && !image.Idle
+	})
 }
 
 func (c *contentChange) readImages(content unitContent) ([]DeclaredImage, error) {

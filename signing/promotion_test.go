@@ -282,6 +282,18 @@ func TestWhichChangesNeedAReceipt(t *testing.T) {
 	}
 }
 
+// TestStartingAnIdleServiceNeedsAReceipt checks that an image which never ran in staging cannot reach
+// production in two steps.
+func TestStartingAnIdleServiceNeedsAReceipt(t *testing.T) {
+	r := newPromotionRepo(t)
+	r.push("carol", edits{shopProdImages: pinnedWeb("2") + " idle"})
+	idle := r.receipt("2", func(c *Receipt) { c.Images[0].Idle = true })
+	r.wantApproved(r.sync(r.promote("carol", idle)))
+	r.push("carol", edits{shopProdImages: pinnedWeb("2")})
+	r.wantPending(r.sync(r.promote("carol", idle)), "does not show that service web ran")
+	r.wantApproved(r.sync(r.promote("carol", r.receipt("2", nil))))
+}
+
 func TestRevertUnderVerifiedIn(t *testing.T) {
 	r := newPromotionRepo(t)
 	earlier := r.receipt("1", nil)
