@@ -2,11 +2,15 @@ package signing
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // Action is an operation on a running deployment that a signed tag can request. Its value is the
@@ -123,39 +127,55 @@ func (t *Trust) SignedAction(a *ActionTag, src Source, folder string, tree Hash,
 }
 
 // composePaths returns the paths of a deployment's compose files, including those of the policy's
-// environment. If no file has a standard name, jaco.yaml names the files, and composePaths returns
-// all YAML files at the top of the folder. The result is never empty.
+// environment. These are the files that jaco.yaml lists, or else the files with a standard name. The
+// result is never empty.
 func (t *Trust) composePaths(src Source, folder string, tree Hash) ([]string, error) {
-	entries, err := ReadTree(src, tree)
+	overlay, err := subtree(src, tree, EnvironmentsDir, t.environment)
 	if err != nil {
 		return nil, err
 	}
-	dir := path.Join(deployDir, folder)
-	isCompose := func(name string) bool { return slices.Contains(composeNames(), name) }
-	paths := filePaths(dir, entries, isCompose)
-	if len(paths) == 0 {
-		paths = filePaths(dir, entries, func(name string) bool { return path.Ext(name) == ".yaml" || path.Ext(name) == ".yml" })
+	layers := []string{"."}
+	if !overlay.IsZero() {
+		layers = append(layers, path.Join(EnvironmentsDir, t.environment))
 	}
-	if len(paths) == 0 {
-		paths = []string{path.Join(dir, composeNames()[0])}
-	}
-	overlay, err := subtree(src, tree, EnvironmentsDir, t.environment)
-	if err != nil || overlay.IsZero() {
-		return paths, err
-	}
-	entries, err = ReadTree(src, overlay)
-	return append(paths, filePaths(path.Join(dir, EnvironmentsDir, t.environment), entries, isCompose)...), err
-}
-
-// filePaths returns the paths of the files in a directory whose names match.
-func filePaths(dir string, entries []TreeEntry, match func(name string) bool) []string {
-	var paths []string
-	for _, e := range entries {
-		if isFile(e.Mode) && match(e.Name) {
-			paths = append(paths, dir+"/"+e.Name)
+	files, dir, names := NewTreeFS(src, tree), path.Join(deployDir, folder), composeNames()
+	for _, layer := range layers {
+		settings := path.Join(layer, "jaco.yaml")
+		listed, err := listedComposeFiles(files, settings)
+		if err != nil {
+			return nil, fmt.Errorf("read %s/%s: %w", dir, settings, err)
+		}
+		if len(listed) > 0 {
+			names = listed
 		}
 	}
-	return paths
+	var paths []string
+	for _, layer := range layers {
+		for _, name := range names {
+			if _, err := fs.Stat(files, path.Join(layer, name)); !errors.Is(err, fs.ErrNotExist) {
+				paths = append(paths, path.Join(dir, layer, name))
+			}
+		}
+	}
+	if len(paths) == 0 {
+		paths = []string{path.Join(dir, names[0])}
+	}
+	return paths, nil
+}
+
+// listedComposeFiles returns the field "files" of a jaco.yaml, or nil if the file does not exist.
+func listedComposeFiles(files fs.FS, name string) ([]string, error) {
+	data, err := fs.ReadFile(files, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var settings struct {
+		Files []string `yaml:"files"`
+	}
+	if err == nil {
+		err = yaml.Unmarshal(data, &settings)
+	}
+	return settings.Files, err
 }
 
 // subtree returns the id of the directory with the given path below a tree, or zero if there is no

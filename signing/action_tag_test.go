@@ -100,3 +100,39 @@ func FuzzParseCommand(f *testing.F) {
 		}
 	})
 }
+
+// TestSignedActionWithListedFiles checks that the rules of the files that jaco.yaml lists apply to a
+// command. Carol may approve only a compose.yaml that production does not use.
+func TestSignedActionWithListedFiles(t *testing.T) {
+	for what, files := range map[string]edits{
+		"a shared list":         {"shop/jaco.yaml": "files: [live.yaml]", "shop/live.yaml": "a"},
+		"a subfolder":           {"shop/jaco.yaml": "files: [./live/all.yaml]", "shop/live/all.yaml": "a"},
+		"an environment's list": {"shop/jaco.yaml": "files: [compose.yaml]", "shop/env/prod/jaco.yaml": "files: [live.yaml]", "shop/env/prod/live.yaml": "a"},
+		"an override file":      {"shop/jaco.yaml": "files: [compose.yaml, live.yaml]", "shop/env/prod/jaco.yaml": "routes: []", "shop/env/prod/live.yaml": "a"},
+	} {
+		f := newEnvironmentFleet(t, `  - {paths: ["deployments/**"], signers: [alice, bob], approvals: 2}`, `  - {paths: ["deployments/shop/compose.yaml"]}`)
+		files["shop/compose.yaml"], files["shop/env/prod/.env"] = "b", "c"
+		f.push("alice", "Add shop", files)
+		trust, err := LoadTrust(f, f.tip)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tree, err := ContentAt(f, f.tip, "shop", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		signed := func(by string) (Requirement, error) {
+			a, err := ReadActionTag(f.tagData(by, "exec/shop@prod/web/1", f.tip, "seed"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return trust.In("prod").SignedAction(a, f, "shop", tree, testNow)
+		}
+		if _, err := signed("carol"); err == nil || !strings.Contains(err.Error(), "carol may not sign exec tags") {
+			t.Errorf("%s: carol's command: error %v", what, err)
+		}
+		if need, err := signed("bob"); err != nil || need.Need != 2 {
+			t.Errorf("%s: bob's command needs %d signers, want 2: %v", what, need.Need, err)
+		}
+	}
+}
