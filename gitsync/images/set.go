@@ -149,7 +149,11 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 	}
 	// Without this check, the bot would sign for the target environment a tag that is not even
 	// approved in the source environment.
-	if err := (approvalChecker{u, head}).checkApproved(source.commit, from, p.From, ""); err != nil {
+	checker := approvalChecker{u, head}
+	if err := checker.checkApproved(source.commit, from, p.From, ""); err != nil {
+		return err
+	}
+	if err := checker.checkProposals(source.commit, from); err != nil {
 		return err
 	}
 	text, err := source.text(from)

@@ -301,6 +301,28 @@ environments: [staging, prod]
 	f.wantFile(prod, "# order WEB 2", "WEB=proposed", "DB="+pinned("db", "1.1"))
 }
 
+// TestPromoteAfterForge checks that a person's edit does not make a forge's tag promotable.
+func TestPromoteAfterForge(t *testing.T) {
+	const staging = "deployments/shop/env/staging/images.env"
+	f := newFleet(t)
+	hub := rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "hub", "ed25519"))
+	text := strings.NewReplacer("version: 1", "version: 2", "rules:", fmt.Sprintf("  hub: {class: forge, keys: [%q], commits: propose}\nrules:", hub.Public)).
+		Replace(fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public))
+	f.push(f.alice, map[string]string{"trust.yaml": text + `  - {paths: ["deployments/*/env/*/images.env"], signers: [alice, bot]}
+environments: [staging, prod]
+`})
+	f.push(f.alice, map[string]string{shopCompose: twoServices, staging: "WEB=a\nAPI=a\n", "deployments/shop/env/prod/.env": "A=2\n"})
+	promote := func() (*Report, error) {
+		return f.updater(nil).Promote(t.Context(), []Promotion{{"shop", "staging", "prod"}}, signing.Hash{})
+	}
+	f.push(hub, map[string]string{staging: "WEB=proposed\nAPI=a\n"})
+	edited := f.push(f.alice, map[string]string{staging: "WEB=proposed\nAPI=b\n"})
+	f.wantRefused("is not approved", promote)
+	f.approve("approve/shop@staging/1", edited)
+	f.mustSet(1, "shop@staging/API=c")
+	rig.Must[*Report](t)(promote())
+}
+
 // TestConcurrentPushers runs twenty bots at once, against git over HTTP and a real registry. Each
 // bot sets its own deployment, and a variable that all bots share.
 func TestConcurrentPushers(t *testing.T) {

@@ -128,8 +128,38 @@ func (c approvalChecker) checkApproved(at *signing.Commit, t Target, environment
 		"run `jaco status sync` for the approval command, or commit the correct file with the key of an eligible signer", newest.commit.ID.Short(), t.file())
 }
 
+// checkProposals returns an error if the target's file at a commit still holds a forge's unapproved
+// change. A later edit by an eligible signer passes checkApproved, but does not approve that change.
+func (c approvalChecker) checkProposals(at *signing.Commit, t Target) error {
+	forges, from := c.head.trust.Proposers(), at
+	for n := 0; n < maxFileChanges && len(forges) > 0; n++ {
+		change, err := lastChange(c.Repository, from, t.file())
+		if err != nil {
+			return fmt.Errorf("read the history of %s: %w", t.file(), err)
+		}
+		if change.commit == nil || len(change.commit.Parents) == 0 {
+			break
+		}
+		parent, err := readSnapshot(c.Repository, change.commit.Parents[0])
+		if err != nil {
+			return err
+		}
+		from = parent.commit
+		if by, err := c.head.trust.SignerOf(change.commit, c.Now()); err != nil || !slices.Contains(forges, by.Signer) {
+			continue
+		}
+		approved, err := c.approvedSince(parent, at, t, t.Environment, true)
+		if err == nil && !approved {
+			err = fmt.Errorf("commit %s proposed a change of %s that is not approved; run `jaco status sync` for the approval command", change.commit.ID.Short(), t.file())
+		}
+		return err
+	}
+	return nil
+}
+
 // approvedSince reports whether a node that had approved everything at base would approve the
-// target's file at tip. The parameter "direct" is set if the file changes only once in that range.
+// target's file at tip. If "direct" is set, a refused commit after the first commit of that range
+// does not count against the file.
 func (c approvalChecker) approvedSince(base *snapshot, tip *signing.Commit, t Target, environment string, direct bool) (bool, error) {
 	if base.trust == nil {
 		return direct, nil // the file is as old as the trust policy
