@@ -48,7 +48,9 @@ type TraceReport struct {
 	// Promotion is set if the revision was approved under a verified_in rule. The caller of Prove
 	// sets it first.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
-	CreatedAt time.Time          `json:"created_at"`
+	// Command is set if the replica runs a one-off command.
+	Command   *TraceCommand `json:"command,omitempty"`
+	CreatedAt time.Time     `json:"created_at"`
 	// Forgotten is true if the replica is no longer in the state and was reconstructed from the
 	// audit log.
 	Forgotten bool `json:"forgotten"`
@@ -125,6 +127,9 @@ func (t *TraceReport) listFacts(desired FactSource) {
 	}
 	if t.PolicyVersion > 0 {
 		add(FactSigned, "policy_version", strconv.Itoa(t.PolicyVersion))
+	}
+	if t.Command != nil {
+		t.Command.addFacts(add)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -99,21 +98,7 @@ func (a *controlService) CommitsSince(revision, deployment string) []cluster.Bra
 // Trace implements rpc.Member. It returns the replica's history from the raft log. If the verifier
 // can prove that signatures approve the replica's spec, the report also names the signers.
 func (a *controlService) Trace(id string) (*cluster.TraceReport, error) {
-	m := a.member
-	report, err := cluster.Trace(m.state.Read(), m.verifier.View(), id)
-	if err != nil {
-		return nil, err
-	}
-	proof, err := m.verifier.Prove(report.Deployment, report.Service, report.Revision, report.SpecHash)
-	switch {
-	case errors.Is(err, verifier.ErrUnproved):
-	case err != nil:
-		return nil, err
-	default:
-		report.Promotion = proof.Promotion
-		report.Prove(proof.Signers, proof.TrustVersion)
-	}
-	return report, nil
+	return a.member.verifier.Trace(id)
 }
 
 // Export implements rpc.Member.
