@@ -104,7 +104,7 @@ func TestFailedRestartPausesUntilRetry(t *testing.T) {
 	m.run()
 	m.wantRunning("v1-web:2")
 	m.wantAction(status.TagFailed, "the rollout is paused")
-	m.wantStatus("git tag -s -m Retry retry/shop/")
+	m.wantStatus("git fetch origin && git tag -s -m Retry retry/shop/")
 	delete(m.fate, "v1-web")
 	before := m.startsOf("v1-web")
 	m.pushTag(signing.ActionRetry, "")
@@ -120,7 +120,7 @@ func TestRetryByTag(t *testing.T) {
 	m.commit("", svc("web", "v2", 1, stopFirst))
 	m.reportImages("web:v2")
 	m.wantHeld(true)
-	m.wantStatus("git tag -s -m Retry retry/shop/")
+	m.wantStatus("git fetch origin && git tag -s -m Retry retry/shop/")
 	retry := func(refused ...string) {
 		m.reportImages()
 		m.pushTag(signing.ActionRetry, "")
@@ -184,7 +184,7 @@ func TestCommandNeedsApprovals(t *testing.T) {
 	}
 	approve("alice")
 	a := m.wantAction(status.TagPending, "1 of 2 approvals, and waits for one of: bob")
-	if !strings.HasPrefix(a.Approve, `git tag -s -m 'echo '\''a b'\''' `) || !strings.Contains(a.Approve, "exec/shop/web/1+2") || len(m.commands()) > 0 {
+	if !strings.HasPrefix(a.Approve, `git fetch origin && git tag -s -m 'echo '\''a b'\''' `) || !strings.Contains(a.Approve, "refs/tags/exec/shop/web/1+2") || len(m.commands()) > 0 {
 		t.Errorf("%d commands run, and the advice is %s", len(m.commands()), a.Approve)
 	}
 	approve("bob")

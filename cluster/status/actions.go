@@ -187,7 +187,8 @@ func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.RunRe
 	return tagCommand("-m Retry", name, a.Revision)
 }
 
-// tagCommand returns the shell command that signs and pushes a tag.
+// tagCommand returns the shell command that signs and pushes a tag. The command fetches first,
+// because the clone may lack the commit.
 func tagCommand(message, name string, commit signing.Hash) string {
-	return fmt.Sprintf("git tag -s %s %s %s && git push origin %[2]s", message, ShellQuote(name), commit.Short())
+	return fmt.Sprintf("git fetch origin && git tag -s %s %s %s && git push origin %s", message, ShellQuote(name), commit.Short(), ShellQuote("refs/tags/"+name))
 }

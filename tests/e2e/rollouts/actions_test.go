@@ -45,13 +45,13 @@ func (a actions) pushTag(t *testing.T, key *rig.Key, name, message string) {
 func (a actions) follow(t *testing.T, key *rig.Key, deployment string) {
 	t.Helper()
 	out := a.Any().Jaco("status", deployment)
-	_, line, found := strings.Cut(out, "git tag -s")
+	_, line, found := strings.Cut(out, "git fetch origin")
 	if !found {
 		t.Fatalf("status prints no command:\n%s", out)
 	}
 	line, _, _ = strings.Cut(line, "\n")
 	a.Check(a.Repo.SignWith(t.Context(), key))
-	rig.Must[string](t)(a.Repo.Shell(t.Context(), "git tag -s"+line))
+	rig.Must[string](t)(a.Repo.Shell(t.Context(), "git fetch origin"+line))
 	a.Check(a.Repo.SignWith(t.Context(), a.Alice))
 }
 
