@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // allCommands returns a zero value of each command type.
@@ -67,6 +68,9 @@ func (f *filler) fill(v reflect.Value) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			f.fill(v.Field(i))
+		}
+		if p, ok := v.Addr().Interface().(*signing.Pending); ok {
+			p.ProposedBy = "" // the log stores only pending trust changes and reanchors, which no forge can propose
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
