@@ -35,11 +35,37 @@ func (h *history) surfaceOf(root []TreeEntry) (surface, error) {
 	return s, err
 }
 
+// hasOwnClusterFile reports whether clusters/ENVIRONMENT.yaml exists.
+func (s surface) hasOwnClusterFile() bool { return !s[surfaceOwnCluster].id.IsZero() }
+
+// switchesClusterFile reports whether the site's content comes from the other cluster file than the
+// approved content, whose Unit.Environment is given. That is a change of the path cluster.yaml even
+// if both files are equal, because later edits of the replaced file have no effect.
+func (at site) switchesClusterFile(approvedEnvironment string, here version) bool {
+	return at.unit == ClusterUnit && isFile(here.mode) && at.overlay != (approvedEnvironment != "")
+}
+
+// contentAt returns the unit's content in a commit. The content of the other cluster file never
+// equals c.here, so that an approval of one file does not count for a copy.
+func (c *approvalWindow) contentAt(id Hash) (version, error) {
+	h := c.verifier.history
+	s, err := h.surface(id)
+	if err != nil {
+		return version{}, err
+	}
+	unit := c.unit
+	there, err := unit.read(h, s)
+	if unit.unit == ClusterUnit && s.hasOwnClusterFile() != c.ownClusterFile {
+		there.mode = 0
+	}
+	return there, err
+}
+
 // withoutSettledClusterFile clears the cluster file in the surfaces if "settled" accepts the files
 // that determine it in surfaces[0]. Without this, a clean merge of a new clusters/NAME.yaml with an
 // edit of cluster.yaml would look like a resolved conflict, and its signer would approve the file.
 func withoutSettledClusterFile(surfaces []surface, settled func([]version) bool) []surface {
-	if !slices.ContainsFunc(surfaces, func(s surface) bool { return !s[surfaceOwnCluster].id.IsZero() }) {
+	if !slices.ContainsFunc(surfaces, surface.hasOwnClusterFile) {
 		return surfaces
 	}
 	own, shared := make([]version, len(surfaces)), make([]version, len(surfaces))

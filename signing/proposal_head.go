@@ -71,7 +71,7 @@ func (c *approvalWindow) isSquashOf(since, head Hash) (bool, error) {
 	if err != nil || before == c.here {
 		return false, err
 	}
-	if there, err := h.unitAt(head, c.unit); err != nil || there != c.here {
+	if there, err := c.contentAt(head); err != nil || there != c.here {
 		return false, err
 	}
 	graph := newHistory(&limitedSource{src: h.src, objects: maxHeadCommits, bytes: maxHeadBytes})

@@ -221,6 +221,9 @@ func (r *reviewer) unit(name string, approved Unit) error {
 		r.refuse(at, fault)
 		return nil
 	}
+	if err == nil && at.switchesClusterFile(approved.Environment, here) && !slices.Contains(u.Paths, clusterFile) {
+		err = visit(clusterFile, here)
+	}
 	if err != nil || len(u.Paths) == 0 {
 		return err
 	}

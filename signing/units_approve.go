@@ -213,7 +213,7 @@ func (s *step) affectedUnits() ([]string, error) {
 			names[name] = true
 		}
 	}
-	if rv.surface[surfaceCluster] != s.surface[surfaceCluster] {
+	if rv.surface[surfaceCluster] != s.surface[surfaceCluster] || rv.surface.hasOwnClusterFile() != s.surface.hasOwnClusterFile() {
 		names[ClusterUnit] = true
 	}
 	if len(s.commit.Parents) > 1 && !s.revisit {

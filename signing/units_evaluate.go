@@ -34,6 +34,9 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		invalid.proposed = s.applyProposals(at, invalid, nil)
 		return invalid, false, nil
 	}
+	if name == ClusterUnit && s.surface.hasOwnClusterFile() != s.verifier.surface.hasOwnClusterFile() {
+		state.vouched, state.since = nil, Hash{} // the approvals so far are for the other file
+	}
 	since := state.since
 	if since.IsZero() || state.waits != here.id {
 		since = s.commit.ID
@@ -115,6 +118,9 @@ func (s *step) differences(at site, trust *Trust, state unitState, here version)
 		fault, err = rv.history.eachClusterDifference(rv.opts.Sections, state.tree, here, visit)
 	} else {
 		fault, err = rv.history.eachDifference(at, state.tree, here, visit)
+	}
+	if err == nil && at.switchesClusterFile(state.environment, here) && !slices.ContainsFunc(all, func(d difference) bool { return d.path == clusterFile }) {
+		err = visit(clusterFile, here)
 	}
 	return all, fault, err
 }

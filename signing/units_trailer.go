@@ -58,10 +58,12 @@ type approvalWindow struct {
 	verifier *rangeVerifier
 	unit     site
 	here     version
-	chain    map[Hash]bool   // the mainline commits since the content was introduced
-	merges   []mainlineMerge // the merges among the commits in chain
-	sides    map[Hash]bool   // the side branch commits of those merges; nil until needed
-	known    map[Hash]bool   // cache for accepts
+	// ownClusterFile is set if the content is clusters/ENVIRONMENT.yaml.
+	ownClusterFile bool
+	chain          map[Hash]bool   // the mainline commits since the content was introduced
+	merges         []mainlineMerge // the merges among the commits in chain
+	sides          map[Hash]bool   // the side branch commits of those merges; nil until needed
+	known          map[Hash]bool   // cache for accepts
 }
 
 // newApprovalWindow returns the window for a unit's pending content. The window starts at the
@@ -69,6 +71,13 @@ type approvalWindow struct {
 // commit (the parameter "at").
 func (rv *rangeVerifier) newApprovalWindow(unit site, here version, since, at Hash) (*approvalWindow, error) {
 	c := &approvalWindow{verifier: rv, unit: unit, here: here, chain: make(map[Hash]bool), known: make(map[Hash]bool)}
+	if unit.unit == ClusterUnit {
+		s, err := rv.history.surface(at)
+		if err != nil {
+			return nil, err
+		}
+		c.ownClusterFile = s.hasOwnClusterFile()
+	}
 	line, err := rv.history.line(since, at)
 	if err != nil {
 		return nil, err
@@ -105,7 +114,7 @@ func (c *approvalWindow) parentsWithoutContent(merge Hash) ([]Hash, error) {
 	parents := c.verifier.history.nodes[merge].parents
 	var other []Hash
 	for _, parent := range parents {
-		there, err := c.verifier.history.unitAt(parent, c.unit)
+		there, err := c.contentAt(parent)
 		if err != nil && (isSourceError(err) || !isBadObject(err)) {
 			return nil, err
 		}
@@ -129,7 +138,7 @@ func (c *approvalWindow) accepts(named Hash) (bool, error) {
 		c.known[named] = false
 		return false, err
 	}
-	there, err := c.verifier.history.unitAt(named, c.unit)
+	there, err := c.contentAt(named)
 	if err != nil {
 		if isBadObject(err) && !isSourceError(err) {
 			return false, nil // the commit is malformed or corrupt, so approvals of it do not count

@@ -56,11 +56,12 @@ func (s *step) targetedInEnvironments(n commitChange) (bool, error) {
 	return targeted, nil
 }
 
-// withholdUnseen withholds two kinds of a commit's changes from the cluster's first environment:
+// withholdUnseen withholds three kinds of a commit's changes from the cluster's first environment:
 //   - Changes to a folder that has only other environments in that commit. If a later commit removes
 //     those environments, the folder runs on every cluster, which the signer did not approve.
 //   - The return to cluster.yaml. While the cluster has its own file, any signer can edit
 //     cluster.yaml without an approval.
+//   - Changes to the cluster file that the step's mainline commit does not use.
 func (s *step) withholdUnseen(c *Commit, changes []change) error {
 	l := s.verifier.layout()
 	if len(l.pinned) == 0 || len(changes) == 0 {
@@ -72,6 +73,9 @@ func (s *step) withholdUnseen(c *Commit, changes []change) error {
 	}
 	absent := make(map[string]bool)
 	for _, change := range changes {
+		if change.area == areaCluster && own.hasOwnClusterFile() != s.surface.hasOwnClusterFile() {
+			s.withhold(l.pinned[0], clusterFile)
+		}
 		if change.area == areaCluster && own[surfaceOwnCluster].id.IsZero() && !change.now.id.IsZero() {
 			for _, parent := range c.Parents {
 				before, err := l.history.surface(parent)
