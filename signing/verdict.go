@@ -196,11 +196,21 @@ type SignedCommit struct {
 	// rollbacks to earlier revisions. The trailer is ignored if a forge signed the commit, or if
 	// the commit was vouched for.
 	RollbackFloor bool
+	// FloorChanges lists the commit's changes below deployments/, if RollbackFloor is set and the
+	// fleet has environments.
+	FloorChanges []FileVersion `json:",omitempty"`
 	// AllowPrune is the number in the trailer "Allow-Prune: N" if a root signer signed the commit,
 	// and 0 otherwise.
 	AllowPrune int
 	// Proposal is set if the signer is a forge that may propose changes.
 	Proposal bool
+}
+
+// FileVersion is one version of a path. Content and Mode are zero for a removed path.
+type FileVersion struct {
+	Path    string `json:"path"`
+	Content Hash   `json:"content"`
+	Mode    uint32 `json:"mode"`
 }
 
 // Reanchored describes a reanchor: the root signers ordered verification to jump from the accepted

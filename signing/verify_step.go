@@ -271,6 +271,13 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *vouch
 	if trailersCount {
 		made.RollbackFloor = slices.Contains(c.Trailers("Rollback-Floor"), "true")
 	}
+	if made.RollbackFloor && len(trust.Environments)+len(s.verifier.environments) > 0 {
+		for _, change := range changes {
+			if change.area == areaDeploy {
+				made.FloorChanges = append(made.FloorChanges, FileVersion{Path: change.path, Content: change.now.id, Mode: change.now.mode})
+			}
+		}
+	}
 	if trailersCount && trust.isRoot(who.Signer) {
 		made.AllowPrune = allowPrune(c)
 	}

@@ -145,13 +145,16 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 		}
 	}
 	v.updateVolumes(&record, e, claim, at)
+	before := record.Units
 	record.Units = e.Units
 	for _, unit := range record.Units { // check all units, because a new policy can activate a revision that was approved earlier but invalid
 		if unit.Active != nil && unit.Active.Claim == 0 {
 			unit.Active.Claim, unit.Active.Index = claim.Number, claim.Index
 		}
 	}
-	record.updateFloors(e, claim.Number, at)
+	if err := record.updateFloors(v.config.Objects, before, e, claim.Number, at); err != nil {
+		return err
+	}
 	if newTrust {
 		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.compiledOf(e.compiled))
 	} else if e.guarded {

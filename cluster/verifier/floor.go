@@ -1,27 +1,40 @@
 package verifier
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// maxFloorChanges limits WaitingFloor.Changes.
+const maxFloorChanges = 100
+
 // UnitFloor holds the rollback floors of one deployment on a cluster with environments.
 type UnitFloor struct {
 	// Active is the floor in force, or nil.
 	Active *Floor `json:"active,omitempty"`
-	// Waiting is a floor whose signer may not approve the deployment, but whose claim changed the
-	// deployment. It takes effect with the deployment's next revision.
-	Waiting *Floor `json:"waiting,omitempty"`
+	// Waiting lists the floors whose signers may not approve the deployment, oldest first.
+	Waiting []WaitingFloor `json:"waiting,omitempty"`
+}
+
+// WaitingFloor is a floor that takes effect when a revision of the deployment brings in one of the
+// changes of the floor's commit.
+type WaitingFloor struct {
+	Floor
+	// Changes lists the changes that are pending, or are approved but not active.
+	Changes []signing.FileVersion `json:"changes"`
 }
 
 // updateFloors applies the Rollback-Floor trailers of an accepted claim. r.Units must already hold
-// the claim's revisions.
+// the claim's revisions, and "before" holds the revisions that they replace.
 //
 // On a cluster without environments, a floor applies to every deployment. With environments, that
 // would let a staging signer disable the rollbacks of production.
-func (r *Record) updateFloors(e *Evaluation, claim uint64, at time.Time) {
+func (r *Record) updateFloors(src signing.Source, before map[string]UnitRecord, e *Evaluation, claim uint64, at time.Time) error {
 	position := e.Verdict.Position
 	floors := map[string]UnitFloor{}
 	for name := range r.Units {
@@ -39,22 +52,21 @@ func (r *Record) updateFloors(e *Evaluation, claim uint64, at time.Time) {
 		for name, f := range floors {
 			folder, environment := position.Locate(name)
 			file := "deployments/" + folder + "/compose.yaml"
-			waits := position.Units[name].Waits
-			switch approvers := e.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, at).Eligible; {
-			case slices.Contains(approvers, commit.Signer):
-				f = UnitFloor{Active: floor}
-			case slices.Contains(e.Verdict.Approved, name), !waits.IsZero() && waits != e.From.Units[name].Waits:
-				f.Waiting = floor
+			if slices.Contains(e.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, at).Eligible, commit.Signer) {
+				f.Active = floor
+			} else {
+				f.Waiting = append(slices.Clip(f.Waiting), WaitingFloor{Floor: *floor, Changes: commit.FloorChanges})
 			}
 			floors[name] = f
 		}
 	}
 	r.UnitFloors = nil
+	files := &fileFinder{src: src, trees: map[signing.Hash][]signing.TreeEntry{}}
 	for name, f := range floors {
-		if active := r.Units[name].Active; f.Waiting != nil && active != nil && active.Claim == claim {
-			f = UnitFloor{Active: f.Waiting}
-		}
-		if f == (UnitFloor{}) {
+		folder, _ := position.Locate(name)
+		files.prefix = "deployments/" + folder + "/"
+		f = f.resolveWaiting(files, before[name].Active, r.Units[name].Active, position.Units[name], claim)
+		if f.Active == nil && len(f.Waiting) == 0 {
 			continue
 		}
 		if r.UnitFloors == nil {
@@ -62,4 +74,73 @@ func (r *Record) updateFloors(e *Evaluation, claim uint64, at time.Time) {
 		}
 		r.UnitFloors[name] = f
 	}
+	return files.err
+}
+
+// resolveWaiting activates the waiting floors with a change that the active revision has and the
+// replaced revision lacks. It drops the floors whose changes were all reverted or overwritten.
+func (f UnitFloor) resolveWaiting(files *fileFinder, replaced, active *Pin, unit signing.Unit, claim uint64) UnitFloor {
+	resolved := UnitFloor{Active: f.Active}
+	if len(f.Waiting) == 0 || active == nil || replaced == nil { // there is no revision to roll back to
+		return resolved
+	}
+	pending := make(map[signing.FileVersion]bool, len(unit.Vouched))
+	for _, v := range unit.Vouched {
+		pending[signing.FileVersion{Path: v.Path, Content: v.Content, Mode: v.Mode}] = true
+	}
+	for _, w := range f.Waiting {
+		var open []signing.FileVersion
+		for _, change := range w.Changes {
+			if !strings.HasPrefix(change.Path, files.prefix) || files.has(replaced.Tree, change) {
+				continue
+			}
+			if files.has(active.Tree, change) {
+				resolved.Active, open = &Floor{Claim: claim, Commit: w.Commit}, nil
+				break
+			}
+			if len(open) < maxFloorChanges && (pending[change] || files.has(unit.Tree, change)) {
+				open = append(open, change)
+			}
+		}
+		if len(open) > 0 {
+			resolved.Waiting = append(resolved.Waiting, WaitingFloor{Floor: w.Floor, Changes: open})
+		}
+	}
+	return resolved
+}
+
+// fileFinder looks up files in the trees of a deployment.
+type fileFinder struct {
+	src    signing.Source
+	prefix string // the path of the deployment's folder, with a trailing slash
+	trees  map[signing.Hash][]signing.TreeEntry
+	err    error // a failure of the source
+}
+
+// has reports whether the tree has that version of a file. It returns false if a tree is missing,
+// as in a folder that exceeds the limits and cannot run.
+func (f *fileFinder) has(tree signing.Hash, want signing.FileVersion) bool {
+	at := signing.TreeEntry{Mode: signing.ModeTree, ID: tree}
+	for name := range strings.SplitSeq(strings.TrimPrefix(want.Path, f.prefix), "/") {
+		if at.Mode != signing.ModeTree || at.ID.IsZero() {
+			return want.Content.IsZero()
+		}
+		entries, cached := f.trees[at.ID]
+		if !cached {
+			var err error
+			if entries, err = signing.ReadTree(f.src, at.ID); err != nil {
+				if !errors.Is(err, signing.ErrNotFound) {
+					f.err = fmt.Errorf("check the rollback floor of %s: %w", want.Path, err)
+				}
+				return false
+			}
+			f.trees[at.ID] = entries
+		}
+		i := slices.IndexFunc(entries, func(e signing.TreeEntry) bool { return e.Name == name })
+		if i < 0 {
+			return want.Content.IsZero()
+		}
+		at = entries[i]
+	}
+	return at.ID == want.Content && at.Mode == want.Mode
 }

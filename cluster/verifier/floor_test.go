@@ -40,3 +40,32 @@ func TestRollbackFloorOfAnEnvironment(t *testing.T) {
 	}
 	check("after the promotion", true)
 }
+
+// TestRollbackFloorWithoutItsChange checks that a staging signer's floor does not apply to a
+// revision of production that lacks the floor's change.
+func TestRollbackFloorWithoutItsChange(t *testing.T) {
+	const compose, original = "deployments/shop/compose.yaml", "services: {web: {image: 'web:${TAG}'}}\n"
+	b, gained := environmentBench(t)
+	b.claimWithTrees(gained)
+	floor := func(file, content string) signing.Hash {
+		options := rig.CommitOptions{Message: "Migrate\n\nRollback-Floor: true", Key: b.mallory}
+		return rig.Must[signing.Hash](t)(signing.ParseHash(rig.Must[string](t)(b.repo.CommitFiles(t.Context(), map[string]string{file: content}, options))))
+	}
+	deploy := func(tag string) {
+		t.Helper()
+		b.claimWithTrees(b.commit(b.alice, map[string]string{"deployments/shop/env/prod/.env": "TAG=" + tag + "\n"}))
+		if image, blocker := b.image("shop"), b.View().Deployments["shop"].Previous.NoReturn; image != "web:"+tag || blocker != "" {
+			t.Errorf("%s: production runs %s, rollback blocker %q", tag, image, blocker)
+		}
+	}
+	floor("deployments/shop/env/staging/.env", "TAG=staging2\n")
+	deploy("same-claim")
+
+	b.claimWithTrees(floor(compose, "services: {web: {image: 'other:${TAG}'}}\n"))
+	b.claimWithTrees(b.commit(b.mallory, map[string]string{compose: original}))
+	deploy("reverted")
+
+	b.claimWithTrees(b.commit(b.mallory, map[string]string{compose: "services: {web: {image: 'third:${TAG}'}}\n"}))
+	floor(compose, original)
+	deploy("already-approved")
+}

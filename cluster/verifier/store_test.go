@@ -50,7 +50,7 @@ func sampleRecord() *Record {
 		Advanced:     noon,
 		MaxAge:       72 * time.Hour,
 		Floor:        &Floor{Claim: 5, Commit: signing.Hash{19}},
-		UnitFloors:   map[string]UnitFloor{"shop": {Active: &Floor{Claim: 6, Commit: signing.Hash{19}}, Waiting: &Floor{Claim: 7, Commit: signing.Hash{19}}}},
+		UnitFloors:   map[string]UnitFloor{"shop": {Active: &Floor{Claim: 6, Commit: signing.Hash{19}}, Waiting: []WaitingFloor{{Floor: Floor{Claim: 7, Commit: signing.Hash{19}}, Changes: []signing.FileVersion{{Path: "deployments/shop/.env"}}}}}},
 		Reanchors:    []Reanchored{{Commit: signing.Hash{20}, From: signing.Hash{21}, Claim: 3, At: noon, By: "uid:0"}},
 		Units: map[string]UnitRecord{"shop": {
 			Active: pin, Previous: pin, Earlier: []*Pin{pin}, Invalid: &InvalidPin{Revision: signing.Hash{8}, Tree: signing.Hash{9}, Reason: "compose.yaml:3"},
