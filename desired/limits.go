@@ -101,19 +101,34 @@ func CheckFolders(fsys fs.FS, dir string) error {
 	}
 	all := fileCount{rep: rep}
 	for _, entry := range entries {
-		if !entry.IsDir() {
-			continue
-		}
-		alone := newReport(dir)
-		if c, err := countFiles(fsys, path.Join(dir, entry.Name()), alone); err == nil && !alone.failed() {
-			all.files += c.files
-			all.bytes += c.bytes
-		}
-		if all.exceedsLimit() {
+		if entry.IsDir() && !all.addFolder(fsys, path.Join(dir, entry.Name())) {
 			break
 		}
 	}
 	return rep.err()
+}
+
+// CheckDeployments is like CheckFolders, but takes one file system for each deployment. Messages
+// name the folder dir.
+func CheckDeployments(deployments []fs.FS, dir string) error {
+	all := fileCount{rep: newReport(dir)}
+	for _, fsys := range deployments {
+		if !all.addFolder(fsys, ".") {
+			break
+		}
+	}
+	return all.rep.err()
+}
+
+// addFolder counts the files below dir, unless CheckFiles refuses them. It reports whether the total
+// is within the limits.
+func (c *fileCount) addFolder(fsys fs.FS, dir string) bool {
+	alone := newReport(dir)
+	if folder, err := countFiles(fsys, dir, alone); err == nil && !alone.failed() {
+		c.files += folder.files
+		c.bytes += folder.bytes
+	}
+	return !c.exceedsLimit()
 }
 
 // fileCount accumulates the number and total size of files.

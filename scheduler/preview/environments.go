@@ -38,6 +38,25 @@ func (p *planner) positionAfter() signing.Position {
 	return after
 }
 
+// checkTotalSize checks the limits for all deployments together. Like cluster.ContentDigest, it
+// counts shared files once for each of the cluster's environments.
+func (p *planner) checkTotalSize() error {
+	if len(p.Environments) == 0 {
+		return desired.CheckFolders(signing.NewTreeFS(p.source, p.Tree.Root), "deployments")
+	}
+	at, computed, err := p.Trust.PositionOfTree(p.source, p.Tree.Root, p.Environments)
+	if err != nil {
+		return fmt.Errorf("list the deployments of the working tree: %w", err)
+	}
+	var deployments []fs.FS
+	for _, name := range slices.Sorted(maps.Keys(at.Units)) {
+		if name != signing.ClusterUnit {
+			deployments = append(deployments, signing.NewTreeFS(computed.Over(p.source), at.Units[name].Tree))
+		}
+	}
+	return desired.CheckDeployments(deployments, "deployments")
+}
+
 // compileUnit compiles the content of a deployment.
 func (p *planner) compileUnit(name string, u signing.Unit, options desired.Options) (*desired.Deployment, error) {
 	options.Environment = u.Environment

@@ -102,9 +102,11 @@ type planner struct {
 // the approvals that they require. It also adds the changes that the trust policy refuses.
 func (p *planner) review() error {
 	var problems desired.Problems
-	if errors.As(desired.CheckFolders(signing.NewTreeFS(p.source, p.Tree.Root), "deployments"), &problems) {
+	if err := p.checkTotalSize(); errors.As(err, &problems) {
 		p.refuseAll("", problems)
 		p.plan.RefusedWhole = true
+	} else if err != nil {
+		return err
 	}
 	review, err := p.Trust.ReviewAt(p.source, p.Base, p.Tree.Root, p.position(), p.verifyOptions())
 	if err != nil {
