@@ -281,15 +281,19 @@ func (w *team) runCommand(t *testing.T) {
 	w.tag(w.Alice, "exec/shop@prod/web/check", w.Head(), command)
 	w.prod.Jaco("status", "shop", "--wait", "--timeout", deployTime.String())
 	w.tag(w.dev, "exec/shop@prod/web/by-dev", w.Head(), command)
-	w.push(w.dev, map[string]string{"README.md": "The tag is seen before this commit.\n"})
-	w.synced()
+	w.Eventually(deployTime, "production to refuse dev's tag", func(*status.Status) (bool, string) {
+		out := w.prod.Jaco("status")
+		return strings.Contains(out, "exec/shop@prod/web/by-dev"), out
+	}, w.prod)
 	for _, on := range []stage.Member{w.prod, w.staging} {
-		ran := 0
-		if s := stage.FindService(on.Status(), "shop", "_exec-web"); s != nil {
-			ran = len(s.Replicas)
+		var ran []string
+		for _, a := range stage.Deployment(on.Status(), "shop").Actions {
+			if a.Run != nil {
+				ran = append(ran, a.Tag)
+			}
 		}
-		if want := map[string]int{w.prod.Name(): 1}[on.Name()]; ran != want {
-			t.Errorf("the cluster of %s ran %d commands, want %d:\n%s", on.Name(), ran, want, on.Jaco("status", "shop"))
+		if got, want := strings.Join(ran, " "), map[string]string{w.prod.Name(): "exec/shop@prod/web/check"}[on.Name()]; got != want {
+			t.Errorf("the cluster of %s ran the commands %q, want %q:\n%s", on.Name(), got, want, on.Jaco("status", "shop"))
 		}
 	}
 	if log := w.prod.Jaco("audit", "-o", "json"); !strings.Contains(log, "exec/shop@prod/web/check") {
