@@ -47,9 +47,11 @@ var unmapped = map[string]string{
 	"Secrets.GID":              "likewise",
 	"Secrets.Mode":             "likewise",
 
-	"SecretEnvironment.File.Path": "a name of the file",
-	"SecretEnvironment.File.Data": "ContainerSpec.Container.Environment carries what the agent decrypted",
-	"SecretEnvironment.Names":     "likewise",
+	"SecretEnvironment.File.SharedPath": "only for the spec hash",
+	"Secrets.File.SharedPath":           "only for the spec hash",
+	"SecretEnvironment.File.Path":       "a name of the file",
+	"SecretEnvironment.File.Data":       "ContainerSpec.Container.Environment carries what the agent decrypted",
+	"SecretEnvironment.Names":           "likewise",
 }
 
 // base returns a container in which changing any single field has an effect.

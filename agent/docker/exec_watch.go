@@ -125,7 +125,7 @@ func (w *execWatch) follow(ctx context.Context) {
 	})
 	for {
 		select {
-		case <-stream.Err:
+		case <-stream.Err: //nolint:errcheck // every error means that the stream has ended
 			return
 		case m := <-stream.Messages:
 			if !w.handle(ctx, m) {

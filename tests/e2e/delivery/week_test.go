@@ -308,7 +308,7 @@ func (w *team) audit(t *testing.T) {
 		bundle := filepath.Join(on.Node.Dir, "audit.bundle")
 		on.Jaco("audit", "export", "--output", bundle)
 		out := on.Jaco("audit", "verify", "--anchor", w.Anchor, "--bundle", bundle)
-		if promoted := strings.Contains(out, "receipt"); promoted != (on.Name() == w.follower.Name()) {
+		if promoted := strings.Contains(out, "promoted shop"); promoted != (on.Name() == w.follower.Name()) {
 			t.Errorf("only production's history has a receipt, but the bundle of %s gives:\n%s", on.Name(), out)
 		}
 		for _, kind := range []string{string(cluster.KindRecordRefusal), "leader-misbehaviour"} {

@@ -61,9 +61,9 @@ func TestDockerExec(t *testing.T) {
 	c.Kill(leader)
 	run("psql", "psql", "--password=hunter2")
 	rig.Eventually(t, settleTime, "jacod to see the exec", func(context.Context) (bool, string) {
-		return strings.Contains(worker.Daemon.Tail(500), "psql"), ""
+		return strings.Contains(worker.Tail(500), "psql"), ""
 	})
-	c.Check(worker.Daemon.Stop(t.Context()))
+	c.Check(worker.Stop(t.Context()))
 	c.Start(leader, worker)
 	awaitLog()
 	awaitHealthchecks(t, docker, target.ID, 2)
