@@ -12,9 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Receipt implements rpc.Member. Only shop@staging gets a valid receipt.
+// Receipt implements rpc.Member. Only shop gets a valid receipt.
 func (m *fakeMember) Receipt(_ context.Context, deployment string) (string, error) {
-	if deployment != "shop@staging" {
+	if deployment != "shop" {
 		return "\x1b[2J", nil
 	}
 	const id = "0123456789abcdef"
