@@ -64,6 +64,7 @@ type Contents struct {
 	Branch    uint64
 	KeepUntil time.Time
 	Reason    string
+	Gaps      int
 }
 
 // Destination is the output of a restore: a stream if Stream is set, otherwise a local directory.
@@ -88,6 +89,7 @@ type BackupInfo struct {
 	Verification cluster.Verification
 	KeepUntil    time.Time // retention does not delete the backup before this time
 	Reason       string    // what requested the backup; "" for a scheduled backup
+	Gaps         int       // number of history files that a backup of the cluster's state lacks
 
 	// These fields record where the backup is stored, and only Save sets them:
 	//   - Repository is the identity of the backup target.

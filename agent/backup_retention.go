@@ -18,7 +18,8 @@ const failedBackupWindow = 3
 // backups of one volume, oldest first. If the retention policy is the zero value, no backup
 // expires.
 //
-// The newest verified backup never expires. These backups do not count towards the policy's limits:
+// The newest verified backup never expires, nor does a backup that fullerBackups returns. These
+// backups do not count towards the policy's limits:
 //   - backups whose KeepUntil has not passed
 //   - backups that failed verification
 //   - backups dated in the future, because it is unknown which clock was wrong
@@ -49,6 +50,9 @@ func expiredBackups(backups []BackupInfo, keep desired.BackupKeep, now time.Time
 			}
 		}
 	}
+	for _, b := range fullerBackups(past) {
+		kept[b.ID] = true
+	}
 	var expired []string
 	for _, b := range past {
 		if !kept[b.ID] {
@@ -56,6 +60,23 @@ func expiredBackups(backups []BackupInfo, keep desired.BackupKeep, now time.Time
 		}
 	}
 	return expired
+}
+
+// fullerBackups returns the backups that have fewer Gaps than every newer backup, newest first.
+// They may hold the last copy of a part of the cluster's history. The input is ordered oldest first.
+// The newest backup is never included, and backups that failed verification are ignored.
+func fullerBackups(backups []BackupInfo) (fuller []BackupInfo) {
+	fewest := -1
+	for _, b := range slices.Backward(backups) {
+		switch {
+		case b.Verification == cluster.VerificationFailed:
+		case fewest < 0:
+			fewest = b.Gaps
+		case b.Gaps < fewest:
+			fuller, fewest = append(fuller, b), b.Gaps
+		}
+	}
+	return fuller
 }
 
 // retentionRule keeps one backup per period, such as a day or a week: the newest backup in that

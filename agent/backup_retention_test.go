@@ -36,6 +36,12 @@ func TestExpiredBackups(t *testing.T) {
 		}
 		return all
 	}
+	withGaps := func(all []BackupInfo, gaps ...int) []BackupInfo {
+		for i := range all {
+			all[i].Gaps = gaps[i]
+		}
+		return all
+	}
 	for _, test := range []struct {
 		name string
 		all  []BackupInfo
@@ -61,6 +67,9 @@ func TestExpiredBackups(t *testing.T) {
 		{"held backup does not count towards keep", marked("hvvh"), desired.BackupKeep{Last: 1}, "abd"},
 		{"only the last failed attempt is held", marked("vvvrrr"), desired.BackupKeep{Last: 1}, "ad"},
 		{"a hold ends", marked("ve"), desired.BackupKeep{Last: 1}, "a"},
+		{"the last backup before each loss of history is kept", withGaps(marked("v-----"), 2, 2, 1, 1, 0, 0), desired.BackupKeep{Last: 1}, "ace"},
+		{"a failed backup does not replace the last complete backup", withGaps(marked("v--f-"), 1, 1, 1, 0, 0), desired.BackupKeep{Last: 1}, "ae"},
+		{"a repaired history releases older backups", withGaps(marked("v--"), 0, 1, 0), desired.BackupKeep{Last: 1}, "a"},
 		{"local clock is behind every backup", agedBackups(now, -2*day, -day, 0, 1), desired.BackupKeep{Last: 1}, "abc"},
 	} {
 		var kept strings.Builder

@@ -107,6 +107,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 			k.mu.Unlock()
 		}
 	}
+	b.Warnings = append(b.Warnings, h.checkGaps(saved)...)
 	if !r.isStateBackup() { // the state shrinks whenever its log is compacted
 		previous := r.before.Warnings
 		for _, earlier := range h.before(saved.At) {

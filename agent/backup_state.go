@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -14,8 +15,8 @@ type ClusterState interface {
 	// Complete reports whether this node has the complete state, as only a voter does.
 	Complete() bool
 	// Save writes a consistent copy of the state to a directory, and passes that directory to the
-	// callback.
-	Save(ctx context.Context, save func(directory string) error) error
+	// callback, with the number of history files that the copy lacks.
+	Save(ctx context.Context, save func(directory string, gaps int) error) error
 	// Verify passes an empty directory to the callback, which restores a backup into it. Verify
 	// then checks the restored state.
 	Verify(ctx context.Context, restore func(directory string) error) error
@@ -53,13 +54,29 @@ func (r *backupRun) lane() string {
 }
 
 func (k *backupKeeper) saveState(ctx context.Context, r *backupRun) (saved BackupInfo, err error) {
-	err = k.Cluster.Save(ctx, func(directory string) (err error) {
+	err = k.Cluster.Save(ctx, func(directory string, gaps int) (err error) {
 		contents := r.contents()
-		contents.Directory = directory
+		contents.Directory, contents.Gaps = directory, gaps
 		saved, err = k.Archive.Save(ctx, r.target, r.name, contents)
 		return err
 	})
 	return saved, err
+}
+
+// checkGaps returns a warning if a new backup of the cluster's state lacks a part of the history.
+func (h *backupHistory) checkGaps(saved *BackupInfo) []cluster.BackupWarning {
+	if saved.Gaps == 0 {
+		return nil
+	}
+	warning := cluster.BackupWarning{
+		Kind: cluster.BackupLacksHistory, Message: "the backup lacks a part of the cluster's history, because no node has an intact copy",
+		Remedy: "repair the history as described in docs/history.md",
+	}
+	if fuller := fullerBackups(h.own); len(fuller) > 0 {
+		warning.Baseline = fuller[0].At
+		warning.Remedy += fmt.Sprintf("; the backup of %s lacks fewer files, and is kept until then", fuller[0].At.UTC().Format(time.RFC3339))
+	}
+	return []cluster.BackupWarning{warning}
 }
 
 // verifyState restores a backup of the cluster's state into a temporary directory and checks it.

@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,15 +16,16 @@ import (
 type fakeCluster struct {
 	archive *fakeArchive
 	votes   bool
+	gaps    atomic.Int64
 }
 
 var _ ClusterState = (*fakeCluster)(nil)
 
 func (c *fakeCluster) Complete() bool { return c.votes }
 
-func (c *fakeCluster) Save(_ context.Context, save func(string) error) error {
+func (c *fakeCluster) Save(_ context.Context, save func(string, int) error) error {
 	c.archive.write("state", "entry 78")
-	return save("state")
+	return save("state", int(c.gaps.Load()))
 }
 
 func (c *fakeCluster) Verify(_ context.Context, restore func(string) error) error {
@@ -38,7 +41,8 @@ func (c *fakeCluster) Verify(_ context.Context, restore func(string) error) erro
 }
 
 // TestStateBackups checks that only a voter backs up the cluster's state, first immediately and
-// then on schedule, and that verification detects damage.
+// then on schedule, that the last backup with the whole history is kept, and that verification
+// detects damage.
 func TestStateBackups(t *testing.T) {
 	view := backedUp(nil)
 	view.Cluster.Backup.Cluster = &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "*/30 * * * *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 2}, Every: 1}
@@ -46,7 +50,7 @@ func TestStateBackups(t *testing.T) {
 		w.kill()
 		w.archive = newFakeArchive()
 		w.clusterState = &fakeCluster{archive: w.archive}
-		w.state.format = cluster.FormatBackups
+		w.state.format = cluster.FormatNewest
 		w.state.accept(view)
 		w.start()
 		own := func() cluster.Backup {
@@ -69,6 +73,17 @@ func TestStateBackups(t *testing.T) {
 		w.advance(2 * time.Hour)
 		if b := own(); len(b.Kept) != 3 || !b.Kept[2].Equal(first.Saved) || b.Saved.Minute()%30 != 0 || !b.Proved.Equal(first.Saved) { // the last two, plus the verified backup
 			t.Errorf("after two hours: %+v", b)
+		}
+		complete := own().Saved
+		w.clusterState.gaps.Store(1)
+		w.advance(48 * time.Hour)
+		if b := own(); !slices.ContainsFunc(b.Kept, complete.Equal) || b.Warning(cluster.BackupLacksHistory) == nil || !b.Warning(cluster.BackupLacksHistory).Baseline.Equal(complete) {
+			t.Errorf("two days after a segment was lost, want a warning and the backup of %s: %+v", complete, b)
+		}
+		w.clusterState.gaps.Store(0)
+		w.advance(time.Hour)
+		if b := own(); slices.ContainsFunc(b.Kept, complete.Equal) || len(b.Warnings) > 0 {
+			t.Errorf("after the repair, want no warning and no backup of %s: %+v", complete, b)
 		}
 		w.archive.mu.Lock()
 		w.archive.spoilt = true

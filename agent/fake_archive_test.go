@@ -89,7 +89,7 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	}
 	b := fakeBackup{BackupInfo{
 		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
-		Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason,
+		Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps,
 	}, of, text}
 	if !from.Draft {
 		a.saved[to.Name] = append(a.saved[to.Name], b)

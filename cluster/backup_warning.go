@@ -17,6 +17,7 @@ const (
 	BackupLiveDatabase  BackupWarningKind = "live-database"  // database files were read while the service was running
 	BackupFilesChanged  BackupWarningKind = "files-changed"  // files changed during the backup
 	BackupOlderUnlisted BackupWarningKind = "older-unlisted" // a repository with older backups cannot be read
+	BackupLacksHistory  BackupWarningKind = "lacks-history"  // a backup of the cluster's state lacks segments
 )
 
 // maxBackupWarnings bounds the warnings of one record.
@@ -29,7 +30,7 @@ type BackupWarning struct {
 	Remedy  string            `json:"remedy"`
 	// Path is the file or directory that caused the warning, if there is one.
 	Path string `json:"path,omitempty"`
-	// Baseline is, for BackupShrank, the time of the larger backup.
+	// Baseline is the time of the better backup, for BackupShrank and BackupLacksHistory.
 	Baseline time.Time `json:"baseline,omitzero"`
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -234,6 +235,29 @@ func (d *DiskSegments) LinkTo(directory string, s Segment) error {
 	return d.withFile(s, func(path string) error {
 		return os.Link(path, filepath.Join(directory, filepath.Base(path)))
 	})
+}
+
+// LinkCovered is like LinkTo for the segments and older catalogs that a catalog covers. It finds
+// their files by name, so it does not need to read the catalog.
+func (d *DiskSegments) LinkCovered(directory string, catalog Segment) error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	entries, err := os.ReadDir(d.dir)
+	if err != nil {
+		return fmt.Errorf("list the files of %s: %w", catalog, err)
+	}
+	end := Segment{First: catalog.Last + 1}.fileName() // names sort by number, then by hash
+	for _, entry := range entries {
+		name := entry.Name()
+		if name >= end || !strings.Contains(name, "."+catalog.Kind.String()) || strings.HasPrefix(name, catalog.fileName()) {
+			continue
+		}
+		// Newer catalogs also start at number 1, and may be linked already.
+		if err := os.Link(filepath.Join(d.dir, name), filepath.Join(directory, name)); err != nil && !errors.Is(err, os.ErrExist) {
+			return fmt.Errorf("link the files of %s: %w", catalog, err)
+		}
+	}
+	return nil
 }
 
 // writeFile writes a file atomically and durably, with mode 0600.

@@ -187,7 +187,7 @@ func TestLabelsAndVerification(t *testing.T) {
 	t.Parallel()
 	client, place := newClient(t), newPlace(t)
 	at := time.Date(2020, 1, 2, 3, 4, 5, 6, time.UTC)
-	labels := Labels{Engine: "jaco_shop_data", Branch: 1 << 63, KeepUntil: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Reason: "backup/shop/v2"}
+	labels := Labels{Engine: "jaco_shop_data", Branch: 1 << 63, KeepUntil: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Reason: "backup/shop/v2", Gaps: 2}
 	want, err := client.Save(t.Context(), place, volume, Input{Stream: strings.NewReader("dump"), At: at, Labels: labels})
 	must(t, err)
 	if want.Labels != labels || !want.At.Equal(at) || want.Repository == "" || !want.Stream {

@@ -10,6 +10,7 @@ import (
 const (
 	branchTag    = "tag:branch"
 	engineTag    = "tag:engine-volume"
+	gapsTag      = "tag:gaps"
 	keepUntilTag = "tag:keep-until"
 	reasonTag    = "tag:reason"
 )
@@ -20,6 +21,7 @@ type Labels struct {
 	Branch    uint64
 	KeepUntil time.Time
 	Reason    string
+	Gaps      int
 }
 
 // tags encodes the labels that are set.
@@ -37,6 +39,9 @@ func (l Labels) tags() map[string]string {
 	if l.Reason != "" {
 		tags[reasonTag] = l.Reason
 	}
+	if l.Gaps != 0 {
+		tags[gapsTag] = strconv.Itoa(l.Gaps)
+	}
 	return tags
 }
 
@@ -48,6 +53,9 @@ func labelsOf(tags map[string]string) Labels {
 	}
 	if until, err := time.Parse(time.RFC3339Nano, tags[keepUntilTag]); err == nil {
 		l.KeepUntil = until
+	}
+	if gaps, err := strconv.Atoi(tags[gapsTag]); err == nil {
+		l.Gaps = gaps
 	}
 	return l
 }

@@ -161,7 +161,7 @@ func TestRestoreChecksState(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			directory := t.TempDir()
-			check(t, m.writeState(t.Context(), directory))
+			rig.Must[int](t)(m.writeState(t.Context(), directory))
 			c.spoil(directory)
 			if _, err := readState(directory, compatTime); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q", err, c.want)

@@ -84,7 +84,7 @@ func TestNoStateBackupWhileSecretRotationIsDue(t *testing.T) {
 	push(map[string]string{"trust.yaml": policy + "cluster_keys: {ca: 2, secret: 2}\n"})
 	m := voter.daemon.member.Load()
 	keeper := stateKeeper{m}
-	save := func() error { return keeper.Save(t.Context(), func(string) error { return nil }) }
+	save := func() error { return keeper.Save(t.Context(), func(string, int) error { return nil }) }
 	if err := save(); keeper.Complete() || !errors.Is(err, errSecretRotationDue) {
 		t.Errorf("while the rotation waits: backups are scheduled: %v, and saving returns %v", keeper.Complete(), err)
 	}

@@ -51,9 +51,9 @@ func (n *testNode) segmentFiles(t *testing.T) []string {
 func (n *testNode) saveState(t *testing.T, to archive.Place) (saved archive.Snapshot, err error) {
 	t.Helper()
 	m := n.daemon.member.Load()
-	err = stateKeeper{m}.Save(t.Context(), func(directory string) (err error) {
+	err = stateKeeper{m}.Save(t.Context(), func(directory string, gaps int) (err error) {
 		source := archive.Source{Cluster: m.info.Cluster, Deployment: cluster.StateBackup, Volume: m.info.Node}
-		saved, err = archive.New(thisProgram, t.TempDir(), archive.Config{}).Save(t.Context(), to, source, archive.Input{Directory: directory})
+		saved, err = archive.New(thisProgram, t.TempDir(), archive.Config{}).Save(t.Context(), to, source, archive.Input{Directory: directory, Labels: archive.Labels{Gaps: gaps}})
 		return err
 	})
 	return saved, err
@@ -116,7 +116,9 @@ func TestHistoryWithALostSegment(t *testing.T) {
 	first.fillSegments(t, 2)
 	flip(t, first.segmentFiles(t)[0])
 	place := archive.Place{Path: filepath.Join(t.TempDir(), "repository"), Password: "password"}
-	rig.Must[archive.Snapshot](t)(first.saveState(t, place))
+	if saved := rig.Must[archive.Snapshot](t)(first.saveState(t, place)); saved.Labels.Gaps != 1 {
+		t.Errorf("the backup has %d gaps, want 1", saved.Labels.Gaps)
+	}
 	first.eventually(t, "the damage in the status", func() bool {
 		return strings.Contains(first.waitLeader(t).Nodes[0].Reason, "history is damaged")
 	})

@@ -62,12 +62,13 @@ func (k stateKeeper) Complete() bool {
 }
 
 // Save implements agent.ClusterState.
-func (k stateKeeper) Save(ctx context.Context, save func(directory string) error) error {
+func (k stateKeeper) Save(ctx context.Context, save func(directory string, gaps int) error) error {
 	return withDirectory(k.member.config.DataDir, "save", func(directory string) error {
-		if err := k.member.writeState(ctx, directory); err != nil {
+		gaps, err := k.member.writeState(ctx, directory)
+		if err != nil {
 			return fmt.Errorf("export the cluster state: %w", err)
 		}
-		return save(directory)
+		return save(directory, gaps)
 	})
 }
 
@@ -97,27 +98,27 @@ func withDirectory(dataDir, name string, use func(directory string) error) error
 	return errors.Join(err, os.RemoveAll(directory))
 }
 
-// writeState writes a state backup to directory. It does not block the log, because a snapshot is
-// immutable.
-func (m *member) writeState(ctx context.Context, directory string) error {
+// writeState writes a state backup to directory, and returns the number of history files that the
+// backup lacks. It does not block the log, because a snapshot is immutable.
+func (m *member) writeState(ctx context.Context, directory string) (gaps int, err error) {
 	// Copy the trust store first, then the cluster state, then the identity. Each part may be newer
 	// than the part before it, but must not be older.
 	copyPart := func(part string) error {
 		return copyFiles(filepath.Join(m.config.DataDir, part), filepath.Join(directory, part))
 	}
 	if err := m.verifier.HoldStore(func() error { return copyPart(datadir.TrustDirectory) }); err != nil {
-		return err
+		return 0, err
 	}
 	record, err := loadTrust(directory)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	snapshot := m.state.Read()
 	if err := m.guard.problem(snapshot); err != nil {
-		return err
+		return 0, err
 	}
 	if err := errors.Join(copyPart(datadir.IdentityDirectory), m.checkNoSecretRotationDue(snapshot)); err != nil {
-		return err
+		return 0, err
 	}
 	meta := snapshot.Meta()
 	about := savedState{
@@ -126,22 +127,22 @@ func (m *member) writeState(ctx context.Context, directory string) error {
 	}
 	about.Member.Peers = memberKeys(snapshot.Nodes())
 	if about.Absent, err = m.linkSegments(ctx, snapshot, filepath.Join(directory, datadir.AuditDirectory)); err != nil {
-		return err
+		return 0, err
 	}
 	if len(about.Absent) > 0 {
 		if retired := snapshot.RetiredClaim(); retired > 0 && record.Accepted.Number <= retired { // a restored node would wait for the segments
-			return fmt.Errorf("this node has not verified the retired claims yet, and lacks %s: see docs/history.md", cluster.ListNames(about.Absent))
+			return 0, fmt.Errorf("this node has not verified the retired claims yet, and lacks %s: see docs/history.md", cluster.ListNames(about.Absent))
 		}
 		m.logger.Warn("the backup of the cluster state lacks a part of the history", "absent", cluster.ListNames(about.Absent))
 	}
 	file, err := os.OpenFile(filepath.Join(directory, stateFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if err := errors.Join(snapshot.Save(file), file.Close()); err != nil {
-		return err
+		return 0, err
 	}
-	return datadir.SaveNote(directory, aboutFile, about)
+	return len(about.Absent), datadir.SaveNote(directory, aboutFile, about)
 }
 
 // maxFailedFetches is the number of unavailable segments after which a backup stops asking other
@@ -149,8 +150,8 @@ func (m *member) writeState(ctx context.Context, directory string) error {
 const maxFailedFetches = 8
 
 // linkSegments creates directory, and hard-links the snapshot's history into it. It reads each file
-// first, so that a backup never holds a damaged copy. It returns the names of the files that it
-// could neither read nor fetch.
+// first, so that a backup does not hold a damaged copy. It returns the names of the files that it
+// could neither read nor fetch. The segments in an unreadable catalog are linked without a check.
 func (m *member) linkSegments(ctx context.Context, snapshot *cluster.Snapshot, directory string) (absent []string, err error) {
 	if err := os.Mkdir(directory, 0o700); err != nil {
 		return nil, err
@@ -175,6 +176,9 @@ func (m *member) linkSegments(ctx context.Context, snapshot *cluster.Snapshot, d
 				reader = snapshot
 			}
 			if s.Catalog {
+				if err := m.segments.LinkCovered(directory, s); err != nil {
+					return nil, err
+				}
 				break // the catalog lists all older segments
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // TestStateBackupIsUntrusted reads copies of the cluster's state that jacod never writes.
@@ -16,7 +17,7 @@ func TestStateBackupIsUntrusted(t *testing.T) {
 	defer stop()
 	for _, part := range []string{datadir.TrustDirectory, datadir.IdentityDirectory, datadir.AuditDirectory, stateFile, aboutFile} {
 		directory, outside := t.TempDir(), filepath.Join(t.TempDir(), "outside")
-		check(t, m.writeState(t.Context(), directory))
+		rig.Must[int](t)(m.writeState(t.Context(), directory))
 		check(t, os.Rename(filepath.Join(directory, part), outside))
 		check(t, os.Symlink(outside, filepath.Join(directory, part)))
 		if _, err := readState(directory, compatTime); !errors.Is(err, errBadState) {
@@ -25,7 +26,7 @@ func TestStateBackupIsUntrusted(t *testing.T) {
 	}
 
 	directory := t.TempDir()
-	check(t, m.writeState(t.Context(), directory))
+	rig.Must[int](t)(m.writeState(t.Context(), directory))
 	file := filepath.Join(directory, datadir.IdentityDirectory, "program")
 	check(t, os.WriteFile(file, nil, 0o600))
 	check(t, os.Chmod(file, fs.ModeSetuid|0o777))
