@@ -120,7 +120,7 @@ func run(ctx context.Context, pattern string, out io.Writer) error {
 	var errs []error
 	count := 0
 	finished := map[string]string{}
-	for _, f := range slices.Concat(figures, scaleFigures, historyFigures) {
+	for _, f := range slices.Concat(figures, scaleFigures) {
 		if !selected.MatchString(f.name) {
 			continue
 		}
