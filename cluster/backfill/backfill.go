@@ -5,6 +5,7 @@ package backfill
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -95,7 +96,7 @@ func (k *Keeper) faultOf(s cluster.Segment) condition {
 func (k *Keeper) Run(ctx context.Context) error {
 	var surveyed surveyor
 	backoff := wait.Backoff{Min: minBackoff, Max: maxBackoff}
-	scrub := time.NewTicker(scrubInterval)
+	scrub := time.NewTimer(k.firstScrubDelay())
 	defer scrub.Stop()
 	for {
 		changed := k.config.State.Changed()
@@ -110,10 +111,29 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return nil
 		case <-scrub.C:
 			surveyed = surveyor{scrub: true}
+			k.recordScrub()
+			scrub.Reset(scrubInterval)
 		case <-changed:
 		case <-pause:
 		case <-k.wake:
 		}
+	}
+}
+
+// firstScrubDelay returns the time until the next check of all files is due. It counts from the
+// previous check, so that a node that restarts often still checks its files.
+func (k *Keeper) firstScrubDelay() time.Duration {
+	last := k.config.Store.ScrubTime()
+	if last.IsZero() || last.After(time.Now()) {
+		k.recordScrub()
+		return scrubInterval
+	}
+	return scrubInterval - time.Since(last)
+}
+
+func (k *Keeper) recordScrub() {
+	if err := k.config.Store.SetScrubTime(time.Now()); err != nil {
+		k.config.Logger.Warn("a restart may change the time of the next check of the cluster's history", "error", err)
 	}
 }
 
@@ -156,6 +176,9 @@ func (k *Keeper) restore(ctx context.Context, s cluster.Segment) (size int, err 
 		k.mu.Lock()
 		k.queue.add(s, found)
 		k.mu.Unlock()
+		if found == isDamaged {
+			k.config.Logger.Warn("a file of the cluster's history is damaged", "file", k.config.Store.Path(s), "error", errors.Join(err, k.config.Store.MarkDamaged(s)))
+		}
 		if file, err = k.download(ctx, s); err != nil {
 			return 0, err
 		}
@@ -177,6 +200,9 @@ func (k *Keeper) store(s cluster.Segment, file []byte) (err error) {
 		}
 	}
 	if err := k.config.Store.PutSegment(s, file); err != nil {
+		return err
+	}
+	if err := k.config.Store.MarkIntact(s); err != nil {
 		return err
 	}
 	k.mu.Lock()

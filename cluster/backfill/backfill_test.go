@@ -138,7 +138,7 @@ func TestBackfillIsPaced(t *testing.T) {
 		}
 		n.after(t, time.Second, 0, 0)
 		n.checkComplete(t)
-		if n.after(t, 24*time.Hour, 0, 0); n.downloads.Load() != 3 || len(n.glob(t, "index/*")) != 3 {
+		if n.after(t, 24*time.Hour, 0, 0); n.downloads.Load() != 3 || len(n.glob(t, "index/*.summary")) != 3 {
 			t.Errorf("%d downloads, and the summaries %q", n.downloads.Load(), n.glob(t, "index/*"))
 		}
 	})

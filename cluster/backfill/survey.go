@@ -8,9 +8,9 @@ import (
 
 var kinds = [...]cluster.SegmentKind{cluster.EvidenceSegment, cluster.AuditSegment}
 
-// surveyor finds the segments that need work. It checks only whether their files exist. The zero
-// value surveys the whole history once. Later it surveys only the records outside known catalogs,
-// and only when a segment was added.
+// surveyor finds the segments that need work. It checks only whether their files exist or are
+// marked as damaged. The zero value surveys the whole history once. Later it surveys only the records
+// outside known catalogs, and only when a segment was added.
 type surveyor struct {
 	scrub    bool // the next update queues every file
 	compress bool // the log format allows compressed files
@@ -64,6 +64,8 @@ func (v *surveyor) inspect(store *cluster.DiskSegments, s cluster.Segment) condi
 	switch {
 	case !store.HasSegment(s):
 		return isMissing
+	case store.MarkedDamaged(s):
+		return isDamaged
 	case v.scrub, v.compress && store.HasUncompressed(s), needsIndex(s) && !store.HasSummary(s):
 		return isPresent
 	}
