@@ -29,12 +29,15 @@ func describeGaps(soft *liveness.LastHeartbeat) string {
 	files := func(n int) string { return fmt.Sprintf("%d %s", n, cluster.OneOrMany(n, "file", "files")) }
 	var missing, damaged string
 	if n := soft.History.Missing; n > 0 {
-		missing = "its history is incomplete: copying at least " + files(n) + " from other nodes"
+		missing = "its history is incomplete: it lacks at least " + files(n)
 	}
 	if n := soft.History.Damaged; n > 0 {
-		damaged = "its history is damaged: replacing " + files(n) + " with copies from other nodes"
+		damaged = "its history is damaged in " + files(n)
 	}
-	return cluster.JoinReasons(missing, damaged)
+	if missing == "" && damaged == "" {
+		return ""
+	}
+	return cluster.JoinReasons(missing, damaged) + "; it copies the files if another node has them"
 }
 
 // historyHolders returns up to two running nodes whose history is complete. It also reports whether

@@ -33,7 +33,7 @@ func TestHistoryGaps(t *testing.T) {
 		}
 		check(strings.Join(got.Cluster.Warnings, "\n"), c.warning)
 		if check(got.Nodes[2].Reason, c.down); len(c.lacking) > 0 {
-			check(got.Nodes[1].Reason, "incomplete: copying at least 3 files from other nodes; its history is damaged: replacing 1 file")
+			check(got.Nodes[1].Reason, "incomplete: it lacks at least 3 files; its history is damaged in 1 file; it copies the files if another node has them")
 		}
 	}
 }
