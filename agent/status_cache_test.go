@@ -18,10 +18,7 @@ func TestStatusCacheFollowsTheVersion(t *testing.T) {
 	var cache statusCache
 	view := new(cluster.View)
 	for _, name := range []string{"shop", "blog"} {
-		state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-		if err != nil {
-			t.Fatal(err)
-		}
+		state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 		snapshot := versionedSnapshot{fakeSnapshot{statuses: []cluster.DeploymentStatus{{Name: name}}}, state.Read().DeploymentStatusesVersion()}
 		if got := cache.read(snapshot); len(got) != 1 || got[0].Name != name || cache.view != nil {
 			t.Fatalf("after a change: statuses %+v, view %p", got, cache.view)

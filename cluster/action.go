@@ -108,16 +108,16 @@ func (t *tx) beginRollingAction(action signing.Action, key ServiceKey, before, i
 	waits := func(q *RunRequest) bool {
 		return q.Requests(action) && q.Deployment == key.Deployment && q.Service == key.Service && q.BeganAt.IsZero()
 	}
-	newest := runRequests().get(t.Txn, string(id[:]))
+	newest := runRequests().get(t.txn, string(id[:]))
 	if newest == nil || !waits(newest) {
 		return fmt.Errorf("%w: no tag is waiting for this %s in deployment %s", ErrConflict, action, key.Deployment)
 	}
-	for _, q := range runRequests().list(t.Txn, keyIndex) {
+	for _, q := range runRequests().list(t.txn, allRecords()) {
 		if !waits(&q) || q.CreateIndex > newest.CreateIndex {
 			continue
 		}
 		q.BeganAt, q.ModifyIndex = t.now, t.index
-		if err := runRequests().put(t.Txn, q); err != nil {
+		if err := runRequests().put(t.txn, q); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (t *tx) beginActionReplica(r *Replica, q RunRequest) error {
 		return fmt.Errorf("%w: replica %s: tag %s is not waiting for this command", ErrConflict, r.ID, q.Tag)
 	}
 	q.Replica, q.BeganAt, q.ModifyIndex = r.ID, t.now, t.index
-	return runRequests().put(t.Txn, q)
+	return runRequests().put(t.txn, q)
 }
 
 // ActionsValidFrom returns the time before which action tags have no effect. The state may lack
@@ -152,21 +152,21 @@ func (m *Meta) ActionsValidFrom() time.Time {
 // cancelActions refuses the action requests that have not started, and invalidates all older tags.
 // It is applied with the record of a recovery or restore.
 func (t *tx) cancelActions() error {
-	m := *metas().get(t.Txn, single)
+	m := *metas().get(t.txn, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
-	for _, q := range runRequests().list(t.Txn, keyIndex) {
-		r := replicas().get(t.Txn, q.Replica)
+	for _, q := range runRequests().list(t.txn, allRecords()) {
+		r := replicas().get(t.txn, q.Replica)
 		started := !q.BeganAt.IsZero() && (r == nil || r.Phase.rank() >= Running.rank())
 		if !q.Requests(q.Action()) || started || q.SignedAt.Add(RunRequestAge).Before(t.now) {
 			continue
 		}
 		q.Refused = "the cluster was recovered or restored, so JACO cannot tell whether the tag took effect: check, then push a new tag"
 		q.Content, q.ModifyIndex = nil, t.index
-		if err := runRequests().put(t.Txn, q); err != nil {
+		if err := runRequests().put(t.txn, q); err != nil {
 			return err
 		}
 	}
-	return metas().put(t.Txn, m)
+	return metas().put(t.txn, m)
 }
 
 // hasActions reports whether the plan refers to a restart or a retry.

@@ -4,15 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/hashicorp/go-memdb"
 )
 
 // tx is the write transaction that applies one log entry. The field proposed is the timestamp that
 // the proposer gave the entry. The field now is the applied time: that timestamp, raised if
 // necessary so that it never decreases from one entry to the next.
 type tx struct {
-	*memdb.Txn
+	txn      *txn
 	objects  ObjectStore
 	segments SegmentStore
 	index    uint64
@@ -114,7 +112,7 @@ func (t *tx) recordEvents(c *RecordEvents) error {
 // and time as the last applied. If the state then holds too many audit entries, record moves the
 // oldest into a segment.
 func (t *tx) record(e Entry, received []byte, refusal error) error {
-	p := readPosition(t.Txn)
+	p := readPosition(t.txn)
 	if stripped := withoutBodies(e.Command); stripped != nil {
 		var err error
 		if received, err = Encode(Entry{Time: e.Time, Actor: e.Actor, Command: stripped}); err != nil {
@@ -128,13 +126,13 @@ func (t *tx) record(e Entry, received []byte, refusal error) error {
 		entry.Outcome = t.outcome(refusal)
 	}
 	entry.Hash = entry.sum()
-	if err := auditEntries().put(t.Txn, entry); err != nil {
+	if err := auditEntries().put(t.txn, entry); err != nil {
 		return err
 	}
 	if err := t.seal(entry.Number); err != nil {
 		return err
 	}
-	return positions().put(t.Txn, position{
+	return positions().put(t.txn, position{
 		Index: t.index, Time: t.now, Audit: AuditHead{Number: entry.Number, Hash: entry.Hash},
 	})
 }

@@ -32,7 +32,10 @@ type AuditHead struct {
 }
 
 func auditEntries() table[AuditEntry] {
-	return table[AuditEntry]{name: "audit", key: func(e *AuditEntry) string { return numberKey(e.Number) }}
+	return table[AuditEntry]{
+		in:  func(t *txn) *rows[AuditEntry] { return &t.auditEntries },
+		key: func(e *AuditEntry) string { return numberKey(e.Number) },
+	}
 }
 
 // auditDomain is prepended to an audit entry before hashing, so that the hash cannot match a hash

@@ -39,12 +39,12 @@ func numbers(t *testing.T, s *Snapshot, newestFirst bool) []uint64 {
 
 func TestOldEntriesBecomeSegments(t *testing.T) {
 	r := busy(t, recentAudit)
-	if got := segments(AuditSegment).list(r.state.Read().tx, keyIndex); len(got) != 0 {
+	if got := segments(AuditSegment).list(r.state.Read().tx, allRecords()); len(got) != 0 {
 		t.Fatalf("segments %v of %d entries", got, recentAudit)
 	}
 	r = busy(t, recentAudit+segmentEntries+1)
 	s := r.state.Read()
-	sealed := segments(AuditSegment).list(s.tx, keyIndex)
+	sealed := segments(AuditSegment).list(s.tx, allRecords())
 	if len(sealed) != 2 || sealed[0].First != 1 || sealed[1].First != segmentEntries+1 || sealed[1].Last != 2*segmentEntries {
 		t.Fatalf("segments %+v", sealed)
 	}
@@ -81,7 +81,7 @@ func TestOldEntriesBecomeSegments(t *testing.T) {
 	if err := loaded.state.Load(bytes.NewReader(saved(t, r.state))); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(sealed, segments(AuditSegment).list(loaded.state.Read().tx, keyIndex)); diff != "" {
+	if diff := cmp.Diff(sealed, segments(AuditSegment).list(loaded.state.Read().tx, allRecords())); diff != "" {
 		t.Error(diff)
 	}
 	// The joining node lacks the segments until it has fetched them.

@@ -78,12 +78,15 @@ type ReportBackup struct {
 func (*ReportBackup) Kind() CommandKind { return KindReportBackup }
 
 func backups() table[Backup] {
-	return table[Backup]{name: "backup", key: func(b *Backup) string {
-		if b.Deployment == "" {
-			return ""
-		}
-		return b.Deployment + "/" + b.Volume
-	}}
+	return table[Backup]{
+		in: func(t *txn) *rows[Backup] { return &t.backups },
+		key: func(b *Backup) string {
+			if b.Deployment == "" {
+				return ""
+			}
+			return b.Deployment + "/" + b.Volume
+		},
+	}
 }
 
 func (t *tx) reportBackup(c *ReportBackup) error {
@@ -117,27 +120,27 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 		return fmt.Errorf("%w: backup of %s/%s: %d entries, %d warnings", ErrInvalid, b.Deployment, b.Volume, len(b.Entries), len(b.Warnings))
 	}
 	if b.Deployment == StateBackup {
-		if b.Volume != c.Node || nodes().get(t.Txn, c.Node) == nil {
+		if b.Volume != c.Node || nodes().get(t.txn, c.Node) == nil {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
 		}
 	} else if t.hasLineage() {
 		if err := t.checkBackupOwner(c.Node, c.Engine, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}
-	} else if v := volumes().get(t.Txn, VolumeKey(c.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != b.Deployment {
+	} else if v := volumes().get(t.txn, VolumeKey(c.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != b.Deployment {
 		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.Engine, b.Deployment)
 	}
 	b.Node, b.CreateIndex, b.ModifyIndex = c.Node, t.index, t.index
-	if old := backups().get(t.Txn, b.Deployment+"/"+b.Volume); old != nil {
+	if old := backups().get(t.txn, b.Deployment+"/"+b.Volume); old != nil {
 		b.CreateIndex = old.CreateIndex
 	}
 	t.changed = true
-	return backups().put(t.Txn, b)
+	return backups().put(t.txn, b)
 }
 
 // dropNodeBackups deletes the state backup record of a removed node.
 func (t *tx) dropNodeBackups(node string) error {
-	return backups().drop(t.Txn, StateBackup+"/"+node)
+	return backups().drop(t.txn, StateBackup+"/"+node)
 }
 
 // Backup returns the backup record of a volume.
@@ -146,7 +149,7 @@ func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 }
 
 // Backups lists the backup records by deployment and volume.
-func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, keyIndex) }
+func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, allRecords()) }
 
 // describe returns the audit message for a run.
 func (c *ReportBackup) describe() string {

@@ -120,7 +120,7 @@ func (s *Snapshot) ScheduledView(accepted *View) *View {
 			statuses = append(statuses, *d)
 		}
 		return true
-	}, keyIndex)
+	}, allRecords())
 	view := accepted.InForce(statuses)
 	if !mayHold {
 		return view

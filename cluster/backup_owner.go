@@ -25,27 +25,27 @@ func (t *tx) checkBackupOwner(node, engine string, name DataName) error {
 }
 
 func (t *tx) liveCopy(engine string) *Volume {
-	return LiveCopy(volumes().list(t.Txn, "engine", engine), engine)
+	return LiveCopy(volumes().list(t.txn, indexed("engine", engine)), engine)
 }
 
 // isVolumeOf reports whether v can be the volume with the given deployment and compose name. Any
 // node can report a volume with any labels, so labels are trusted only for a volume that the
 // scheduler has used.
 func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
-	old := backups().get(t.Txn, name.String())
+	old := backups().get(t.txn, name.String())
 	switch {
 	case v.Engine == desired.BaseVolume(v.Engine) && desired.VolumeFrom(v.Engine) == name.String(),
 		old != nil && old.Engine == v.Engine,
 		v.Origin != OriginFound && v.Origin != "" && (DataName{v.Deployment, v.Name}) == name:
 		return true
-	case slices.ContainsFunc(replicas().list(t.Txn, "node", v.Node), func(r Replica) bool { return r.Deployment == name.Deployment }):
+	case slices.ContainsFunc(replicas().list(t.txn, indexed("node", v.Node)), func(r Replica) bool { return r.Deployment == name.Deployment }):
 		// For a renamed or external volume, the only evidence of ownership is that the deployment
 		// has a replica on the volume's node.
 		return true
 	case v.Deployment != "" && v.Deployment != name.Deployment, old != nil && old.Engine != "" && t.liveCopy(old.Engine) != nil:
 		return false
 	}
-	return !slices.ContainsFunc(volumes().list(t.Txn, keyIndex), func(other Volume) bool {
+	return !slices.ContainsFunc(volumes().list(t.txn, allRecords()), func(other Volume) bool {
 		return other.Node != v.Node && other.Engine != v.Engine && other.Binds() && (DataName{other.Deployment, other.Name}) == name
 	})
 }
@@ -58,7 +58,7 @@ func (t *tx) isVolumeOf(v *Volume, name DataName) bool {
 // names are accepted too. They are accepted only for a copy that this cluster has used, because any
 // node can report a volume with any name.
 func (s *Snapshot) HoldsVolume(view *View, node, engine string, name DataName) bool {
-	live := LiveCopy(volumes().list(s.tx, "engine", engine), engine)
+	live := LiveCopy(volumes().list(s.tx, indexed("engine", engine)), engine)
 	if view == nil || live == nil || live.Node != node {
 		return false
 	}

@@ -113,7 +113,10 @@ type ReportBackupResult struct {
 func (*ReportBackupResult) Kind() CommandKind { return KindReportBackupResult }
 
 func backupResults() table[BackupResult] {
-	return table[BackupResult]{name: "backup result", key: (*BackupResult).key}
+	return table[BackupResult]{
+		in:  func(t *txn) *rows[BackupResult] { return &t.backupResults },
+		key: (*BackupResult).key,
+	}
 }
 
 func (r *BackupResult) key() string {
@@ -142,30 +145,30 @@ func (t *tx) reportBackupResult(c *ReportBackupResult) error {
 		return err
 	}
 	if tagged {
-		if q := runRequests().get(t.Txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
+		if q := runRequests().get(t.txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
 			return fmt.Errorf("%w: no tag requests this backup of %s/%s", ErrConflict, r.Deployment, r.Volume)
 		}
 	}
-	if old := backupResults().get(t.Txn, r.key()); old != nil && old.BackupCause == r.BackupCause && old.Done() {
+	if old := backupResults().get(t.txn, r.key()); old != nil && old.BackupCause == r.BackupCause && old.Done() {
 		return nil
 	}
 	r.ModifyIndex, t.changed = t.index, true
-	return backupResults().put(t.Txn, r)
+	return backupResults().put(t.txn, r)
 }
 
 // dropRequest removes a request and its backup results.
 func (t *tx) dropRequest(q *RunRequest) error {
 	for _, volume := range q.Volumes {
 		r := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
-		if err := backupResults().drop(t.Txn, r.key()); err != nil {
+		if err := backupResults().drop(t.txn, r.key()); err != nil {
 			return err
 		}
 	}
-	return runRequests().drop(t.Txn, string(q.ID[:]))
+	return runRequests().drop(t.txn, string(q.ID[:]))
 }
 
 // BackupResults lists the results of unscheduled backups, by deployment and volume.
-func (s *Snapshot) BackupResults() []BackupResult { return backupResults().list(s.tx, keyIndex) }
+func (s *Snapshot) BackupResults() []BackupResult { return backupResults().list(s.tx, allRecords()) }
 
 func (r *AuditRecord) describeBackupRequest(q *RunRequest) {
 	r.Type = string(KindRequestBackup)

@@ -7,8 +7,6 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/hashicorp/go-memdb"
 )
 
 // Limits of the certificate storage. They prevent a misbehaving node from exhausting the memory of
@@ -147,7 +145,10 @@ func checkCertificateText(what, text string) error {
 }
 
 func certificates() table[CertificateValue] {
-	return table[CertificateValue]{name: "certificate", key: func(v *CertificateValue) string { return v.Key }}
+	return table[CertificateValue]{
+		in:  func(t *txn) *rows[CertificateValue] { return &t.certificates },
+		key: func(v *CertificateValue) string { return v.Key },
+	}
 }
 
 // certificateTotals holds the size of the certificate storage. It is derived from the values and is
@@ -158,10 +159,13 @@ type certificateTotals struct {
 }
 
 func certificateSums() table[certificateTotals] {
-	return table[certificateTotals]{name: "certificate-totals", key: func(*certificateTotals) string { return single }}
+	return table[certificateTotals]{
+		in:  func(t *txn) *rows[certificateTotals] { return &t.certificateSums },
+		key: func(*certificateTotals) string { return single },
+	}
 }
 
-func readCertificateTotals(tx *memdb.Txn) certificateTotals {
+func readCertificateTotals(tx *txn) certificateTotals {
 	if t := certificateSums().get(tx, single); t != nil {
 		return *t
 	}
@@ -175,7 +179,10 @@ type certificateWriter struct {
 }
 
 func certificateWriters() table[certificateWriter] {
-	return table[certificateWriter]{name: "certificate-writer", key: func(w *certificateWriter) string { return w.Node }}
+	return table[certificateWriter]{
+		in:  func(t *txn) *rows[certificateWriter] { return &t.certificateWriters },
+		key: func(w *certificateWriter) string { return w.Node },
+	}
 }
 
 // check validates the command without reading the state.
@@ -231,7 +238,7 @@ func (t *tx) writeCertificates(c *WriteCertificates) error {
 	if err := t.checkFences(c.Node, c.Fences); err != nil {
 		return err
 	}
-	totals := readCertificateTotals(t.Txn)
+	totals := readCertificateTotals(t.txn)
 	for _, key := range c.Delete {
 		if err := t.deleteCertificates(&totals, key); err != nil {
 			return err
@@ -246,11 +253,11 @@ func (t *tx) writeCertificates(c *WriteCertificates) error {
 		return withCode(codeCertificateLimit, fmt.Errorf("%w: the certificate storage is full: %d values of %d bytes, at most %d of %d",
 			ErrConflict, totals.Values, totals.Bytes, MaxCertificates, MaxCertificateTotal))
 	}
-	return certificateSums().put(t.Txn, totals)
+	return certificateSums().put(t.txn, totals)
 }
 
 func (t *tx) putCertificate(totals *certificateTotals, c *WriteCertificates, v CertificateValue) error {
-	old := certificates().get(t.Txn, v.Key)
+	old := certificates().get(t.txn, v.Key)
 	expected := v.ModifyIndex
 	v.Node, v.Modified, v.CreateIndex, v.ModifyIndex = c.Node, t.now, t.index, t.index
 	switch {
@@ -265,7 +272,7 @@ func (t *tx) putCertificate(totals *certificateTotals, c *WriteCertificates, v C
 	}
 	totals.Values++
 	totals.Bytes += int64(len(v.Ciphertext))
-	return certificates().put(t.Txn, v)
+	return certificates().put(t.txn, v)
 }
 
 func (s *certificateTotals) remove(v *CertificateValue) {
@@ -276,16 +283,16 @@ func (s *certificateTotals) remove(v *CertificateValue) {
 // deleteCertificates deletes a key and all keys below it.
 func (t *tx) deleteCertificates(totals *certificateTotals, key string) error {
 	var found []*CertificateValue
-	if v := certificates().get(t.Txn, key); v != nil {
+	if v := certificates().get(t.txn, key); v != nil {
 		found = append(found, v)
 	}
-	certificates().walk(t.Txn, func(v *CertificateValue) bool {
+	certificates().walk(t.txn, func(v *CertificateValue) bool {
 		found = append(found, v)
 		return true
-	}, keyIndex+"_prefix", key+"/")
+	}, keyPrefix(key+"/"))
 	for _, v := range found {
 		totals.remove(v)
-		if err := certificates().drop(t.Txn, v.Key); err != nil {
+		if err := certificates().drop(t.txn, v.Key); err != nil {
 			return err
 		}
 	}
@@ -298,11 +305,11 @@ func (t *tx) recordRequest(node string, request RequestID) (done bool, err error
 	if request == (RequestID{}) {
 		return false, fmt.Errorf("%w: a change of the certificate storage without a request", ErrInvalid)
 	}
-	if nodes().get(t.Txn, node) == nil {
+	if nodes().get(t.txn, node) == nil {
 		return false, fmt.Errorf("%w: node %q changes the certificate storage and is no member", ErrConflict, node)
 	}
 	w := certificateWriter{Node: node}
-	if old := certificateWriters().get(t.Txn, node); old != nil {
+	if old := certificateWriters().get(t.txn, node); old != nil {
 		w = *old
 	}
 	for known := range slices.Chunk(w.Requests, len(request)) {
@@ -315,31 +322,31 @@ func (t *tx) recordRequest(node string, request RequestID) (done bool, err error
 		w.Requests = slices.Clone(w.Requests[len(w.Requests)-most:])
 	}
 	t.changed = true
-	return false, certificateWriters().put(t.Txn, w)
+	return false, certificateWriters().put(t.txn, w)
 }
 
 // dropNodeCertificates deletes the locks and request ids of a node that was removed, or replaced by
 // another machine.
 func (t *tx) dropNodeCertificates(node string) error {
-	for _, l := range certificateLocks().list(t.Txn, "node", node) {
-		if err := certificateLocks().drop(t.Txn, l.Name); err != nil {
+	for _, l := range certificateLocks().list(t.txn, indexed("node", node)) {
+		if err := certificateLocks().drop(t.txn, l.Name); err != nil {
 			return err
 		}
 	}
-	return certificateWriters().drop(t.Txn, node)
+	return certificateWriters().drop(t.txn, node)
 }
 
 // forgetCertificateRecipient removes a node from the recipients of all certificate values. See
 // forgetRecipient.
 func (t *tx) forgetCertificateRecipient(name string) error {
-	for _, v := range certificates().list(t.Txn, keyIndex) {
+	for _, v := range certificates().list(t.txn, allRecords()) {
 		if !slices.Contains(v.Recipients, name) {
 			continue
 		}
 		v.Recipients = slices.DeleteFunc(slices.Clone(v.Recipients), func(r string) bool { return r == name })
 		v.ModifyIndex = t.index
 		t.changed = true
-		if err := certificates().put(t.Txn, v); err != nil {
+		if err := certificates().put(t.txn, v); err != nil {
 			return err
 		}
 	}

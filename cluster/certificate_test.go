@@ -284,11 +284,11 @@ func TestCertificateBounds(t *testing.T) {
 
 func TestCertificateStorageIsBounded(t *testing.T) {
 	r := newCertificateRig(t)
-	tx := r.state.db.Txn(true)
+	tx := r.state.current().begin()
 	if err := certificateSums().put(tx, certificateTotals{Values: MaxCertificates - 1, Bytes: MaxCertificateTotal - 4}); err != nil {
 		t.Fatal(err)
 	}
-	tx.Commit()
+	r.state.commit(tx)
 	if err := r.store("node-1", "k", "12345"); !errors.Is(err, ErrConflict) {
 		t.Errorf("too many bytes: %v", err)
 	}

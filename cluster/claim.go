@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -23,18 +21,14 @@ const ClockTolerance = 5 * time.Minute
 const recentClaims = 100
 
 func claims() table[Claim] {
-	return table[Claim]{name: "claim", key: func(c *Claim) string { return numberKey(c.Number) }}
+	return table[Claim]{
+		in:  func(t *txn) *rows[Claim] { return &t.claims },
+		key: func(c *Claim) string { return numberKey(c.Number) },
+	}
 }
 
 // lastClaim returns the newest claim, or nil if there is none.
-func lastClaim(tx *memdb.Txn) *Claim {
-	v, err := tx.Last(claims().name, keyIndex)
-	if err != nil {
-		return nil
-	}
-	c, _ := v.(*Claim)
-	return c
-}
+func lastClaim(tx *txn) *Claim { return claims().last(tx) }
 
 // Date returns the timestamp to put on a command that is being proposed. That is normally the
 // current time, now. A plan or a claim can receive a later timestamp, for example if an earlier
@@ -76,7 +70,7 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 		return fmt.Errorf("%w: claim from %s to %s", ErrInvalid, c.From, c.Commit)
 	}
 	number := uint64(1)
-	if last := lastClaim(t.Txn); last != nil {
+	if last := lastClaim(t.txn); last != nil {
 		if last.repeats(c) {
 			return nil
 		}
@@ -85,7 +79,7 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 	if c.Number != number {
 		return fmt.Errorf("%w: claim %d, the next is %d", ErrConflict, c.Number, number)
 	}
-	if knownObjects().get(t.Txn, string(c.Commit[:])) == nil {
+	if knownObjects().get(t.txn, string(c.Commit[:])) == nil {
 		return fmt.Errorf("%w: claim %d: commit %s was not stored", ErrConflict, c.Number, c.Commit)
 	}
 	if err := t.checkTags(c); err != nil {
@@ -94,9 +88,9 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 	// Use the proposed time, not the applied time. The applied time never decreases, so a single
 	// entry dated in the future would affect every later claim.
 	c.Time, c.Index = t.proposed, t.index
-	c.Rules = RulesOf(metas().get(t.Txn, single).format())
+	c.Rules = RulesOf(metas().get(t.txn, single).format())
 	t.changed = true
-	return claims().put(t.Txn, c)
+	return claims().put(t.txn, c)
 }
 
 // RulesOf returns the version of the approval rules that applies to claims made under the given log
@@ -126,7 +120,7 @@ func (t *tx) checkTags(c Claim) error {
 		if bytes.Compare(id[:], last[:]) <= 0 {
 			return fmt.Errorf("%w: claim %d: its tags are not in the order of their ids", ErrInvalid, c.Number)
 		}
-		if knownObjects().get(t.Txn, string(id[:])) == nil {
+		if knownObjects().get(t.txn, string(id[:])) == nil {
 			return fmt.Errorf("%w: claim %d: tag %s was not stored", ErrConflict, c.Number, id)
 		}
 		last = id

@@ -8,7 +8,10 @@ import (
 )
 
 func deployments() table[DeploymentStatus] {
-	return table[DeploymentStatus]{name: "deployment", key: func(d *DeploymentStatus) string { return d.Name }}
+	return table[DeploymentStatus]{
+		in:  func(t *txn) *rows[DeploymentStatus] { return &t.deployments },
+		key: func(d *DeploymentStatus) string { return d.Name },
+	}
 }
 
 // putDeployment replaces a deployment's status. An identical status changes nothing.
@@ -28,7 +31,7 @@ func (t *tx) putDeployment(d DeploymentStatus) error {
 	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
 	var retry RunID
-	if old := deployments().get(t.Txn, d.Name); old != nil {
+	if old := deployments().get(t.txn, d.Name); old != nil {
 		retry = old.Request
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if reflect.DeepEqual(d, *old) {
@@ -40,13 +43,13 @@ func (t *tx) putDeployment(d DeploymentStatus) error {
 		return err
 	}
 	t.changed = true
-	return deployments().put(t.Txn, d)
+	return deployments().put(t.txn, d)
 }
 
 func (t *tx) dropDeployment(name string) error {
-	if deployments().get(t.Txn, name) == nil {
+	if deployments().get(t.txn, name) == nil {
 		return fmt.Errorf("%w: no deployment %q to drop", ErrConflict, name)
 	}
 	t.changed = true
-	return deployments().drop(t.Txn, name)
+	return deployments().drop(t.txn, name)
 }

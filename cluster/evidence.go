@@ -27,7 +27,10 @@ type knownObject struct {
 }
 
 func knownObjects() table[knownObject] {
-	return table[knownObject]{name: "object", key: func(o *knownObject) string { return string(o.ID[:]) }}
+	return table[knownObject]{
+		in:  func(t *txn) *rows[knownObject] { return &t.knownObjects },
+		key: func(o *knownObject) string { return string(o.ID[:]) },
+	}
 }
 
 func (t *tx) putObjects(c *PutObjects) error {
@@ -39,13 +42,13 @@ func (t *tx) putObjects(c *PutObjects) error {
 	}
 	var fresh []StoredObject
 	for _, o := range c.Objects {
-		if knownObjects().get(t.Txn, string(o.ID[:])) != nil {
+		if knownObjects().get(t.txn, string(o.ID[:])) != nil {
 			continue
 		}
 		if err := checkObject(o); err != nil {
 			return err
 		}
-		if err := knownObjects().put(t.Txn, knownObject{ID: o.ID, Index: t.index, Size: len(o.Data)}); err != nil {
+		if err := knownObjects().put(t.txn, knownObject{ID: o.ID, Index: t.index, Size: len(o.Data)}); err != nil {
 			return err
 		}
 		fresh = append(fresh, o)

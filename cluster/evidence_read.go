@@ -246,7 +246,7 @@ func (s *Snapshot) eachCurrentObject(fn func(indexedObject) error) (err error) {
 			err = damagedObjectError(known.ID, err)
 		}
 		return err == nil
-	}, keyIndex)
+	}, allRecords())
 	return err
 }
 

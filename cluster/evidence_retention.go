@@ -35,7 +35,7 @@ func (r Retention) Exceeded(s *Snapshot) bool {
 	knownObjects().walk(s.tx, func(k *knownObject) bool {
 		total += k.Size
 		return total < r.Bytes
-	}, keyIndex)
+	}, allRecords())
 	return total >= r.Bytes
 }
 
@@ -48,9 +48,9 @@ func (r Retention) Plan(s *Snapshot, inUse map[signing.Hash]bool) []*RetireEvide
 			unused = append(unused, k)
 		}
 		return true
-	}, keyIndex)
+	}, allRecords())
 	slices.SortStableFunc(unused, func(a, b *knownObject) int { return cmp.Compare(a.Index, b.Index) })
-	old, unused := r.outsideWindow(claims().list(s.tx, keyIndex), unused)
+	old, unused := r.outsideWindow(claims().list(s.tx, allRecords()), unused)
 	size := 0
 	for _, k := range unused {
 		size += k.Size

@@ -36,8 +36,8 @@ func (t *tx) retireEvidence(c *RetireEvidence) error {
 	if err := t.needFormat(FormatDelivery); err != nil {
 		return err
 	}
-	previous := lastSegment(t.Txn, EvidenceSegment)
-	if last := lastClaim(t.Txn); last == nil || c.Claim >= last.Number || c.Claim < previous.Claim {
+	previous := lastSegment(t.txn, EvidenceSegment)
+	if last := lastClaim(t.txn); last == nil || c.Claim >= last.Number || c.Claim < previous.Claim {
 		return fmt.Errorf("%w: claim %d cannot be retired", ErrConflict, c.Claim)
 	}
 	retiredClaims, known, err := t.retiredRecords(c, previous.Claim)
@@ -55,12 +55,12 @@ func (t *tx) retireEvidence(c *RetireEvidence) error {
 			return fmt.Errorf("%w: %w", ErrStorage, damagedObjectError(k.ID, err))
 		}
 		content.objects = append(content.objects, indexedObject{StoredObject{ID: k.ID, Object: o}, k.Index})
-		if err := knownObjects().drop(t.Txn, string(k.ID[:])); err != nil {
+		if err := knownObjects().drop(t.txn, string(k.ID[:])); err != nil {
 			return err
 		}
 	}
 	for _, claim := range retiredClaims {
-		if err := claims().drop(t.Txn, numberKey(claim.Number)); err != nil {
+		if err := claims().drop(t.txn, numberKey(claim.Number)); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (t *tx) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []known
 	)
 	errTooLarge := fmt.Errorf("%w: at most %d objects and %d bytes can be retired at once", ErrInvalid, maxRetireObjects, maxRetireBytes)
 	for number := retired + 1; number <= c.Claim; number++ {
-		claim := claims().get(t.Txn, numberKey(number))
+		claim := claims().get(t.txn, numberKey(number))
 		if claim == nil {
 			return nil, nil, fmt.Errorf("%w: claim %d is not in the state", ErrConflict, number)
 		}
@@ -88,7 +88,7 @@ func (t *tx) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []known
 		foundClaim = append(foundClaim, *claim)
 	}
 	for i, id := range c.Objects {
-		k := knownObjects().get(t.Txn, string(id[:]))
+		k := knownObjects().get(t.txn, string(id[:]))
 		switch {
 		case i > 0 && compareHash(c.Objects[i-1], id) >= 0:
 			return nil, nil, fmt.Errorf("%w: the objects are not in the order of their ids", ErrInvalid)

@@ -180,8 +180,8 @@ func TestRetirementIsReplayedAfterACrash(t *testing.T) {
 	snapshot, index, now := saved(t, r.state), r.index, r.now
 	r.retire(2)
 	want := saved(t, r.state)
-	state, err := NewState(r.objects, r.audit)
-	if err = errors.Join(err, state.Load(bytes.NewReader(snapshot))); err != nil {
+	state := NewState(r.objects, r.audit)
+	if err := state.Load(bytes.NewReader(snapshot)); err != nil {
 		t.Fatal(err)
 	}
 	r.state, r.index, r.now = state, index, now
@@ -197,9 +197,8 @@ func TestRestartRepairsADamagedObject(t *testing.T) {
 		r := retiringRig(t)
 		snapshot := saved(t, r.state)
 		restart := func() {
-			var err error
-			r.state, err = NewState(store, r.audit)
-			if err = errors.Join(err, r.state.Load(bytes.NewReader(snapshot))); err != nil {
+			r.state = NewState(store, r.audit)
+			if err := r.state.Load(bytes.NewReader(snapshot)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -67,7 +67,7 @@ func (t *tx) setFormat(c *SetFormat) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	m := *metas().get(t.Txn, single)
+	m := *metas().get(t.txn, single)
 	if c.Format <= m.format() {
 		return nil
 	}
@@ -76,13 +76,13 @@ func (t *tx) setFormat(c *SetFormat) error {
 	}
 	m.Format, m.ModifyIndex = c.Format, t.index
 	t.changed = true
-	return metas().put(t.Txn, m)
+	return metas().put(t.txn, m)
 }
 
 // needFormat returns an error that wraps ErrConflict if the cluster's log format is older than the
 // given format.
 func (t *tx) needFormat(want uint32) error {
-	if m := metas().get(t.Txn, single); m == nil || m.format() < want {
+	if m := metas().get(t.txn, single); m == nil || m.format() < want {
 		return fmt.Errorf("%w: it needs format %d of the log, which is not in force", ErrConflict, want)
 	}
 	return nil

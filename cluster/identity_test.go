@@ -31,10 +31,7 @@ func TestBundleSignedByAnIdentity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	data, err := cluster.Encode(cluster.Entry{
 		Time: now, Actor: cluster.Actor{Kind: cluster.ActorOperator, Name: "uid:0@node-1"},
 		Command: &cluster.InitCluster{

@@ -202,8 +202,8 @@ type keyringCommand interface {
 
 // putKeyring stores the keyring.
 func (t *tx) putKeyring(keys Keyring) error {
-	m := *metas().get(t.Txn, single)
+	m := *metas().get(t.txn, single)
 	m.Keys, m.ModifyIndex = keys, t.index
 	t.changed = true
-	return metas().put(t.Txn, m)
+	return metas().put(t.txn, m)
 }

@@ -66,7 +66,7 @@ func (c *RotateCA) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
-	meta := metas().get(t.Txn, single)
+	meta := metas().get(t.txn, single)
 	keys := meta.Keys
 	switch c.Step {
 	case RotationBegin:
@@ -89,7 +89,7 @@ func (c *RotateCA) apply(t *tx) error {
 			return err
 		}
 		keys.CAs, keys.NextCA = append(slices.Clone(keys.CAs), keys.NextCA), CA{}
-		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), sealedItems().drop(t.Txn, SealedNextCAKey),
+		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), sealedItems().drop(t.txn, SealedNextCAKey),
 			t.retireNodeKeys(), t.revokeJoinTokens(), t.putKeyring(keys))
 	}
 	return fmt.Errorf("%w: rotation step %q", ErrInvalid, c.Step)
@@ -100,10 +100,10 @@ func (c *RotateCA) apply(t *tx) error {
 //   - all nodes have reached the given stage;
 //   - c.Key has the name given in the parameter item.
 func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string) error {
-	if next := metas().get(t.Txn, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
+	if next := metas().get(t.txn, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
 		return fmt.Errorf("%w: step %s of CA generation %d is out of order", ErrConflict, c.Step, c.CA.Generation)
 	}
-	if waiting := nodesBefore(nodes().list(t.Txn, keyIndex), stage); len(waiting) > 0 {
+	if waiting := nodesBefore(nodes().list(t.txn, allRecords()), stage); len(waiting) > 0 {
 		return fmt.Errorf("%w: node %s has not reached stage %s", ErrConflict, waiting[0], stage)
 	}
 	if c.Key.Name != item {
@@ -115,7 +115,7 @@ func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string)
 // resetNodeRotations clears any progress that a compromised leader recorded in advance, so that every
 // node has to announce new keys.
 func (t *tx) resetNodeRotations() error {
-	for _, node := range nodes().list(t.Txn, keyIndex) {
+	for _, node := range nodes().list(t.txn, allRecords()) {
 		node.Rotation = NodeRotation{}
 		if err := t.putNode(node); err != nil {
 			return err
@@ -126,7 +126,7 @@ func (t *tx) resetNodeRotations() error {
 
 // retireNodeKeys replaces every node's certificate key with its new key.
 func (t *tx) retireNodeKeys() error {
-	for _, node := range nodes().list(t.Txn, keyIndex) {
+	for _, node := range nodes().list(t.txn, allRecords()) {
 		node.CertificateKey, node.Rotation = node.Rotation.NextKey, NodeRotation{}
 		if err := t.putNode(node); err != nil {
 			return err
@@ -138,7 +138,7 @@ func (t *tx) retireNodeKeys() error {
 // revokeJoinTokens revokes the unused join tokens. These tokens pin the old CA, and may have been
 // issued by an intruder.
 func (t *tx) revokeJoinTokens() error {
-	for _, token := range tokens().list(t.Txn, keyIndex) {
+	for _, token := range tokens().list(t.txn, allRecords()) {
 		if token.Kind != TokenJoin || token.State(t.now) != TokenActive {
 			continue
 		}
@@ -153,7 +153,7 @@ func (c *ReportKeys) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
-	next, old := metas().get(t.Txn, single).Keys.NextCA, nodes().get(t.Txn, c.Node)
+	next, old := metas().get(t.txn, single).Keys.NextCA, nodes().get(t.txn, c.Node)
 	if next.Generation == 0 || next.Generation != c.Generation || old == nil {
 		return fmt.Errorf("%w: node %q takes no part in a rotation to CA generation %d", ErrConflict, c.Node, c.Generation)
 	}
@@ -184,7 +184,7 @@ func (t *tx) announceKeys(node Node, c *ReportKeys) error {
 		}
 		return t.putNode(node)
 	}
-	for _, other := range nodes().list(t.Txn, keyIndex) {
+	for _, other := range nodes().list(t.txn, allRecords()) {
 		if other.CertificateKey == c.CertificateKey || other.Rotation.NextKey == c.CertificateKey || other.SealKey == c.SealKey {
 			return fmt.Errorf("%w: node %s announces a key of node %s", ErrInvalid, c.Node, other.Name)
 		}
@@ -197,7 +197,7 @@ func (t *tx) announceKeys(node Node, c *ReportKeys) error {
 // rotation finishes, and the thief could otherwise use it to add a machine that receives the new
 // keys.
 func (t *tx) checkNoCARotation() error {
-	if metas().get(t.Txn, single).Keys.NextCA.Generation == 0 {
+	if metas().get(t.txn, single).Keys.NextCA.Generation == 0 {
 		return nil
 	}
 	return withCode(codeCARotating, fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid))

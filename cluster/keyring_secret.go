@@ -84,7 +84,7 @@ func (c *RotateSecret) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
-	keys := metas().get(t.Txn, single).Keys
+	keys := metas().get(t.txn, single).Keys
 	secret := &keys.Secret
 	inOrder := secret.OldValid && c.Generation == secret.Generation
 	var items []string
@@ -117,7 +117,7 @@ func (c *ReportBackupKeyRead) apply(t *tx) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
-	keys := metas().get(t.Txn, single).Keys
+	keys := metas().get(t.txn, single).Keys
 	if !keys.Secret.BackupKeyUnread || c.Generation != keys.Secret.Generation {
 		return nil
 	}

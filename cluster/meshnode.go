@@ -59,8 +59,8 @@ func (m *Meta) pool() netip.Prefix {
 
 func meshNodes() table[MeshNode] {
 	return table[MeshNode]{
-		name: "mesh-node",
-		key:  func(n *MeshNode) string { return n.Node },
+		in:  func(t *txn) *rows[MeshNode] { return &t.meshNodes },
+		key: func(n *MeshNode) string { return n.Node },
 		indexes: map[string]func(*MeshNode) string{
 			"key": func(n *MeshNode) string { return string(n.PublicKey[:]) },
 		},
@@ -80,21 +80,21 @@ func (t *tx) reportMesh(c *ReportMesh) error {
 		return fmt.Errorf("%w: node %q has mode %q in the mesh", ErrInvalid, c.Node, c.Mode)
 	case c.Clean >= t.index:
 		return fmt.Errorf("%w: node %q is clean as of index %d, which is to come", ErrInvalid, c.Node, c.Clean)
-	case nodes().get(t.Txn, c.Node) == nil:
+	case nodes().get(t.txn, c.Node) == nil:
 		return fmt.Errorf("%w: no node %q to be in the mesh", ErrConflict, c.Node)
 	}
 	var other string
-	meshNodes().walk(t.Txn, func(n *MeshNode) bool {
+	meshNodes().walk(t.txn, func(n *MeshNode) bool {
 		if n.Node != c.Node {
 			other = n.Node
 		}
 		return other == ""
-	}, "key", string(c.PublicKey[:]))
+	}, indexed("key", string(c.PublicKey[:])))
 	if other != "" {
 		return fmt.Errorf("%w: node %s has the mesh key of node %s", ErrInvalid, c.Node, other)
 	}
 	n := MeshNode{Node: c.Node, CreateIndex: t.index}
-	if old := meshNodes().get(t.Txn, c.Node); old != nil {
+	if old := meshNodes().get(t.txn, c.Node); old != nil {
 		cleaned := old.UncleanSince != 0 && c.Clean >= old.UncleanSince
 		if old.PublicKey == c.PublicKey && old.Port == c.Port && old.Mode == c.Mode && !cleaned {
 			return nil
@@ -111,12 +111,12 @@ func (t *tx) reportMesh(c *ReportMesh) error {
 func (t *tx) putMeshNode(n MeshNode) error {
 	n.ModifyIndex = t.index
 	t.changed = true
-	return meshNodes().put(t.Txn, n)
+	return meshNodes().put(t.txn, n)
 }
 
 // markUnclean records that the container of a lost replica may still exist on a node.
 func (t *tx) markUnclean(node string) error {
-	n := meshNodes().get(t.Txn, node)
+	n := meshNodes().get(t.txn, node)
 	if n == nil || n.UncleanSince == t.index {
 		return nil
 	}
@@ -127,21 +127,21 @@ func (t *tx) markUnclean(node string) error {
 
 // assignBlock allocates another block of the pool to a node.
 func (t *tx) assignBlock(b NodeBlock) error {
-	pool := metas().get(t.Txn, single).pool()
+	pool := metas().get(t.txn, single).pool()
 	if b.Prefix.Bits() != BlockBits || b.Prefix != b.Prefix.Masked() || !within(b.Prefix, pool) {
 		return fmt.Errorf("%w: block %s of node %q is no /%d of the pool %s", ErrInvalid, b.Prefix, b.Node, BlockBits, pool)
 	}
-	old := meshNodes().get(t.Txn, b.Node)
+	old := meshNodes().get(t.txn, b.Node)
 	if old == nil {
 		return fmt.Errorf("%w: block %s: node %q is not in the mesh", ErrConflict, b.Prefix, b.Node)
 	}
 	var holder string
-	meshNodes().walk(t.Txn, func(n *MeshNode) bool {
+	meshNodes().walk(t.txn, func(n *MeshNode) bool {
 		if slices.ContainsFunc(n.Blocks, b.Prefix.Overlaps) {
 			holder = n.Node
 		}
 		return holder == ""
-	}, keyIndex)
+	}, allRecords())
 	if holder != "" {
 		return fmt.Errorf("%w: block %s for node %s: node %s has it", ErrConflict, b.Prefix, b.Node, holder)
 	}
@@ -152,10 +152,10 @@ func (t *tx) assignBlock(b NodeBlock) error {
 
 // dropNodeMesh deletes a node's mesh record, including its blocks, and its slices.
 func (t *tx) dropNodeMesh(node string) error {
-	for _, s := range slicesOnNode(t.Txn, node) {
-		if err := meshSlices().drop(t.Txn, sliceKey(s.Node, s.Network, s.Serial)); err != nil {
+	for _, s := range slicesOnNode(t.txn, node) {
+		if err := meshSlices().drop(t.txn, sliceKey(s.Node, s.Network, s.Serial)); err != nil {
 			return err
 		}
 	}
-	return meshNodes().drop(t.Txn, node)
+	return meshNodes().drop(t.txn, node)
 }

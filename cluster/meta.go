@@ -3,19 +3,22 @@ package cluster
 import "fmt"
 
 func metas() table[Meta] {
-	return table[Meta]{name: "meta", key: func(*Meta) string { return single }}
+	return table[Meta]{
+		in:  func(t *txn) *rows[Meta] { return &t.metas },
+		key: func(*Meta) string { return single },
+	}
 }
 
 // initialized returns an error unless InitCluster has been applied.
 func (t *tx) initialized() error {
-	if metas().get(t.Txn, single) == nil {
+	if metas().get(t.txn, single) == nil {
 		return fmt.Errorf("%w: no cluster was initialized", ErrInvalid)
 	}
 	return nil
 }
 
 func (t *tx) initCluster(c *InitCluster) error {
-	if metas().get(t.Txn, single) != nil {
+	if metas().get(t.txn, single) != nil {
 		return fmt.Errorf("cluster: %w", ErrExists)
 	}
 	m := c.Meta
@@ -37,7 +40,7 @@ func (t *tx) initCluster(c *InitCluster) error {
 	m.InitializedAt = t.now
 	m.CreateIndex, m.ModifyIndex = t.index, t.index
 	t.changed = true
-	if err := metas().put(t.Txn, m); err != nil {
+	if err := metas().put(t.txn, m); err != nil {
 		return err
 	}
 	return t.putNode(c.Node)

@@ -48,7 +48,7 @@ func (s *Snapshot) checkTokenLimits(ws *limit.Warnings, now time.Time) {
 			active[k.Node]++
 		}
 		return true
-	}, keyIndex)
+	}, allRecords())
 	ws.Check(tokensLimit, wholeCluster, all)
 	for node, count := range active {
 		ws.Check(nodeTokensLimit, "node "+node, count)
@@ -63,7 +63,7 @@ func (s *Snapshot) checkVolumeLimits(ws *limit.Warnings) {
 			existing[v.Node]++
 		}
 		return true
-	}, keyIndex)
+	}, allRecords())
 	for node, count := range records {
 		ws.Check(volumeRecordsLimit, "node "+node, count)
 		ws.Check(nodeVolumesLimit, "node "+node, existing[node])
@@ -79,7 +79,7 @@ func (s *Snapshot) checkPoolLimit(ws *limit.Warnings) {
 	meshNodes().walk(s.tx, func(n *MeshNode) bool {
 		blocks += int64(len(n.Blocks))
 		return true
-	}, keyIndex)
+	}, allRecords())
 	plan := NewAddressPlan(meta.Pool, nil, nil)
 	ws.Check(limit.Limit{
 		Of: "address blocks", Max: int64(plan.blocks()),

@@ -6,7 +6,10 @@ import (
 )
 
 func nodes() table[Node] {
-	return table[Node]{name: "node", key: func(n *Node) string { return n.Name }}
+	return table[Node]{
+		in:  func(t *txn) *rows[Node] { return &t.nodes },
+		key: func(n *Node) string { return n.Name },
+	}
 }
 
 func (t *tx) updateNode(c *UpdateNode) error {
@@ -14,7 +17,7 @@ func (t *tx) updateNode(c *UpdateNode) error {
 		return err
 	}
 	if c.Expect != 0 {
-		if old := nodes().get(t.Txn, c.Node.Name); old == nil || old.ModifyIndex != c.Expect {
+		if old := nodes().get(t.txn, c.Node.Name); old == nil || old.ModifyIndex != c.Expect {
 			return fmt.Errorf("%w: node %q has changed since index %d", ErrConflict, c.Node.Name, c.Expect)
 		}
 	}
@@ -26,18 +29,18 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	token := tokens().get(t.Txn, c.Token)
+	token := tokens().get(t.txn, c.Token)
 	if token == nil || token.Kind != TokenJoin {
 		return withCode(codeTokenUnknown, fmt.Errorf("%w: there is no join token %q", ErrToken, c.Token))
 	}
-	old := nodes().get(t.Txn, c.Node.Name)
+	old := nodes().get(t.txn, c.Node.Name)
 	if token.UsedBy != "" {
 		if token.UsedBy == c.Node.Name && old != nil && old.sameMember(&c.Node) {
 			return nil // a retry after a lost response
 		}
 		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy))
 	}
-	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.Txn, token.Node)) {
+	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.txn, token.Node)) {
 		return withCode(codeTokenRevoked, fmt.Errorf("%w: token %s", ErrTokenRevoked, token.ID))
 	}
 	if !t.proposed.Before(token.ExpiresAt) {
@@ -53,7 +56,7 @@ func (t *tx) admitNode(c *AdmitNode) error {
 		return err
 	}
 	// A node that replaces a member is a different machine and inherits only the name.
-	if err := nodes().drop(t.Txn, c.Node.Name); err != nil {
+	if err := nodes().drop(t.txn, c.Node.Name); err != nil {
 		return err
 	}
 	if err := t.dropNodeMesh(c.Node.Name); err != nil {
@@ -73,7 +76,7 @@ func (t *tx) admitNode(c *AdmitNode) error {
 	}
 	used := *token
 	used.UsedBy, used.Checkpoint, used.ModifyIndex = c.Node.Name, nil, t.index
-	if err := tokens().put(t.Txn, used); err != nil {
+	if err := tokens().put(t.txn, used); err != nil {
 		return err
 	}
 	if err := t.forgetRecipient(c.Node.Name); err != nil {
@@ -96,7 +99,7 @@ func (t *tx) checkNewNode(node *Node) error {
 	if node.CertificateKey == ([32]byte{}) {
 		return fmt.Errorf("%w: node %s has no certificate key", ErrInvalid, node.Name)
 	}
-	for _, n := range nodes().list(t.Txn, keyIndex) {
+	for _, n := range nodes().list(t.txn, allRecords()) {
 		switch {
 		case n.Name == node.Name:
 		case n.CertificateKey == node.CertificateKey, n.Rotation.NextKey == node.CertificateKey:
@@ -112,14 +115,14 @@ func (t *tx) removeNode(c *RemoveNode) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if nodes().get(t.Txn, c.Name) == nil {
+	if nodes().get(t.txn, c.Name) == nil {
 		return nil
 	}
-	if len(nodes().list(t.Txn, keyIndex)) == 1 {
+	if len(nodes().list(t.txn, allRecords())) == 1 {
 		return withCode(codeLastNode, fmt.Errorf("%w: node %s is the last one", ErrInvalid, c.Name))
 	}
 	t.changed = true
-	if err := nodes().drop(t.Txn, c.Name); err != nil {
+	if err := nodes().drop(t.txn, c.Name); err != nil {
 		return err
 	}
 	if err := t.dropNodeMesh(c.Name); err != nil {
@@ -156,7 +159,7 @@ func (t *tx) putNode(n Node) error {
 		}
 	}
 	n.CreateIndex, n.ModifyIndex, n.Since = t.index, t.index, t.now
-	if old := nodes().get(t.Txn, n.Name); old != nil {
+	if old := nodes().get(t.txn, n.Name); old != nil {
 		n.CreateIndex, n.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if n.State == old.State {
 			n.Since = old.Since
@@ -167,5 +170,5 @@ func (t *tx) putNode(n Node) error {
 		n.ModifyIndex = t.index
 	}
 	t.changed = true
-	return nodes().put(t.Txn, n)
+	return nodes().put(t.txn, n)
 }

@@ -5,8 +5,7 @@ import "fmt"
 // CheckPlan returns the error that applying the plan to this state would produce, or nil. It does
 // not modify the state.
 func (s *Snapshot) CheckPlan(p *ApplyPlan) error {
-	t := &tx{Txn: s.db.Txn(true), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
-	defer t.Abort()
+	t := &tx{txn: s.tx.begin(), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
 	return t.applyPlan(p)
 }
 
@@ -71,27 +70,27 @@ func (t *tx) expect(e Expectation) error {
 	var present uint64
 	switch e.Kind {
 	case ExpectReplica:
-		if r := replicas().get(t.Txn, e.Key); r != nil {
+		if r := replicas().get(t.txn, e.Key); r != nil {
 			present = r.ModifyIndex
 		}
 	case ExpectService:
-		if s := services().get(t.Txn, e.Key); s != nil {
+		if s := services().get(t.txn, e.Key); s != nil {
 			present = s.ModifyIndex
 		}
 	case ExpectDeployment:
-		if d := deployments().get(t.Txn, e.Key); d != nil {
+		if d := deployments().get(t.txn, e.Key); d != nil {
 			present = d.ModifyIndex
 		}
 	case ExpectNode:
-		if n := nodes().get(t.Txn, e.Key); n != nil {
+		if n := nodes().get(t.txn, e.Key); n != nil {
 			present = n.ModifyIndex
 		}
 	case ExpectMesh:
-		if n := meshNodes().get(t.Txn, e.Key); n != nil {
+		if n := meshNodes().get(t.txn, e.Key); n != nil {
 			present = n.ModifyIndex
 		}
 	case ExpectVolume:
-		if v := volumes().get(t.Txn, e.Key); v != nil {
+		if v := volumes().get(t.txn, e.Key); v != nil {
 			present = v.ModifyIndex
 		}
 	default:

@@ -20,13 +20,9 @@ type Records struct {
 // the given index and time had just been applied. The records are not validated, and the audit log
 // is empty. Tests use it to apply commands in a situation that would take a long log to reach.
 func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
-	s, err := NewState(NewMemoryObjects(), NewMemorySegments())
-	if err != nil {
-		return nil, err
-	}
-	t := &tx{Txn: s.db.Txn(true)}
-	defer t.Abort() // does nothing after Commit
-	err = firstError(
+	s := NewState(NewMemoryObjects(), NewMemorySegments())
+	t := &tx{txn: s.current().begin()}
+	err := firstError(
 		putAll(t, positions(), []position{{Index: index, Time: at}}), putAll(t, metas(), []Meta{r.Meta}),
 		putAll(t, nodes(), r.Nodes), putAll(t, replicas(), r.Replicas), putAll(t, services(), r.Services),
 		putAll(t, deployments(), r.Deployments), putAll(t, meshNodes(), r.MeshNodes), putAll(t, meshSlices(), r.Slices),
@@ -35,11 +31,11 @@ func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Commit()
+	s.commit(t.txn)
 	return s, nil
 }
 
 // putAll returns a function that stores the records in a table.
 func putAll[T any](t *tx, into table[T], records []T) func() error {
-	return inOrder(records, func(v T) error { return into.put(t.Txn, v) })
+	return inOrder(records, func(v T) error { return into.put(t.txn, v) })
 }

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"fmt"
-
-	"github.com/hashicorp/go-memdb"
 )
 
 // keptRefusals limits the size of the refusal table. Older refusals remain in the audit log.
@@ -11,21 +9,14 @@ const keptRefusals = 128
 
 func refusals() table[Refusal] {
 	return table[Refusal]{
-		name:    "refusal",
+		in:      func(t *txn) *rows[Refusal] { return &t.refusals },
 		key:     func(r *Refusal) string { return numberKey(r.CreateIndex) },
 		indexes: map[string]func(*Refusal) string{"head": func(r *Refusal) string { return r.Head.String() }},
 	}
 }
 
 // lastRefusal returns the newest refusal, or nil if there is none.
-func lastRefusal(tx *memdb.Txn) *Refusal {
-	v, err := tx.Last(refusals().name, keyIndex)
-	if err != nil {
-		return nil
-	}
-	r, _ := v.(*Refusal)
-	return r
-}
+func lastRefusal(tx *txn) *Refusal { return refusals().last(tx) }
 
 func (t *tx) recordRefusal(c *RecordRefusal) error {
 	if err := t.initialized(); err != nil {
@@ -35,19 +26,19 @@ func (t *tx) recordRefusal(c *RecordRefusal) error {
 	if r.Head.IsZero() || r.Reason == "" {
 		return fmt.Errorf("%w: a refusal needs a head and a reason", ErrInvalid)
 	}
-	for _, known := range refusals().list(t.Txn, "head", r.Head.String()) {
+	for _, known := range refusals().list(t.txn, indexed("head", r.Head.String())) {
 		if known.Reason == r.Reason {
 			return nil
 		}
 	}
 	r.Time, r.CreateIndex = t.now, t.index
 	t.changed = true
-	if err := refusals().put(t.Txn, r); err != nil {
+	if err := refusals().put(t.txn, r); err != nil {
 		return err
 	}
-	all := refusals().list(t.Txn, keyIndex)
+	all := refusals().list(t.txn, allRecords())
 	for i := range len(all) - keptRefusals {
-		if err := refusals().drop(t.Txn, numberKey(all[i].CreateIndex)); err != nil {
+		if err := refusals().drop(t.txn, numberKey(all[i].CreateIndex)); err != nil {
 			return err
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 func replicas() table[Replica] {
 	return table[Replica]{
-		name: "replica",
-		key:  func(r *Replica) string { return r.ID },
+		in:  func(t *txn) *rows[Replica] { return &t.replicas },
+		key: func(r *Replica) string { return r.ID },
 		indexes: map[string]func(*Replica) string{
 			"node":       func(r *Replica) string { return r.Node },
 			"deployment": func(r *Replica) string { return r.Deployment },
@@ -70,10 +70,10 @@ func (t *tx) createReplica(r Replica) error {
 	if err := checkKey(ServiceKey{r.Deployment, r.Service}); err != nil {
 		return fmt.Errorf("replica %s: %w", r.ID, err)
 	}
-	if replicas().get(t.Txn, r.ID) != nil {
+	if replicas().get(t.txn, r.ID) != nil {
 		return fmt.Errorf("replica %s: %w", r.ID, ErrExists)
 	}
-	if nodes().get(t.Txn, r.Node) == nil {
+	if nodes().get(t.txn, r.Node) == nil {
 		return fmt.Errorf("%w: replica %s: no node %q", ErrConflict, r.ID, r.Node)
 	}
 	if !r.Due.IsZero() {
@@ -89,7 +89,7 @@ func (t *tx) createReplica(r Replica) error {
 		r.Restarts = Restarts{}
 	}
 	t.changed = true
-	return replicas().put(t.Txn, Replica{
+	return replicas().put(t.txn, Replica{
 		ID: r.ID, Deployment: r.Deployment, Service: r.Service, Slot: r.Slot, Serial: r.Serial,
 		Node: r.Node, Revision: r.Revision, SpecHash: r.SpecHash, Attempt: r.Attempt, Restarts: r.Restarts,
 		Phase: Assigned, CreatedAt: t.now, CreateIndex: t.index, ModifyIndex: t.index, Due: r.Due, Request: r.Request,
@@ -98,7 +98,7 @@ func (t *tx) createReplica(r Replica) error {
 
 // stopReplica marks a replica to be stopped.
 func (t *tx) stopReplica(id string) error {
-	old := replicas().get(t.Txn, id)
+	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to stop", ErrConflict, id)
 	}
@@ -109,18 +109,18 @@ func (t *tx) stopReplica(id string) error {
 	r.Stop, r.StopIndex = true, t.index
 	r.ModifyIndex = t.index
 	t.changed = true
-	return replicas().put(t.Txn, r)
+	return replicas().put(t.txn, r)
 }
 
 // loseReplica marks a replica as Lost because its node is down. A replica in a final phase is left
 // unchanged. If the node has come back since the plan was made, loseReplica returns ErrConflict, so
 // that the node keeps its replicas.
 func (t *tx) loseReplica(id string) error {
-	old := replicas().get(t.Txn, id)
+	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to lose", ErrConflict, id)
 	}
-	if node := nodes().get(t.Txn, old.Node); node != nil && node.State != NodeDown {
+	if node := nodes().get(t.txn, old.Node); node != nil && node.State != NodeDown {
 		return fmt.Errorf("%w: replica %s to lose: node %s is %s", ErrConflict, id, node.Name, node.State)
 	}
 	return t.lose(old, "node "+old.Node+" is down")
@@ -128,7 +128,7 @@ func (t *tx) loseReplica(id string) error {
 
 // loseReplicasOf marks all of a node's replicas as Lost, except those in a final phase.
 func (t *tx) loseReplicasOf(node, reason string) error {
-	for _, r := range replicas().list(t.Txn, "node", node) {
+	for _, r := range replicas().list(t.txn, indexed("node", node)) {
 		if err := t.lose(&r, reason); err != nil {
 			return err
 		}
@@ -145,13 +145,13 @@ func (t *tx) lose(old *Replica, reason string) error {
 	t.changed = true
 	return firstError(
 		func() error { return t.markUnclean(r.Node) },
-		func() error { return replicas().put(t.Txn, r) },
+		func() error { return replicas().put(t.txn, r) },
 	)
 }
 
 // removeReplica deletes the record of a replica, which must be in a final phase.
 func (t *tx) removeReplica(id string) error {
-	old := replicas().get(t.Txn, id)
+	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to remove", ErrConflict, id)
 	}
@@ -159,7 +159,7 @@ func (t *tx) removeReplica(id string) error {
 		return fmt.Errorf("%w: replica %s is %s and cannot be removed", ErrConflict, id, old.Phase)
 	}
 	t.changed = true
-	return replicas().drop(t.Txn, id)
+	return replicas().drop(t.txn, id)
 }
 
 func (t *tx) reportReplicas(c *ReportReplicas) error {
@@ -177,7 +177,7 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 		}
 	}
 	for _, report := range c.Reports {
-		old := replicas().get(t.Txn, report.ID)
+		old := replicas().get(t.txn, report.ID)
 		if old == nil {
 			continue // the replica was removed; the node will see that in the state
 		}
@@ -193,7 +193,7 @@ func (t *tx) reportReplicas(c *ReportReplicas) error {
 		}
 		r.ModifyIndex = t.index
 		t.changed = true
-		if err := replicas().put(t.Txn, r); err != nil {
+		if err := replicas().put(t.txn, r); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,7 @@ func (t *tx) moveRepo(c *MoveRepo) error {
 		return fmt.Errorf("%w: a cluster needs a repository", ErrInvalid)
 	}
 	if c.Credential == nil {
-		if err := sealedItems().drop(t.Txn, SealedRepoCredential); err != nil {
+		if err := sealedItems().drop(t.txn, SealedRepoCredential); err != nil {
 			return err
 		}
 	} else if c.Credential.Name != SealedRepoCredential {
@@ -46,11 +46,11 @@ func (t *tx) moveRepo(c *MoveRepo) error {
 	} else if err := t.putSealed(&PutSealed{Items: []SealedItem{*c.Credential}}); err != nil {
 		return err
 	}
-	m := *metas().get(t.Txn, single)
+	m := *metas().get(t.txn, single)
 	m.Repo = Repo{URL: c.URL, Branch: m.Repo.Branch, KnownHosts: c.KnownHosts}
 	m.ModifyIndex = t.index
 	t.changed = true
-	return metas().put(t.Txn, m)
+	return metas().put(t.txn, m)
 }
 
 func (c *MoveRepo) describe() string {

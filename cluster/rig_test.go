@@ -25,10 +25,7 @@ type rig struct {
 func newRig(t testing.TB) *rig {
 	t.Helper()
 	r := &rig{t: t, objects: NewMemoryObjects(), audit: NewMemorySegments(), now: start}
-	state, err := NewState(r.objects, r.audit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := NewState(r.objects, r.audit)
 	r.state = state
 	return r
 }

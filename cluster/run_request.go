@@ -72,7 +72,10 @@ type RequestRun struct {
 func (*RequestRun) Kind() CommandKind { return KindRequestRun }
 
 func runRequests() table[RunRequest] {
-	return table[RunRequest]{name: "run request", key: func(q *RunRequest) string { return string(q.ID[:]) }}
+	return table[RunRequest]{
+		in:  func(t *txn) *rows[RunRequest] { return &t.runRequests },
+		key: func(q *RunRequest) string { return string(q.ID[:]) },
+	}
 }
 
 func (t *tx) requestRun(c *RequestRun) error {
@@ -86,7 +89,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 	if q.ID == (RunID{}) || q.Tag == "" {
 		return fmt.Errorf("%w: a request for a run needs an id and a tag", ErrInvalid)
 	}
-	if runRequests().get(t.Txn, string(q.ID[:])) != nil {
+	if runRequests().get(t.txn, string(q.ID[:])) != nil {
 		return nil
 	}
 	if q.Refused == "" {
@@ -105,7 +108,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 	}
 	q.Replica, q.CreatedAt, q.CreateIndex, q.ModifyIndex = "", t.now, t.index, t.index
 	t.changed = true
-	return runRequests().put(t.Txn, q)
+	return runRequests().put(t.txn, q)
 }
 
 // evictOldRequests makes room for the new request q. If the limit for accepted or for refused
@@ -116,7 +119,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 // is refused unless it is newer than the oldest accepted request.
 func (t *tx) evictOldRequests(q *RunRequest) error {
 	var taken, refused []RunRequest
-	for _, known := range runRequests().list(t.Txn, keyIndex) {
+	for _, known := range runRequests().list(t.txn, allRecords()) {
 		switch {
 		case known.Refused != "":
 			refused = append(refused, known)
@@ -153,7 +156,7 @@ func (t *tx) beginRun(r *Replica) error {
 	if r.Request == (RunID{}) {
 		return nil
 	}
-	known := runRequests().get(t.Txn, string(r.Request[:]))
+	known := runRequests().get(t.txn, string(r.Request[:]))
 	if known != nil && known.Refused == "" && known.hasActionDetails() {
 		return t.beginActionReplica(r, *known)
 	}
@@ -161,13 +164,13 @@ func (t *tx) beginRun(r *Replica) error {
 		return fmt.Errorf("%w: replica %s: nobody asked for this run of %s/%s", ErrConflict, r.ID, r.Deployment, r.Service)
 	}
 	if known.Replica != "" {
-		if before := replicas().get(t.Txn, known.Replica); before == nil || before.Phase != Lost && before.Phase != Rejected {
+		if before := replicas().get(t.txn, known.Replica); before == nil || before.Phase != Lost && before.Phase != Rejected {
 			return fmt.Errorf("%w: replica %s: %s is the run of %s", ErrConflict, r.ID, known.Replica, known.Tag)
 		}
 	}
 	q := *known
 	q.Replica, q.ModifyIndex = r.ID, t.index
-	return runRequests().put(t.Txn, q)
+	return runRequests().put(t.txn, q)
 }
 
 // RunRequest returns the run request with the given id.
@@ -178,7 +181,7 @@ func (s *Snapshot) RunRequest(id RunID) (RunRequest, bool) {
 // RunRequests returns the stored run requests, including refused requests, in the order in which
 // they were recorded.
 func (s *Snapshot) RunRequests() []RunRequest {
-	all := runRequests().list(s.tx, keyIndex)
+	all := runRequests().list(s.tx, allRecords())
 	slices.SortFunc(all, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
 	return all
 }

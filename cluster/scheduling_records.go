@@ -9,16 +9,16 @@ func (s *Snapshot) AppendServices(list []Service) []Service {
 	services().walk(s.tx, func(service *Service) bool {
 		list = append(list, *service)
 		return true
-	}, keyIndex)
+	}, allRecords())
 	return list
 }
 
 // SchedulingVersion returns the version of the records in scheduler.Input.
 func (s *Snapshot) SchedulingVersion() SchedulingVersion {
 	return SchedulingVersion{
-		metas().version(s.tx, keyIndex), s.NodesVersion(), s.ReplicasVersion(), s.ServicesVersion(),
-		s.DeploymentStatusesVersion(), s.MeshNodesVersion(), s.SlicesVersion(), volumes().version(s.tx, keyIndex),
-		inventories().version(s.tx, keyIndex), runRequests().version(s.tx, keyIndex), backups().version(s.tx, keyIndex),
-		backupResults().version(s.tx, keyIndex),
+		metas().version(s.tx, allRecords()), s.NodesVersion(), s.ReplicasVersion(), s.ServicesVersion(),
+		s.DeploymentStatusesVersion(), s.MeshNodesVersion(), s.SlicesVersion(), volumes().version(s.tx, allRecords()),
+		inventories().version(s.tx, allRecords()), runRequests().version(s.tx, allRecords()), backups().version(s.tx, allRecords()),
+		backupResults().version(s.tx, allRecords()),
 	}
 }

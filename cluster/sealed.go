@@ -7,7 +7,10 @@ import (
 )
 
 func sealedItems() table[SealedItem] {
-	return table[SealedItem]{name: "sealed", key: func(s *SealedItem) string { return s.Name }}
+	return table[SealedItem]{
+		in:  func(t *txn) *rows[SealedItem] { return &t.sealedItems },
+		key: func(s *SealedItem) string { return s.Name },
+	}
 }
 
 func (t *tx) putSealed(c *PutSealed) error {
@@ -24,13 +27,13 @@ func (t *tx) putSealed(c *PutSealed) error {
 		if len(item.Recipients) == 0 || len(item.Ciphertext) == 0 {
 			return fmt.Errorf("%w: sealed item %s is empty or for nobody", ErrInvalid, item.Name)
 		}
-		old := sealedItems().get(t.Txn, item.Name)
+		old := sealedItems().get(t.txn, item.Name)
 		if old != nil && bytes.Equal(old.Ciphertext, item.Ciphertext) && slices.Equal(old.Recipients, item.Recipients) {
 			continue
 		}
 		item.ModifyIndex = t.index
 		t.changed = true
-		if err := sealedItems().put(t.Txn, item); err != nil {
+		if err := sealedItems().put(t.txn, item); err != nil {
 			return err
 		}
 	}
@@ -41,14 +44,14 @@ func (t *tx) putSealed(c *PutSealed) error {
 // node with that name has a different key and cannot decrypt the items. Removing the name shows
 // that they need to be encrypted again.
 func (t *tx) forgetRecipient(name string) error {
-	for _, item := range sealedItems().list(t.Txn, keyIndex) {
+	for _, item := range sealedItems().list(t.txn, allRecords()) {
 		if !slices.Contains(item.Recipients, name) {
 			continue
 		}
 		item.Recipients = slices.DeleteFunc(slices.Clone(item.Recipients), func(r string) bool { return r == name })
 		item.ModifyIndex = t.index
 		t.changed = true
-		if err := sealedItems().put(t.Txn, item); err != nil {
+		if err := sealedItems().put(t.txn, item); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"github.com/hashicorp/go-memdb"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -59,13 +58,15 @@ var ErrSegmentMissing = fmt.Errorf("%w on this node", ErrNotFound)
 
 // segments returns the table of the newest segment records of one kind.
 func segments(kind SegmentKind) table[Segment] {
-	return table[Segment]{name: kind.String() + "-segment", key: func(s *Segment) string { return numberKey(s.First) }}
+	return table[Segment]{
+		in:  func(t *txn) *rows[Segment] { return &t.segments[kind] },
+		key: func(s *Segment) string { return numberKey(s.First) },
+	}
 }
 
 // lastSegment returns the newest segment of a kind, or the zero Segment if there is none.
-func lastSegment(tx *memdb.Txn, kind SegmentKind) Segment {
-	v, _ := tx.Last(segments(kind).name, keyIndex) // fails only if the table is missing from the schema
-	if s, ok := v.(*Segment); ok {
+func lastSegment(tx *txn, kind SegmentKind) Segment {
+	if s := segments(kind).last(tx); s != nil {
 		return *s
 	}
 	return Segment{}
@@ -96,7 +97,7 @@ func (t *tx) putSegment(s Segment, body []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrStorage, s, err)
 	}
-	return segments(s.Kind).put(t.Txn, s)
+	return segments(s.Kind).put(t.txn, s)
 }
 
 // zstdMagic starts a compressed file. The bodies of segments start with text.

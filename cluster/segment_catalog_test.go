@@ -16,15 +16,15 @@ import (
 // addEvidenceSegments adds n small evidence segments to the state, and returns their records.
 func addEvidenceSegments(t *testing.T, r *rig, n int) []Segment {
 	t.Helper()
-	x := &tx{Txn: r.state.db.Txn(true), segments: r.audit}
-	defer x.Commit()
+	x := &tx{txn: r.state.current().begin(), segments: r.audit}
+	defer r.state.commit(x.txn)
 	var added []Segment
 	for range n {
-		number := lastSegment(x.Txn, EvidenceSegment).Last + 1
+		number := lastSegment(x.txn, EvidenceSegment).Last + 1
 		if err := x.addSegment(Segment{Kind: EvidenceSegment, First: number, Last: number, Claim: 3 * number}, fmt.Append(nil, "body ", number)); err != nil {
 			t.Fatal(err)
 		}
-		added = append(added, lastSegment(x.Txn, EvidenceSegment))
+		added = append(added, lastSegment(x.txn, EvidenceSegment))
 	}
 	return added
 }

@@ -30,7 +30,7 @@ func (c *ApplyPlan) hasRollbackData() bool {
 
 func services() table[Service] {
 	return table[Service]{
-		name:    "service",
+		in:      func(t *txn) *rows[Service] { return &t.services },
 		key:     func(s *Service) string { return serviceKey(s.Deployment, s.Name) },
 		indexes: map[string]func(*Service) string{moveTargetIndex: moveTarget},
 	}
@@ -62,7 +62,7 @@ func (t *tx) putService(s Service) error {
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
 	var restart RunID
-	if old := services().get(t.Txn, serviceKey(s.Deployment, s.Name)); old != nil {
+	if old := services().get(t.txn, serviceKey(s.Deployment, s.Name)); old != nil {
 		restart = old.Request
 		if s.NextSerial < old.NextSerial {
 			return fmt.Errorf("%w: service %s/%s: next serial %d is below %d",
@@ -78,7 +78,7 @@ func (t *tx) putService(s Service) error {
 		return err
 	}
 	t.changed = true
-	return services().put(t.Txn, s)
+	return services().put(t.txn, s)
 }
 
 // dropService deletes a service's record. It fails while the service has replicas. Deleting the
@@ -86,19 +86,19 @@ func (t *tx) putService(s Service) error {
 // replicas.
 func (t *tx) dropService(k ServiceKey) error {
 	key := serviceKey(k.Deployment, k.Service)
-	if services().get(t.Txn, key) == nil {
+	if services().get(t.txn, key) == nil {
 		return fmt.Errorf("%w: no service %s to drop", ErrConflict, key)
 	}
 	var left *Replica
-	replicas().walk(t.Txn, func(r *Replica) bool {
+	replicas().walk(t.txn, func(r *Replica) bool {
 		if r.Service == k.Service {
 			left = r
 		}
 		return left == nil
-	}, "deployment", k.Deployment)
+	}, indexed("deployment", k.Deployment))
 	if left != nil {
 		return fmt.Errorf("%w: service %s still has replica %s", ErrConflict, key, left.ID)
 	}
 	t.changed = true
-	return services().drop(t.Txn, key)
+	return services().drop(t.txn, key)
 }

@@ -77,11 +77,11 @@ func (s *Snapshot) LastRelease() uint64 {
 	replicas().walk(s.tx, func(r *Replica) bool {
 		newest = max(newest, r.LeftAt())
 		return true
-	}, leavingIndex, leavingKey)
+	}, indexed(leavingIndex, leavingKey))
 	return newest
 }
 
-// leavingIndex is the memdb index of the replicas that LastRelease considers. They all share the
+// leavingIndex is the index of the replicas that LastRelease considers. They all share the
 // key leavingKey.
 const (
 	leavingIndex = "leaving"

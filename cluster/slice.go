@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-
-	"github.com/hashicorp/go-memdb"
 )
 
 // The prefix lengths of the smallest and largest slice, which hold 13 and 253 containers. A network
@@ -21,8 +19,8 @@ const maxNetworkName = 2*maxName + 6
 
 func meshSlices() table[Slice] {
 	return table[Slice]{
-		name: "slice",
-		key:  func(s *Slice) string { return sliceKey(s.Node, s.Network, s.Serial) },
+		in:  func(t *txn) *rows[Slice] { return &t.meshSlices },
+		key: func(s *Slice) string { return sliceKey(s.Node, s.Network, s.Serial) },
 		indexes: map[string]func(*Slice) string{
 			"network": func(s *Slice) string { return s.Network },
 		},
@@ -30,8 +28,8 @@ func meshSlices() table[Slice] {
 }
 
 // slicesOnNode lists the slices of a node. Their keys start with the node's name.
-func slicesOnNode(tx *memdb.Txn, node string) []Slice {
-	return meshSlices().list(tx, keyIndex+"_prefix", node+"/")
+func slicesOnNode(tx *txn, node string) []Slice {
+	return meshSlices().list(tx, keyPrefix(node+"/"))
 }
 
 // sliceKey returns a key that sorts by node, network and serial. Names cannot contain "/".
@@ -44,10 +42,10 @@ func (t *tx) putSlice(s Slice) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if meshSlices().get(t.Txn, sliceKey(s.Node, s.Network, s.Serial)) != nil {
+	if meshSlices().get(t.txn, sliceKey(s.Node, s.Network, s.Serial)) != nil {
 		return fmt.Errorf("%w: slice %d of %s on %s is there", ErrConflict, s.Serial, s.Network, s.Node)
 	}
-	n := meshNodes().get(t.Txn, s.Node)
+	n := meshNodes().get(t.txn, s.Node)
 	if n == nil || !n.holds(s.Prefix) {
 		return fmt.Errorf("%w: slice %s of %s lies in no block of node %q", ErrConflict, s.Prefix, s.Network, s.Node)
 	}
@@ -56,12 +54,12 @@ func (t *tx) putSlice(s Slice) error {
 	}
 	// Each block belongs to one node, so only this node's slices can overlap.
 	var other *Slice
-	meshSlices().walk(t.Txn, func(o *Slice) bool {
+	meshSlices().walk(t.txn, func(o *Slice) bool {
 		if o.Prefix.Overlaps(s.Prefix) {
 			other = o
 		}
 		return other == nil
-	}, keyIndex+"_prefix", s.Node+"/")
+	}, keyPrefix(s.Node+"/"))
 	if other != nil {
 		return fmt.Errorf("%w: slice %s of %s on %s overlaps with %s of %s", ErrConflict, s.Prefix, s.Network, s.Node, other.Prefix, other.Network)
 	}
@@ -71,7 +69,7 @@ func (t *tx) putSlice(s Slice) error {
 		return err
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
-	return meshSlices().put(t.Txn, s)
+	return meshSlices().put(t.txn, s)
 }
 
 // check validates the fields of a slice, independently of the state.
@@ -104,21 +102,21 @@ func (n *MeshNode) holds(p netip.Prefix) bool {
 // addresses.
 func (t *tx) dropSlice(k SliceKey) error {
 	key := sliceKey(k.Node, k.Network, k.Serial)
-	s := meshSlices().get(t.Txn, key)
+	s := meshSlices().get(t.txn, key)
 	if s == nil {
 		return fmt.Errorf("%w: no slice %d of %s on %s to drop", ErrConflict, k.Serial, k.Network, k.Node)
 	}
 	var user *Replica
-	replicas().walk(t.Txn, func(r *Replica) bool {
+	replicas().walk(t.txn, func(r *Replica) bool {
 		if !r.Phase.Final() && s.Prefix.Contains(r.Addresses.In(s.Network)) {
 			user = r
 		}
 		return user == nil
-	}, "node", k.Node)
+	}, indexed("node", k.Node))
 	if user != nil {
 		return fmt.Errorf("%w: slice %s of %s on %s holds replica %s", ErrConflict, s.Prefix, s.Network, s.Node, user.ID)
 	}
-	if n := meshNodes().get(t.Txn, k.Node); n != nil {
+	if n := meshNodes().get(t.txn, k.Node); n != nil {
 		if n.UncleanSince != 0 {
 			return fmt.Errorf("%w: slice %s of %s on %s may hold replicas that were lost at %d", ErrConflict, s.Prefix, s.Network, s.Node, n.UncleanSince)
 		}
@@ -127,7 +125,7 @@ func (t *tx) dropSlice(k SliceKey) error {
 		}
 	}
 	t.changed = true
-	return meshSlices().drop(t.Txn, key)
+	return meshSlices().drop(t.txn, key)
 }
 
 // after returns the first address after the end of a prefix.

@@ -75,10 +75,10 @@ func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove
 
 // MovesTo returns the services that have a replica moving to the node.
 func (s *Snapshot) MovesTo(node string) []Service {
-	return services().list(s.tx, moveTargetIndex, node)
+	return services().list(s.tx, indexed(moveTargetIndex, node))
 }
 
-// moveTargetIndex is the memdb index of services by moveTarget.
+// moveTargetIndex is the index of services by moveTarget.
 const moveTargetIndex = "move-target"
 
 // moveTarget returns the node to which a replica of the service is moving, or "".

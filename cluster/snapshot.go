@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -14,8 +12,7 @@ import (
 // return shallow copies, so callers must not modify the slices in them. Lists are sorted by key
 // unless documented otherwise.
 type Snapshot struct {
-	db      *memdb.MemDB // a private fork, for CheckPlan
-	tx      *memdb.Txn   // read-only
+	tx      *txn // read-only
 	objects ObjectStore
 	history *segmentAccess
 	state   *State              // may have advanced since
@@ -53,40 +50,40 @@ func (s *Snapshot) Sync() Sync {
 func (s *Snapshot) Node(name string) (Node, bool) { return find(s, nodes(), name) }
 
 // Nodes lists all nodes.
-func (s *Snapshot) Nodes() []Node { return nodes().list(s.tx, keyIndex) }
+func (s *Snapshot) Nodes() []Node { return nodes().list(s.tx, allRecords()) }
 
 // MeshNode returns a node's mesh record, or false if the node's edge has not reported yet. The
 // caller must not modify the record's blocks.
 func (s *Snapshot) MeshNode(node string) (MeshNode, bool) { return find(s, meshNodes(), node) }
 
 // MeshNodes lists the nodes of the mesh, by name.
-func (s *Snapshot) MeshNodes() []MeshNode { return meshNodes().list(s.tx, keyIndex) }
+func (s *Snapshot) MeshNodes() []MeshNode { return meshNodes().list(s.tx, allRecords()) }
 
 // Slices lists all slices, by node, network and serial.
-func (s *Snapshot) Slices() []Slice { return meshSlices().list(s.tx, keyIndex) }
+func (s *Snapshot) Slices() []Slice { return meshSlices().list(s.tx, allRecords()) }
 
 // SlicesOnNode lists the slices of a node.
 func (s *Snapshot) SlicesOnNode(node string) []Slice { return slicesOnNode(s.tx, node) }
 
 // SlicesOf lists the slices that a network has on all nodes.
 func (s *Snapshot) SlicesOf(network string) []Slice {
-	return meshSlices().list(s.tx, "network", network)
+	return meshSlices().list(s.tx, indexed("network", network))
 }
 
 // Replica returns a replica by id.
 func (s *Snapshot) Replica(id string) (Replica, bool) { return find(s, replicas(), id) }
 
 // Replicas lists all replicas.
-func (s *Snapshot) Replicas() []Replica { return replicas().list(s.tx, keyIndex) }
+func (s *Snapshot) Replicas() []Replica { return replicas().list(s.tx, allRecords()) }
 
 // ReplicasOnNode lists the replicas of a node.
 func (s *Snapshot) ReplicasOnNode(node string) []Replica {
-	return replicas().list(s.tx, "node", node)
+	return replicas().list(s.tx, indexed("node", node))
 }
 
 // ReplicasOf lists the replicas of a deployment.
 func (s *Snapshot) ReplicasOf(deployment string) []Replica {
-	return replicas().list(s.tx, "deployment", deployment)
+	return replicas().list(s.tx, indexed("deployment", deployment))
 }
 
 // ReplicaByContainer returns the replica whose container id starts with id. The error wraps
@@ -99,7 +96,7 @@ func (s *Snapshot) ReplicaByContainer(id string) (Replica, error) {
 			found = append(found, *r)
 		}
 		return len(found) < 2
-	}, keyIndex)
+	}, allRecords())
 	switch len(found) {
 	case 0:
 		return Replica{}, fmt.Errorf("container %q: %w", id, ErrNotFound)
@@ -115,7 +112,7 @@ func (s *Snapshot) Service(deployment, name string) (Service, bool) {
 }
 
 // Services lists all service records.
-func (s *Snapshot) Services() []Service { return services().list(s.tx, keyIndex) }
+func (s *Snapshot) Services() []Service { return services().list(s.tx, allRecords()) }
 
 // DeploymentStatus returns the record of a deployment.
 func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
@@ -124,7 +121,7 @@ func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
 
 // DeploymentStatuses lists all deployment records.
 func (s *Snapshot) DeploymentStatuses() []DeploymentStatus {
-	return deployments().list(s.tx, keyIndex)
+	return deployments().list(s.tx, allRecords())
 }
 
 // LastClaim returns the newest claim, or false if there is none.
@@ -153,7 +150,7 @@ func (s *Snapshot) ClaimsAfter(number uint64) []Claim {
 }
 
 // Refusals lists the recent refusals, oldest first. Older refusals are only in the audit log.
-func (s *Snapshot) Refusals() []Refusal { return refusals().list(s.tx, keyIndex) }
+func (s *Snapshot) Refusals() []Refusal { return refusals().list(s.tx, allRecords()) }
 
 // LastRefusal returns the newest refusal, or false if there is none.
 func (s *Snapshot) LastRefusal() (Refusal, bool) {
@@ -167,13 +164,13 @@ func (s *Snapshot) LastRefusal() (Refusal, bool) {
 func (s *Snapshot) Sealed(name string) (SealedItem, bool) { return find(s, sealedItems(), name) }
 
 // SealedItems lists all sealed items.
-func (s *Snapshot) SealedItems() []SealedItem { return sealedItems().list(s.tx, keyIndex) }
+func (s *Snapshot) SealedItems() []SealedItem { return sealedItems().list(s.tx, allRecords()) }
 
 // Token returns a token by id. An expired token may already have been deleted.
 func (s *Snapshot) Token(id string) (Token, bool) { return find(s, tokens(), id) }
 
 // Tokens lists all tokens.
-func (s *Snapshot) Tokens() []Token { return tokens().list(s.tx, keyIndex) }
+func (s *Snapshot) Tokens() []Token { return tokens().list(s.tx, allRecords()) }
 
 // HasObject reports whether a git object is part of the state, which a retired object is not.
 func (s *Snapshot) HasObject(id signing.Hash) bool {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
@@ -24,26 +23,17 @@ const loadBatch = 4 << 20
 func (s *State) Load(r io.Reader) error {
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	db, err := newDB()
-	if err != nil {
-		return err
-	}
-	l := &loader{tx: db.Txn(true), objects: s.objects}
-	defer l.tx.Abort() // does nothing after Commit
+	l := &loader{tx: new(txn).begin(), objects: s.objects}
 	if err := l.load(r); err != nil {
 		return fmt.Errorf("load snapshot: %w", err)
 	}
-	l.tx.Commit()
-	s.mu.Lock()
-	s.db = db
-	s.mu.Unlock()
-	s.notify()
+	s.commit(l.tx)
 	return nil
 }
 
 // loader reads a snapshot into empty tables.
 type loader struct {
-	tx      *memdb.Txn
+	tx      *txn
 	objects ObjectStore
 	pending []StoredObject // objects that are not stored yet
 	size    int            // total bytes in pending
@@ -133,7 +123,7 @@ func (l *loader) countCertificates() error {
 		totals.Values++
 		totals.Bytes += int64(len(v.Ciphertext))
 		return true
-	}, keyIndex)
+	}, allRecords())
 	return certificateSums().put(l.tx, totals)
 }
 
@@ -204,10 +194,10 @@ func loadRecord[T any, M proto.Message](l *loader, body []byte, m M, convert fun
 	}
 	v := convert(m)
 	if l.decoder.err != nil {
-		return fmt.Errorf("%s: %w", t.name, l.decoder.err)
+		return fmt.Errorf("record of type %T: %w", v, l.decoder.err)
 	}
 	if t.key(&v) == "" {
-		return fmt.Errorf("%w: %s without a key", ErrCorrupt, t.name)
+		return fmt.Errorf("%w: a record of type %T has no key", ErrCorrupt, v)
 	}
 	return t.put(l.tx, v)
 }
@@ -252,7 +242,7 @@ func (l *loader) flush() error {
 // checkAudit checks that the segments and the audit entries after them are contiguous, and that the
 // chain ends at the snapshot's audit head.
 func (l *loader) checkAudit() error {
-	failed := cmp.Or(checkConsecutive(segments(AuditSegment).list(l.tx, keyIndex)), checkConsecutive(segments(EvidenceSegment).list(l.tx, keyIndex)))
+	failed := cmp.Or(checkConsecutive(segments(AuditSegment).list(l.tx, allRecords())), checkConsecutive(segments(EvidenceSegment).list(l.tx, allRecords())))
 	sealed := lastSegment(l.tx, AuditSegment)
 	head := AuditHead{Number: sealed.Last, Hash: sealed.Head}
 	auditEntries().walk(l.tx, func(e *AuditEntry) bool {
@@ -261,7 +251,7 @@ func (l *loader) checkAudit() error {
 		}
 		head = AuditHead{Number: e.Number, Hash: e.Hash}
 		return failed == nil
-	}, keyIndex)
+	}, allRecords())
 	if failed != nil {
 		return failed
 	}

@@ -114,7 +114,7 @@ func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recor
 	t.walk(s.tx, func(v *T) bool {
 		rw.message(kind, convert(*v))
 		return rw.err == nil
-	}, keyIndex)
+	}, allRecords())
 }
 
 // saveBodies writes the git objects and the audit log, which are not protobuf messages. The segment
@@ -133,7 +133,7 @@ func (s *Snapshot) saveBodies(rw *recordWriter) {
 	auditEntries().walk(s.tx, func(e *AuditEntry) bool {
 		rw.record(recordAudit, e.encode())
 		return rw.err == nil
-	}, keyIndex)
+	}, allRecords())
 }
 
 // encodeObject returns the snapshot record of a git object: the raft index that added it, then its

@@ -45,7 +45,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	for _, v := range []any{&meta, &sync, &node, &replica, &service, &deployment, &claim, &refusal, &sealed, &token, &place, &piece, &value, &lock, &volume, &inventory, &request, &backup, &result} {
 		fill(v)
 	}
-	tx := r.state.db.Txn(true)
+	tx := r.state.current().begin()
 	for _, err := range []error{
 		metas().put(tx, meta), syncs().put(tx, sync), nodes().put(tx, node), replicas().put(tx, replica),
 		services().put(tx, service), deployments().put(tx, deployment), claims().put(tx, claim),
@@ -59,7 +59,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tx.Commit()
+	r.state.commit(tx)
 	other := newRig(t)
 	if err := other.state.Load(bytes.NewReader(saved(t, r.state))); err != nil {
 		t.Fatal(err)
@@ -86,8 +86,8 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)
 	}
-	if tables := len(r.state.db.DBSchema().Tables); tables != len(got)+2 { // segment_catalog_test.go covers the two tables of segments
-		t.Errorf("%d tables, %d are compared", tables, len(got)+2)
+	if tables := reflect.TypeFor[txn]().NumField() - 1; tables != len(got)+1 { // segment_catalog_test.go covers the segments
+		t.Errorf("%d tables, %d are compared", tables, len(got)+1)
 	}
 	if body, err := other.objects.Object(o.ID); err != nil || string(body.Data) != "body" {
 		t.Errorf("object %q, %v", body.Data, err)
@@ -283,10 +283,7 @@ func TestLoadKeepsTheStateWhenObjectsCannotBeStored(t *testing.T) {
 // FuzzLoad checks that Load does not panic on arbitrary input, and that any state it loads can be
 // saved and loaded again.
 func FuzzLoad(f *testing.F) {
-	state, err := NewState(NewMemoryObjects(), NewMemorySegments())
-	if err != nil {
-		f.Fatal(err)
-	}
+	state := NewState(NewMemoryObjects(), NewMemorySegments())
 	f.Add(saved(f, state))
 	entry, err := Encode(Entry{Time: start, Actor: Actor{Kind: ActorNode, Name: "n"}, Command: testInit()})
 	if err != nil {

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -22,7 +20,7 @@ type State struct {
 	applying sync.Mutex // held by Apply and by Load while they write
 
 	mu      sync.Mutex // guards the fields below
-	db      *memdb.MemDB
+	tx      *txn       // read-only
 	changed chan struct{}
 }
 
@@ -46,11 +44,14 @@ type position struct {
 }
 
 func positions() table[position] {
-	return table[position]{name: "position", key: func(*position) string { return single }}
+	return table[position]{
+		in:  func(t *txn) *rows[position] { return &t.positions },
+		key: func(*position) string { return single },
+	}
 }
 
 // readPosition returns the current position, which is zero if no entry has been applied.
-func readPosition(tx *memdb.Txn) position {
+func readPosition(tx *txn) position {
 	if p := positions().get(tx, single); p != nil {
 		return *p
 	}
@@ -59,12 +60,8 @@ func readPosition(tx *memdb.Txn) position {
 
 // NewState returns an empty state that uses the two stores. They need not be empty: existing
 // content is reused if the log or a snapshot refers to it, and is harmless otherwise.
-func NewState(store ObjectStore, segments SegmentStore) (*State, error) {
-	db, err := newDB()
-	if err != nil {
-		return nil, err
-	}
-	return &State{objects: store, history: &segmentAccess{store: segments}, db: db, changed: make(chan struct{})}, nil
+func NewState(store ObjectStore, segments SegmentStore) *State {
+	return &State{objects: store, history: &segmentAccess{store: segments}, tx: new(txn), changed: make(chan struct{})}
 }
 
 // Apply applies the entry at index. Entries must arrive in log order, and an entry that was already
@@ -74,8 +71,8 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	result := Result{Index: index}
-	db := s.tables()
-	last := readPosition(db.Txn(false))
+	before := s.current()
+	last := readPosition(before)
 	if index <= last.Index {
 		return result
 	}
@@ -88,8 +85,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	if t.now.Before(last.Time) {
 		t.now = last.Time
 	}
-	t.Txn = db.Txn(true)
-	defer func() { t.Abort() }() // does nothing after Commit
+	t.txn = before.begin()
 	if err == nil {
 		err = t.apply(entry)
 	}
@@ -98,15 +94,13 @@ func (s *State) Apply(index uint64, data []byte) Result {
 		return result
 	}
 	if err != nil {
-		t.Abort()
-		t.Txn, t.changed = db.Txn(true), false
+		t.txn, t.changed = before.begin(), false
 	}
 	if auditErr := t.record(entry, data, err); auditErr != nil {
 		result.Err = auditErr
 		return result
 	}
-	t.Commit()
-	s.notify()
+	s.commit(t.txn)
 	_, retires := entry.Command.(*RetireEvidence)
 	result.Err, result.Changed, result.Retired = err, t.changed, retires && t.changed
 	return result
@@ -114,8 +108,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 
 // Read returns a snapshot of the current state.
 func (s *State) Read() *Snapshot {
-	db := s.tables().Snapshot()
-	return &Snapshot{db: db, tx: db.Txn(false), objects: s.objects, history: s.history, state: s}
+	return &Snapshot{tx: s.current(), objects: s.objects, history: s.history, state: s}
 }
 
 // Changed returns a channel that is closed when the next entry is applied or refused, or a snapshot
@@ -143,16 +136,20 @@ func (s *State) WaitIndex(ctx context.Context, index uint64) error {
 	}
 }
 
-func (s *State) tables() *memdb.MemDB {
+// current returns the latest committed txn.
+func (s *State) current() *txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.db
+	return s.tx
 }
 
-// notify wakes the goroutines that are waiting on Changed.
-func (s *State) notify() {
+// commit makes a writable txn read-only and current, and wakes the goroutines that are waiting on
+// Changed.
+func (s *State) commit(t *txn) {
+	t.stamp = nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.tx = t
 	close(s.changed)
 	s.changed = make(chan struct{})
 }

@@ -101,7 +101,10 @@ func CheckTokenName(name string) error {
 }
 
 func tokens() table[Token] {
-	return table[Token]{name: "token", key: func(k *Token) string { return k.ID }}
+	return table[Token]{
+		in:  func(t *txn) *rows[Token] { return &t.tokens },
+		key: func(k *Token) string { return k.ID },
+	}
 }
 
 // PutToken issues a token, and deletes the tokens that have expired by the entry's time. Apply sets
@@ -155,7 +158,7 @@ func (t *tx) putToken(c *PutToken) error {
 		return fmt.Errorf("%w: token %s has a checkpoint of %d bytes", ErrInvalid, k.ID, len(k.Checkpoint))
 	case k.Kind == TokenRead && (hashed || len(k.Checkpoint) > 0):
 		return fmt.Errorf("%w: token %s to read has a checkpoint", ErrInvalid, k.ID)
-	case tokens().get(t.Txn, k.ID) != nil:
+	case tokens().get(t.txn, k.ID) != nil:
 		return fmt.Errorf("token %s: %w", k.ID, ErrExists)
 	}
 	if k.hasDetails() {
@@ -167,16 +170,16 @@ func (t *tx) putToken(c *PutToken) error {
 		}
 		k.IssuedAt = t.now
 	}
-	for _, old := range tokens().list(t.Txn, keyIndex) {
+	for _, old := range tokens().list(t.txn, allRecords()) {
 		if !t.proposed.Before(old.ExpiresAt) {
-			if err := tokens().drop(t.Txn, old.ID); err != nil {
+			if err := tokens().drop(t.txn, old.ID); err != nil {
 				return err
 			}
 		}
 	}
 	k.UsedBy, k.CreateIndex, k.ModifyIndex = "", t.index, t.index
 	t.changed = true
-	return tokens().put(t.Txn, k)
+	return tokens().put(t.txn, k)
 }
 
 // checkTokenDetails validates the fields that FormatRevocation added, and enforces MaxTokensPerNode.
@@ -191,11 +194,11 @@ func (t *tx) checkTokenDetails(k *Token) error {
 		return fmt.Errorf("%w: token %s has a malformed owner", ErrInvalid, k.ID)
 	case k.RevokeReason != "" || !k.RevokedAt.IsZero():
 		return fmt.Errorf("%w: token %s is already revoked", ErrInvalid, k.ID)
-	case nodes().get(t.Txn, k.Node) == nil:
+	case nodes().get(t.txn, k.Node) == nil:
 		return fmt.Errorf("%w: token %s is issued through a node that is not a member", ErrConflict, k.ID)
 	}
 	active := 0
-	for _, other := range tokens().list(t.Txn, keyIndex) {
+	for _, other := range tokens().list(t.txn, allRecords()) {
 		if other.State(t.proposed) != TokenActive {
 			continue
 		}
@@ -215,12 +218,12 @@ func (t *tx) checkTokenDetails(k *Token) error {
 // pruneInactiveTokens deletes a node's oldest inactive tokens, so that at most MaxTokensPerNode of
 // them remain.
 func (t *tx) pruneInactiveTokens(node string) error {
-	inactive := slices.DeleteFunc(tokens().list(t.Txn, keyIndex), func(k Token) bool {
+	inactive := slices.DeleteFunc(tokens().list(t.txn, allRecords()), func(k Token) bool {
 		return k.Node != node || k.State(t.proposed) == TokenActive
 	})
 	slices.SortStableFunc(inactive, func(a, b Token) int { return cmp.Compare(b.ModifyIndex, a.ModifyIndex) })
 	for i := MaxTokensPerNode; i < len(inactive); i++ {
-		if err := tokens().drop(t.Txn, inactive[i].ID); err != nil {
+		if err := tokens().drop(t.txn, inactive[i].ID); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (t *tx) revokeToken(c *RevokeToken) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
-	stored := tokens().get(t.Txn, c.ID)
+	stored := tokens().get(t.txn, c.ID)
 	switch {
 	case c.Reason == "" || len(c.Reason) > maxRevokeReason:
 		return fmt.Errorf("%w: the reason for revoking a token has %d bytes", ErrInvalid, len(c.Reason))
@@ -44,7 +44,7 @@ func (t *tx) revokeToken(c *RevokeToken) error {
 	k := *stored
 	k.RevokedAt, k.RevokeReason, k.Checkpoint, k.ModifyIndex = t.now, c.Reason, nil, t.index
 	t.changed = true
-	return tokens().put(t.Txn, k)
+	return tokens().put(t.txn, k)
 }
 
 // issuerRemoved reports whether k is a join token whose issuing node was removed or replaced. The

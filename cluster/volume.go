@@ -159,8 +159,8 @@ func (*ReportVolumes) Kind() CommandKind { return KindReportVolumes }
 
 func volumes() table[Volume] {
 	return table[Volume]{
-		name: "volume",
-		key:  func(v *Volume) string { return VolumeKey(v.Node, v.Engine) },
+		in:  func(t *txn) *rows[Volume] { return &t.volumes },
+		key: func(v *Volume) string { return VolumeKey(v.Node, v.Engine) },
 		indexes: map[string]func(*Volume) string{
 			"node":   func(v *Volume) string { return v.Node },
 			"engine": func(v *Volume) string { return v.Engine },
@@ -169,7 +169,10 @@ func volumes() table[Volume] {
 }
 
 func inventories() table[Inventory] {
-	return table[Inventory]{name: "inventory", key: func(i *Inventory) string { return i.Node }}
+	return table[Inventory]{
+		in:  func(t *txn) *rows[Inventory] { return &t.inventories },
+		key: func(i *Inventory) string { return i.Node },
+	}
 }
 
 // check validates the fields of a volume, independently of the state.
@@ -213,7 +216,7 @@ func (t *tx) putVolume(v Volume) error {
 		return err
 	}
 	v.CreatedAt, v.Since, v.CreateIndex, v.ModifyIndex = t.now, t.now, t.index, t.index
-	if old := volumes().get(t.Txn, VolumeKey(v.Node, v.Engine)); old != nil {
+	if old := volumes().get(t.txn, VolumeKey(v.Node, v.Engine)); old != nil {
 		v.CreatedAt, v.CreateIndex, v.ModifyIndex = old.CreatedAt, old.CreateIndex, old.ModifyIndex
 		if v.State == old.State {
 			v.Since = old.Since
@@ -224,7 +227,7 @@ func (t *tx) putVolume(v Volume) error {
 		v.ModifyIndex = t.index
 	}
 	t.changed = true
-	return volumes().put(t.Txn, v)
+	return volumes().put(t.txn, v)
 }
 
 func (t *tx) reportVolumes(c *ReportVolumes) error {
@@ -234,7 +237,7 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 	if len(c.Volumes)+len(c.Removed) > MaxVolumeReports {
 		return fmt.Errorf("%w: node %s tells of %d volumes at once", ErrInvalid, c.Node, len(c.Volumes)+len(c.Removed))
 	}
-	if nodes().get(t.Txn, c.Node) == nil {
+	if nodes().get(t.txn, c.Node) == nil {
 		return fmt.Errorf("%w: no node %q to have volumes", ErrConflict, c.Node)
 	}
 	told := make(map[string]bool, len(c.Volumes))
@@ -275,7 +278,7 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	if !c.Complete {
 		v.UsedAt = t.now
 	}
-	if inventories().get(t.Txn, c.Node) != nil {
+	if inventories().get(t.txn, c.Node) != nil {
 		v.Heard = t.index // the volume is new, so no earlier Give-Up refers to it
 	}
 	if lineage {
@@ -284,7 +287,7 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 			v.Origin = OriginEmpty
 		}
 	}
-	old := volumes().get(t.Txn, VolumeKey(c.Node, r.Engine))
+	old := volumes().get(t.txn, VolumeKey(c.Node, r.Engine))
 	if old != nil {
 		v = *old
 	}
@@ -326,7 +329,7 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 //   - A copy in progress is left unchanged.
 //   - A planned volume is left unchanged, unless it was discarded.
 func (t *tx) markVolumesMissing(node string, told map[string]bool) error {
-	for _, v := range volumes().list(t.Txn, "node", node) {
+	for _, v := range volumes().list(t.txn, indexed("node", node)) {
 		var err error
 		switch {
 		case told[v.Engine] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.Follows():
@@ -349,28 +352,28 @@ func (t *tx) markVolumesMissing(node string, told map[string]bool) error {
 
 func (t *tx) forgetVolume(node, engine string) error {
 	key := VolumeKey(node, engine)
-	if volumes().get(t.Txn, key) == nil {
+	if volumes().get(t.txn, key) == nil {
 		return nil
 	}
 	t.changed = true
-	return volumes().drop(t.Txn, key)
+	return volumes().drop(t.txn, key)
 }
 
 // putInventory records that a node has reported all its volumes. Only the first such report changes
 // the state.
 func (t *tx) putInventory(node string) error {
-	if inventories().get(t.Txn, node) != nil {
+	if inventories().get(t.txn, node) != nil {
 		return nil
 	}
 	t.changed = true
-	return inventories().put(t.Txn, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
+	return inventories().put(t.txn, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
 }
 
 // dropNodeVolumes clears a node's Inventory and the Fenced flag of its volumes. It is called when
 // the node is removed or replaced by another machine. The volume records remain until a new node of
 // that name reports its volumes.
 func (t *tx) dropNodeVolumes(node string) error {
-	for _, v := range volumes().list(t.Txn, "node", node) {
+	for _, v := range volumes().list(t.txn, indexed("node", node)) {
 		if !v.Fenced {
 			continue
 		}
@@ -379,19 +382,21 @@ func (t *tx) dropNodeVolumes(node string) error {
 			return err
 		}
 	}
-	return inventories().drop(t.Txn, node)
+	return inventories().drop(t.txn, node)
 }
 
 // Volumes lists the volumes of all nodes, by node and name.
-func (s *Snapshot) Volumes() []Volume { return volumes().list(s.tx, keyIndex) }
+func (s *Snapshot) Volumes() []Volume { return volumes().list(s.tx, allRecords()) }
 
 // VolumeCopies returns the records of an engine volume on all nodes.
 func (s *Snapshot) VolumeCopies(engine string) []Volume {
-	return volumes().list(s.tx, "engine", engine)
+	return volumes().list(s.tx, indexed("engine", engine))
 }
 
 // VolumesOnNode lists the volumes of a node.
-func (s *Snapshot) VolumesOnNode(node string) []Volume { return volumes().list(s.tx, "node", node) }
+func (s *Snapshot) VolumesOnNode(node string) []Volume {
+	return volumes().list(s.tx, indexed("node", node))
+}
 
 // HasInventory reports whether a node has reported all its volumes.
 func (s *Snapshot) HasInventory(node string) bool {
@@ -419,7 +424,7 @@ func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 }
 
 // Inventories lists the nodes that have reported all their volumes.
-func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tx, keyIndex) }
+func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tx, allRecords()) }
 
 // describe returns the message of the command's audit record.
 func (c *ReportVolumes) describe() string {

@@ -76,7 +76,7 @@ func (t *tx) reportCopy(c *ReportCopy) error {
 	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > maxCopyProblem {
 		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.Engine, c.Step, c.Copied, c.Size)
 	}
-	v := volumes().get(t.Txn, VolumeKey(c.Node, c.Engine))
+	v := volumes().get(t.txn, VolumeKey(c.Node, c.Engine))
 	switch {
 	case v == nil || !v.Follows() || v.Generation != c.Generation:
 		return fmt.Errorf("%w: node %s gets no copy %d of volume %s", ErrConflict, c.Node, c.Generation, c.Engine)

@@ -36,11 +36,11 @@ func (t *tx) reportFencing(c *ReportFencing) error {
 	if len(c.Volumes) > MaxVolumeReports {
 		return fmt.Errorf("%w: node %s tells of %d volumes at once", ErrInvalid, c.Node, len(c.Volumes))
 	}
-	if nodes().get(t.Txn, c.Node) == nil {
+	if nodes().get(t.txn, c.Node) == nil {
 		return fmt.Errorf("%w: no node %q to have volumes", ErrConflict, c.Node)
 	}
 	fenced := slices.Sorted(slices.Values(c.Volumes))
-	for _, v := range volumes().list(t.Txn, "node", c.Node) {
+	for _, v := range volumes().list(t.txn, indexed("node", c.Node)) {
 		_, v.Fenced = slices.BinarySearch(fenced, v.Engine)
 		if err := t.putVolume(v); err != nil {
 			return err

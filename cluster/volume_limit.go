@@ -25,7 +25,7 @@ func (s *Snapshot) CheckVolumeRoom(c *ReportVolumes) error {
 		count++
 		size += len(v.Engine) + len(v.Deployment) + len(v.Name) + len(v.Service) + len(v.Target)
 		return true
-	}, "node", c.Node)
+	}, indexed("node", c.Node))
 	if count > maxNodeVolumes || size > maxNodeVolumeBytes {
 		return fmt.Errorf("%w: node %s would have %d volume records with %d bytes of names; the limits are %d and %d: discard unused volumes (jaco status volumes)",
 			ErrInvalid, c.Node, count, size, maxNodeVolumes, maxNodeVolumeBytes)

@@ -31,10 +31,7 @@ func newAging(tb testing.TB, store cluster.SegmentStore, service desired.Service
 	tb.Helper()
 	m := newSim(tb)
 	m.accept("shop", service)
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), store)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), store)
 	a := &aging{soak: &soak{t: tb, state: state, view: m.view, now: soakStart}, exit: exit}
 	a.apply(&cluster.InitCluster{Node: soakNode("node-1"), Meta: cluster.Meta{
 		ID: "0123456789abcdef", Name: "test", CA: []byte("certificate"), Anchor: signing.Hash{1},

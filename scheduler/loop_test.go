@@ -30,10 +30,7 @@ type fakeLog struct {
 
 func newFakeLog(t *testing.T) *fakeLog {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	l := &fakeLog{state: state}
 	node := cluster.Node{Name: "n1", Address: "10.0.0.1:7000", State: cluster.NodeReady}
 	meta := cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}}
@@ -385,10 +382,7 @@ func TestConfig(t *testing.T) {
 // TestTimeOf checks that a state written by a leader with a wrong clock does not freeze the
 // scheduler's time.
 func TestTimeOf(t *testing.T) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	now := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	data, err := cluster.Encode(cluster.Entry{Time: now, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: &cluster.PutObjects{}})
 	if err != nil {

@@ -42,10 +42,7 @@ func soakNode(name string) cluster.Node {
 func newSoak(t *testing.T, services ...desired.Service) *soak {
 	m := newSim(t)
 	m.accept("shop", services...)
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	s := &soak{t: t, state: state, view: m.view, now: soakStart}
 	s.apply(&cluster.InitCluster{Node: soakNode("node-1"), Meta: cluster.Meta{
 		ID: "0123456789abcdef", Name: "test", CA: []byte("certificate"), Anchor: signing.Hash{1},

@@ -47,7 +47,7 @@ var heavy = map[string][]string{
 	"github.com/go-git/":                     {"gitsync"},
 	"github.com/fsnotify/fsnotify":           {"gitsync"},
 	"github.com/compose-spec/compose-go":     {"desired"},
-	"github.com/hashicorp/go-memdb":          {"cluster"},
+	"github.com/tidwall/btree":               {"cluster"},
 	"github.com/hashicorp/raft":              {"cluster/consensus"},
 	"github.com/ProtonMail/go-crypto":        {"signing"},
 	"github.com/google/go-containerregistry": {"gitsync/images"},

@@ -39,8 +39,7 @@ type origin struct {
 func newOrigin(t *testing.T, format uint32, segments uint64) *origin {
 	t.Helper()
 	o := &origin{store: cluster.NewMemorySegments()}
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), o.store)
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), o.store)
 	r := &clustertest.Rig{T: t, State: state, Now: clustertest.Start}
 	r.Must(clustertest.Init())
 	for r.Must(&cluster.SetFormat{Format: format}); r.Index <= (segments+1)*1024; {
@@ -70,8 +69,7 @@ func (o *origin) join(t *testing.T) *joined {
 	n := &joined{directory: t.TempDir()}
 	store, err := cluster.OpenSegments(n.directory)
 	check(t, err)
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), store)
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), store)
 	n.Keeper = New(Config{
 		State: state, Store: store, Random: rand.IntN, Logger: slog.New(slog.DiscardHandler),
 		Peers: func() []string { return []string{"empty", "damaged", "origin"} },

@@ -38,10 +38,7 @@ type Rig struct {
 // NewRig returns a Rig with an empty state.
 func NewRig(t testing.TB) *Rig {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	return &Rig{T: t, State: state, Now: Start}
 }
 

@@ -21,10 +21,7 @@ func TestClusterState(t *testing.T) {
 	}
 	objects, audit := cluster.NewMemoryObjects(), cluster.NewMemorySegments()
 	use := func() *cluster.State {
-		state, err := cluster.NewState(objects, audit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		state := cluster.NewState(objects, audit)
 		n.fsm.state = state
 		n.run()
 		n.rig.leader()

@@ -123,7 +123,7 @@ func (c *Cache) currentParts(b *builder, servesRoutes bool) []*part {
 	if c.parts == nil || !reflect.DeepEqual(common, c.common) {
 		c.parts = map[string]*part{}
 	} else {
-		changed = b.snapshot.ChangedDeployments(c.snapshot, names)
+		changed = b.snapshot.ChangedDeployments(c.snapshot)
 	}
 	c.common, c.snapshot = common, b.snapshot
 	parts := make([]*part, len(names))

@@ -26,7 +26,7 @@ type history struct {
 	serial  uint64
 }
 
-// Some names are prefixes of others, so that their records share nodes of memdb's radix trees.
+// Some names are prefixes of others, which must not confuse their records.
 var (
 	historyDeployments = []string{"a", "ab", "abc", "ac", "b"}
 	historyServices    = []string{"web", "auth"}

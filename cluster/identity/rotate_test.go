@@ -37,13 +37,13 @@ type rotationNode struct {
 
 func newRotationCluster(t *testing.T) *rotationCluster {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	must(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	c := &rotationCluster{sealedState: &sealedState{t: t, state: state}, random: seeded("rotation")}
 	ca := newTestAuthority(t, testCluster)
 	for i := range 3 {
 		name := fmt.Sprintf("node-%d", i+1)
 		n := &rotationNode{store: NewStore(filepath.Join(t.TempDir(), name), fixed(epoch), seeded(name))}
+		var err error
 		n.id, err = n.store.Create(ca, name)
 		must(t, err)
 		c.nodes = append(c.nodes, n)

@@ -25,10 +25,7 @@ const testCluster = "0123456789abcdef"
 
 func newSealedState(t *testing.T) *sealedState {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	a := newTestAuthority(t, testCluster)
 	s := &sealedState{t: t, state: state, one: newTestNode(t, a, "node-1", fixed(epoch)), two: newTestNode(t, a, "node-2", fixed(epoch))}
 	node := func(id *Identity) cluster.Node {

@@ -68,10 +68,7 @@ func (c recorded) fields(t *testing.T) map[string]any {
 
 func newRig(t *testing.T, settings *desired.Notifications) *rig {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	r := &rig{
 		t: t, state: state, logged: &bytes.Buffer{}, news: make(chan struct{}),
 		view:    &cluster.View{Deployments: map[string]*cluster.Accepted{}, Cluster: desired.Cluster{Notifications: settings}},

@@ -268,10 +268,7 @@ func TestRecreatedVolumeProtectsOldCopy(t *testing.T) {
 // effect.
 func TestGiveUpWarning(t *testing.T) {
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	view := &cluster.View{GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{0xab}, Reason: `"x" is no NODE/VOLUME`, At: now}}}
 	told := func(at time.Time) bool {
 		return slices.ContainsFunc(clusterWarnings(Input{View: view, Now: at, Snapshot: state.Read()}, nil), func(text string) bool {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
-	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // node returns another node for the same repository, with an empty state and no trust store.
@@ -17,7 +16,7 @@ func (b *bench) node(t *testing.T) *bench {
 		t: t, repo: b.repo, alice: b.alice, mallory: b.mallory, now: b.now, anchor: b.anchor,
 		dir: filepath.Join(t.TempDir(), "trust"), objects: cluster.NewMemoryObjects(), audit: cluster.NewMemorySegments(),
 	}
-	n.state = rig.Must[*cluster.State](t)(cluster.NewState(n.objects, n.audit))
+	n.state = cluster.NewState(n.objects, n.audit)
 	return n
 }
 
@@ -107,7 +106,7 @@ func (b *bench) install(from *bench) {
 // reopen simulates a daemon restart. The state is empty until the log is replayed.
 func (b *bench) reopen() {
 	b.t.Helper()
-	b.state = rig.Must[*cluster.State](b.t)(cluster.NewState(b.objects, b.audit))
+	b.state = cluster.NewState(b.objects, b.audit)
 	b.index, b.log = 0, nil
 	b.open()
 	b.verifyAll()

@@ -67,7 +67,7 @@ func newBench(t *testing.T) *bench {
 	b.repo = rig.Must[*rig.Repo](t)(git.Clone(ctx, bare, ""))
 	b.anchor = b.commit(b.alice, map[string]string{"trust.yaml": trustText, "keys/alice.pub": b.alice.Public})
 	b.audit = cluster.NewMemorySegments()
-	b.state = rig.Must[*cluster.State](t)(cluster.NewState(b.objects, b.audit))
+	b.state = cluster.NewState(b.objects, b.audit)
 	b.apply(b.now, &cluster.InitCluster{
 		Meta: cluster.Meta{ID: testCluster, Name: "test", CA: []byte("pem"), Repo: cluster.Repo{URL: bare, Branch: "main"}, Anchor: b.anchor},
 		Node: cluster.Node{Name: "n1", Address: "127.0.0.1:7000", CertificateKey: [32]byte{1}, SealKey: "age1x", State: cluster.NodeReady},

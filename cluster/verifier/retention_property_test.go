@@ -68,7 +68,7 @@ func (f *randomFleet) pushed(commit signing.Hash) {
 // restart simulates a daemon restart from a snapshot, and replays the leader's later entries.
 func (b *bench) restart(snapshot []byte, index uint64, leader *bench) {
 	b.t.Helper()
-	b.state = rig.Must[*cluster.State](b.t)(cluster.NewState(b.objects, b.audit))
+	b.state = cluster.NewState(b.objects, b.audit)
 	if err := b.state.Load(bytes.NewReader(snapshot)); err != nil {
 		b.t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func newAgingLeader(t testing.TB) *agingLeader {
 	l := &agingLeader{Rig: clustertest.NewRig(t), repository: cluster.NewMemoryObjects()}
 	l.signer = rig.Must[ssh.Signer](t)(ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))))
 	objects, directory := cluster.NewMemoryObjects(), filepath.Join(t.TempDir(), "trust")
-	l.State = rig.Must[*cluster.State](t)(cluster.NewState(objects, cluster.NewMemorySegments()))
+	l.State = cluster.NewState(objects, cluster.NewMemorySegments())
 	l.commit()
 	first := clustertest.Init()
 	first.Meta.Anchor = l.head

@@ -97,7 +97,7 @@ func TestRestoreWithRetiredContent(t *testing.T) {
 	leader.retireEverything()
 	restored := leader.node(t)
 	restored.dir, restored.audit = leader.dir, leader.audit
-	restored.state = rig.Must[*cluster.State](t)(cluster.NewState(restored.objects, restored.audit))
+	restored.state = cluster.NewState(restored.objects, restored.audit)
 	restored.open()
 	restored.install(leader)
 	restored.mustHaveRevisions("web:2", "web:1")

@@ -60,7 +60,7 @@ func newSignedCluster(t *testing.T) *signedCluster {
 	store := identity.NewStore(filepath.Join(t.TempDir(), "identity"), func() time.Time { return noon }, rand.Reader)
 	node := rig.Must[*identity.Identity](t)(store.Create(authority, "node-1"))
 	objects := cluster.NewMemoryObjects()
-	state := rig.Must[*cluster.State](t)(cluster.NewState(objects, cluster.NewMemorySegments()))
+	state := cluster.NewState(objects, cluster.NewMemorySegments())
 	index := uint64(0)
 	apply := func(command cluster.Command) {
 		index++

@@ -64,7 +64,7 @@ func newFleet(t *testing.T) *fleet {
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 1))
 	f.write("keys/alice.pub", f.alice.Public)
 	anchor := f.commit()
-	f.state = rig.Must[*cluster.State](t)(cluster.NewState(f.objects, cluster.NewMemorySegments()))
+	f.state = cluster.NewState(f.objects, cluster.NewMemorySegments())
 	f.apply(&cluster.InitCluster{
 		Meta: cluster.Meta{ID: fleetID, Name: "test", CA: []byte("pem"), Repo: cluster.Repo{URL: bare, Branch: "main"}, Anchor: anchor},
 		Node: newNode("node-1"),

@@ -41,10 +41,7 @@ const backupTargets = "backup: {targets: {main: {path: /backups}}}\n"
 
 func newRealCluster(t *testing.T, file string) *realCluster {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		t.Fatal(err)
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	settings, err := desired.ParseCluster([]byte(backupTargets))
 	if err != nil {
 		t.Fatal(err)

@@ -77,8 +77,7 @@ func TestChunksFitCommandSize(t *testing.T) {
 
 // TestChunksFitObjectCount checks that chunks respect the state's limit on objects per command.
 func TestChunksFitObjectCount(t *testing.T) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	index := uint64(0)
 	apply := func(command cluster.Command) error {
 		index++

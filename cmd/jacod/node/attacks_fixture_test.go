@@ -267,8 +267,7 @@ type attackNode struct {
 func newAttackNode(f *attackFixture, name string) *attackNode {
 	f.t.Helper()
 	n := &attackNode{field: f, name: name, dir: filepath.Join(f.t.TempDir(), "trust"), objects: cluster.NewMemoryObjects()}
-	state, err := cluster.NewState(n.objects, cluster.NewMemorySegments())
-	check(f.t, err)
+	state := cluster.NewState(n.objects, cluster.NewMemorySegments())
 	n.state = state
 	return n
 }

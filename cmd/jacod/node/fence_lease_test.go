@@ -21,8 +21,7 @@ type contactRig struct {
 
 func newContactRig(t *testing.T) *contactRig {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	r := &contactRig{proc: fstest.MapFS{}}
 	r.member = &member{
 		config: config.Config{Socket: filepath.Join(t.TempDir(), "jacod.sock")}, info: datadir.Membership{Node: "n1"}, logger: slog.New(slog.DiscardHandler),

@@ -151,9 +151,7 @@ func (m *member) open(port net.Listener) (err error) {
 	if m.segments, err = cluster.OpenSegments(dir(datadir.AuditDirectory)); err != nil {
 		return err
 	}
-	if m.state, err = cluster.NewState(m.objects, m.segments); err != nil {
-		return err
-	}
+	m.state = cluster.NewState(m.objects, m.segments)
 	m.backfill = m.newBackfill()
 	m.verifier, err = verifier.Open(verifier.Config{
 		Directory: dir(datadir.TrustDirectory), Disk: m.machine.Disk, State: m.state, Objects: m.objects, Branch: m.info.Branch,

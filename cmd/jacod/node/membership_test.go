@@ -19,8 +19,7 @@ import (
 // TestKnownMembers checks that a starting node knows the saved members, without which a stopped
 // cluster could elect no leader. Once the state is current, only the state counts.
 func TestKnownMembers(t *testing.T) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	m := &member{state: state, current: make(chan struct{}), logger: slog.New(slog.DiscardHandler), config: config.Config{DataDir: t.TempDir()}}
 	key := func(name, address string, key byte) rpc.MemberKey {
 		return rpc.MemberKey{Name: name, Address: address, Key: [32]byte{key}}
@@ -65,8 +64,7 @@ func TestKnownMembers(t *testing.T) {
 // next leader's index.
 func TestCatchUpUsesLatestIndex(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-		check(t, err)
+		state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 		m := &member{state: state, catchUp: newCatchUp(), current: make(chan struct{})}
 		m.guard = &stateGuard{state: state, views: emptyViews{}, halted: func() error { return nil }, follows: func(*cluster.Snapshot) error { return nil }}
 		ctx, cancel := context.WithCancel(t.Context())

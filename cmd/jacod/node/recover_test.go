@@ -44,8 +44,7 @@ func TestIsUnreachable(t *testing.T) {
 // TestRecoveryOrder checks that a second recovery keeps the nodes that the first left behind,
 // unless they have joined again.
 func TestRecoveryOrder(t *testing.T) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	at := time.Date(2026, 12, 21, 22, 0, 0, 0, time.UTC)
 	m := &member{state: state, current: make(chan struct{}), clock: func() time.Time { return at }, config: config.Config{DataDir: t.TempDir()}}
 	key := func(name string, key byte) rpc.MemberKey {

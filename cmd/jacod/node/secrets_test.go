@@ -31,8 +31,7 @@ type sealedState struct {
 
 func newSealedState(t *testing.T) *sealedState {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	s := &sealedState{t: t, state: state}
 	authority, err := identity.NewAuthority("0123456789abcdef", time.Now(), rand.Reader)
 	check(t, err)

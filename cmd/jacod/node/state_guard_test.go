@@ -92,8 +92,7 @@ type guardRig struct {
 
 func newGuardRig(t *testing.T) *guardRig {
 	t.Helper()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	r := &guardRig{t: t, member: &member{state: state, catchUp: newCatchUp(), current: make(chan struct{})}}
 	told := func(p *atomic.Pointer[error]) error {
 		if err := p.Load(); err != nil {
@@ -171,8 +170,7 @@ func (r *guardRig) run() (stop func()) {
 // replace replaces the node's state, as a snapshot from the leader does.
 func (r *guardRig) replace(commands ...cluster.Command) {
 	r.t.Helper()
-	other, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(r.t, err)
+	other := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	for i, command := range commands {
 		check(r.t, other.Apply(uint64(i+1), encoded(r.t, command)).Err)
 	}

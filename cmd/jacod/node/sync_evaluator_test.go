@@ -59,7 +59,7 @@ func newEvaluatorRig(t *testing.T) *evaluatorRig {
 	rig.Must[*signing.Trust](t)(verifier.PinAnchor(directory, "0123456789abcdef", j.mirror, anchor))
 	objects := cluster.NewMemoryObjects()
 	v := rig.Must[*verifier.Verifier](t)(verifier.Open(verifier.Config{
-		Directory: directory, State: rig.Must[*cluster.State](t)(cluster.NewState(objects, cluster.NewMemorySegments())), Objects: objects,
+		Directory: directory, State: cluster.NewState(objects, cluster.NewMemorySegments()), Objects: objects,
 		Branch: "main", Now: func() time.Time { return now }, Uptime: func() time.Duration { return 0 }, Logger: slog.New(slog.DiscardHandler),
 	}))
 	j.judge = syncEvaluator{verifier: v}

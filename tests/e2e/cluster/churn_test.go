@@ -197,10 +197,7 @@ func stateOnDisk(dir string, index uint64) (sum [sha256.Size]byte, size int, err
 		return sum, 0, err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		return sum, 0, err
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	covered, err := loadNewest(dir, state)
 	if err != nil {
 		return sum, 0, err

@@ -75,8 +75,7 @@ func snapshot(t *testing.T, m stage.Member, path string) {
 		Path: filepath.Join(m.DataDir, "raft", "raft.db"), BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: patience},
 	})
 	check(err)
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(err)
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	last, err := log.LastIndex()
 	check(err)
 	for index := uint64(1); index <= last; index++ {

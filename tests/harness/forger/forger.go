@@ -80,9 +80,7 @@ func Open(config Config) (*Forger, error) {
 	if f.objects, err = cluster.OpenObjects(filepath.Join(config.Data, "objects.db")); err != nil {
 		return nil, err
 	}
-	if f.state, err = cluster.NewState(f.objects, audit); err != nil {
-		return nil, errors.Join(err, f.objects.Close())
-	}
+	f.state = cluster.NewState(f.objects, audit)
 	f.control = rpc.NewListener(config.Control, f.identity.ServerConfig(f.member), slog.New(slog.NewTextHandler(config.Log, nil)))
 	if f.raft, err = openRaft(f, f.control.Raft()); err != nil {
 		return nil, errors.Join(err, f.objects.Close())

@@ -97,10 +97,7 @@ func (f *Forger) snapshot(ctx context.Context, r Request) (Answer, error) {
 // rewrite replays the entries below the index before into a new state, with the changes that r.Cut
 // and r.Replace request.
 func (f *Forger) rewrite(r Request, before uint64) (*cluster.State, error) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		return nil, err
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	f.history.mu.Lock()
 	defer f.history.mu.Unlock()
 	for _, index := range slices.Sorted(maps.Keys(f.history.entries)) {

@@ -90,11 +90,7 @@ func (w *world) fate(call string) (slow time.Duration, fault bool) {
 
 // form creates a new cluster on one machine. The other machines join it later.
 func (w *world) form(first *machine) {
-	state, err := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	if err != nil {
-		w.fail("a new state: %v", err)
-		return
-	}
+	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	w.serial++
 	w.cluster = &formed{
 		id: fmt.Sprintf("%016x", w.serial), state: state, judgement: newJudgement(),

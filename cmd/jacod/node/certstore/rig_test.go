@@ -175,8 +175,7 @@ func (n *certificateNode) open(join bool) {
 	t.Helper()
 	listener, err := net.Listen("tcp", n.address)
 	check(t, err)
-	n.state, err = cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	check(t, err)
+	n.state = cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	config := consensus.DefaultConfig()
 	config.Dir, config.Node, config.Address, config.Join = filepath.Join(n.dir, "raft"), n.name, n.address, join
 	config.Clock, config.Logger = time.Now, slog.New(slog.DiscardHandler)
