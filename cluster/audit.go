@@ -33,7 +33,7 @@ type AuditHead struct {
 
 func auditEntries() table[AuditEntry] {
 	return table[AuditEntry]{
-		in:  func(t *txn) *rows[AuditEntry] { return &t.auditEntries },
+		in:  func(t *txn) *rows { return &t.auditEntries },
 		key: func(e *AuditEntry) string { return numberKey(e.Number) },
 	}
 }

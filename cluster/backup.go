@@ -79,7 +79,7 @@ func (*ReportBackup) Kind() CommandKind { return KindReportBackup }
 
 func backups() table[Backup] {
 	return table[Backup]{
-		in: func(t *txn) *rows[Backup] { return &t.backups },
+		in: func(t *txn) *rows { return &t.backups },
 		key: func(b *Backup) string {
 			if b.Deployment == "" {
 				return ""

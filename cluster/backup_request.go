@@ -114,7 +114,7 @@ func (*ReportBackupResult) Kind() CommandKind { return KindReportBackupResult }
 
 func backupResults() table[BackupResult] {
 	return table[BackupResult]{
-		in:  func(t *txn) *rows[BackupResult] { return &t.backupResults },
+		in:  func(t *txn) *rows { return &t.backupResults },
 		key: (*BackupResult).key,
 	}
 }

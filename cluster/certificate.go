@@ -146,7 +146,7 @@ func checkCertificateText(what, text string) error {
 
 func certificates() table[CertificateValue] {
 	return table[CertificateValue]{
-		in:  func(t *txn) *rows[CertificateValue] { return &t.certificates },
+		in:  func(t *txn) *rows { return &t.certificates },
 		key: func(v *CertificateValue) string { return v.Key },
 	}
 }
@@ -160,7 +160,7 @@ type certificateTotals struct {
 
 func certificateSums() table[certificateTotals] {
 	return table[certificateTotals]{
-		in:  func(t *txn) *rows[certificateTotals] { return &t.certificateSums },
+		in:  func(t *txn) *rows { return &t.certificateSums },
 		key: func(*certificateTotals) string { return single },
 	}
 }
@@ -180,7 +180,7 @@ type certificateWriter struct {
 
 func certificateWriters() table[certificateWriter] {
 	return table[certificateWriter]{
-		in:  func(t *txn) *rows[certificateWriter] { return &t.certificateWriters },
+		in:  func(t *txn) *rows { return &t.certificateWriters },
 		key: func(w *certificateWriter) string { return w.Node },
 	}
 }

@@ -67,7 +67,7 @@ func (*LockCertificates) Kind() CommandKind { return KindLockCertificates }
 
 func certificateLocks() table[CertificateLock] {
 	return table[CertificateLock]{
-		in:      func(t *txn) *rows[CertificateLock] { return &t.certificateLocks },
+		in:      func(t *txn) *rows { return &t.certificateLocks },
 		key:     func(l *CertificateLock) string { return l.Name },
 		indexes: map[string]func(*CertificateLock) string{"node": func(l *CertificateLock) string { return l.Node }},
 	}

@@ -22,7 +22,7 @@ const recentClaims = 100
 
 func claims() table[Claim] {
 	return table[Claim]{
-		in:  func(t *txn) *rows[Claim] { return &t.claims },
+		in:  func(t *txn) *rows { return &t.claims },
 		key: func(c *Claim) string { return numberKey(c.Number) },
 	}
 }

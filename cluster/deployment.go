@@ -9,7 +9,7 @@ import (
 
 func deployments() table[DeploymentStatus] {
 	return table[DeploymentStatus]{
-		in:  func(t *txn) *rows[DeploymentStatus] { return &t.deployments },
+		in:  func(t *txn) *rows { return &t.deployments },
 		key: func(d *DeploymentStatus) string { return d.Name },
 	}
 }

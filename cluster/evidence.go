@@ -28,7 +28,7 @@ type knownObject struct {
 
 func knownObjects() table[knownObject] {
 	return table[knownObject]{
-		in:  func(t *txn) *rows[knownObject] { return &t.knownObjects },
+		in:  func(t *txn) *rows { return &t.knownObjects },
 		key: func(o *knownObject) string { return string(o.ID[:]) },
 	}
 }

@@ -59,7 +59,7 @@ func (m *Meta) pool() netip.Prefix {
 
 func meshNodes() table[MeshNode] {
 	return table[MeshNode]{
-		in:  func(t *txn) *rows[MeshNode] { return &t.meshNodes },
+		in:  func(t *txn) *rows { return &t.meshNodes },
 		key: func(n *MeshNode) string { return n.Node },
 		indexes: map[string]func(*MeshNode) string{
 			"key": func(n *MeshNode) string { return string(n.PublicKey[:]) },

@@ -4,7 +4,7 @@ import "fmt"
 
 func metas() table[Meta] {
 	return table[Meta]{
-		in:  func(t *txn) *rows[Meta] { return &t.metas },
+		in:  func(t *txn) *rows { return &t.metas },
 		key: func(*Meta) string { return single },
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 func nodes() table[Node] {
 	return table[Node]{
-		in:  func(t *txn) *rows[Node] { return &t.nodes },
+		in:  func(t *txn) *rows { return &t.nodes },
 		key: func(n *Node) string { return n.Name },
 	}
 }

@@ -9,7 +9,7 @@ const keptRefusals = 128
 
 func refusals() table[Refusal] {
 	return table[Refusal]{
-		in:      func(t *txn) *rows[Refusal] { return &t.refusals },
+		in:      func(t *txn) *rows { return &t.refusals },
 		key:     func(r *Refusal) string { return numberKey(r.CreateIndex) },
 		indexes: map[string]func(*Refusal) string{"head": func(r *Refusal) string { return r.Head.String() }},
 	}

@@ -11,7 +11,7 @@ import (
 
 func replicas() table[Replica] {
 	return table[Replica]{
-		in:  func(t *txn) *rows[Replica] { return &t.replicas },
+		in:  func(t *txn) *rows { return &t.replicas },
 		key: func(r *Replica) string { return r.ID },
 		indexes: map[string]func(*Replica) string{
 			"node":       func(r *Replica) string { return r.Node },

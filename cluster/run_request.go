@@ -73,7 +73,7 @@ func (*RequestRun) Kind() CommandKind { return KindRequestRun }
 
 func runRequests() table[RunRequest] {
 	return table[RunRequest]{
-		in:  func(t *txn) *rows[RunRequest] { return &t.runRequests },
+		in:  func(t *txn) *rows { return &t.runRequests },
 		key: func(q *RunRequest) string { return string(q.ID[:]) },
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 func sealedItems() table[SealedItem] {
 	return table[SealedItem]{
-		in:  func(t *txn) *rows[SealedItem] { return &t.sealedItems },
+		in:  func(t *txn) *rows { return &t.sealedItems },
 		key: func(s *SealedItem) string { return s.Name },
 	}
 }

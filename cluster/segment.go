@@ -59,7 +59,7 @@ var ErrSegmentMissing = fmt.Errorf("%w on this node", ErrNotFound)
 // segments returns the table of the newest segment records of one kind.
 func segments(kind SegmentKind) table[Segment] {
 	return table[Segment]{
-		in:  func(t *txn) *rows[Segment] { return &t.segments[kind] },
+		in:  func(t *txn) *rows { return &t.segments[kind] },
 		key: func(s *Segment) string { return numberKey(s.First) },
 	}
 }

@@ -30,7 +30,7 @@ func (c *ApplyPlan) hasRollbackData() bool {
 
 func services() table[Service] {
 	return table[Service]{
-		in:      func(t *txn) *rows[Service] { return &t.services },
+		in:      func(t *txn) *rows { return &t.services },
 		key:     func(s *Service) string { return serviceKey(s.Deployment, s.Name) },
 		indexes: map[string]func(*Service) string{moveTargetIndex: moveTarget},
 	}

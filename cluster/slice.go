@@ -19,7 +19,7 @@ const maxNetworkName = 2*maxName + 6
 
 func meshSlices() table[Slice] {
 	return table[Slice]{
-		in:  func(t *txn) *rows[Slice] { return &t.meshSlices },
+		in:  func(t *txn) *rows { return &t.meshSlices },
 		key: func(s *Slice) string { return sliceKey(s.Node, s.Network, s.Serial) },
 		indexes: map[string]func(*Slice) string{
 			"network": func(s *Slice) string { return s.Network },

@@ -45,7 +45,7 @@ type position struct {
 
 func positions() table[position] {
 	return table[position]{
-		in:  func(t *txn) *rows[position] { return &t.positions },
+		in:  func(t *txn) *rows { return &t.positions },
 		key: func(*position) string { return single },
 	}
 }

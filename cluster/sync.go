@@ -4,7 +4,7 @@ import "fmt"
 
 func syncs() table[Sync] {
 	return table[Sync]{
-		in:  func(t *txn) *rows[Sync] { return &t.syncs },
+		in:  func(t *txn) *rows { return &t.syncs },
 		key: func(*Sync) string { return single },
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -11,7 +12,7 @@ import (
 // Records are stored by pointer and must not be modified after they are inserted.
 type table[T any] struct {
 	// in returns the field of a transaction that holds the table's records.
-	in  func(*txn) *rows[T]
+	in  func(*txn) *rows
 	key func(*T) string
 	// indexes returns a record's value in each secondary index. A record with an empty value is left
 	// out of that index.
@@ -38,33 +39,34 @@ func indexed(index, value string) selection { return selection{index: index, val
 
 // get returns the record with the given key, or nil if there is none.
 func (t table[T]) get(tx *txn, key string) *T {
-	record, _ := t.in(tx).all.entries.Get(key)
+	found, _ := t.in(tx).all.entries.Get(key)
+	record, _ := found.(*T)
 	return record
 }
 
 // last returns the record with the greatest key, or nil if the table is empty.
 func (t table[T]) last(tx *txn) *T {
-	_, record, _ := t.in(tx).all.entries.Max()
+	_, found, _ := t.in(tx).all.entries.Max()
+	record, _ := found.(*T)
 	return record
 }
 
 // set returns the records that match a selection's index and value.
-func (t table[T]) set(tx *txn, which selection) *tree[*T] {
+func (t table[T]) set(tx *txn, which selection) *tree {
 	if which.index == "" {
 		return &t.in(tx).all
 	}
-	if groups := t.in(tx).indexes[which.index]; groups != nil {
-		if group, found := groups.entries.Get(which.value); found {
-			return group
-		}
+	if group := t.in(tx).group(which.index, which.value); group != nil {
+		return group
 	}
-	return new(tree[*T])
+	return new(tree)
 }
 
 // walk calls yield for each selected record, in key order, until yield returns false. The callback
 // must not modify the table.
 func (t table[T]) walk(tx *txn, yield func(*T) bool, which selection) {
-	t.set(tx, which).entries.Ascend(which.prefix, func(key string, record *T) bool {
+	t.set(tx, which).entries.Ascend(which.prefix, func(key string, found any) bool {
+		record, _ := found.(*T)
 		return strings.HasPrefix(key, which.prefix) && yield(record)
 	})
 }
@@ -107,7 +109,7 @@ func (t table[T]) replace(tx *txn, key string, record *T) error {
 		return fmt.Errorf("%w: a record of type %T has no key", ErrStorage, record)
 	}
 	rows, old := t.in(tx), t.get(tx, key)
-	rows.edit(tx.stamp, t.indexes)
+	rows.edit(tx.stamp, maps.Keys(t.indexes))
 	if record == nil {
 		rows.all.entries.Delete(key)
 	} else {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -13,14 +14,15 @@ import (
 // tableModel is a committed txn, and the replicas that it must hold by ID.
 type tableModel struct {
 	tx   *txn
-	want map[string]Replica
+	want map[string]*Replica
 }
 
 // selected returns "ID NODE DEPLOYMENT" for the model's replicas that match a selection.
 func (m tableModel) selected(which selection) (found []string) {
+	valueOf := replicas().indexes[which.index]
 	for _, id := range slices.Sorted(maps.Keys(m.want)) {
 		r := m.want[id]
-		if strings.HasPrefix(id, which.prefix) && (which.index == "" || replicas().indexes[which.index](&r) == which.value) {
+		if strings.HasPrefix(id, which.prefix) && (valueOf == nil || valueOf(r) == which.value) {
 			found = append(found, r.ID+" "+r.Node+" "+r.Deployment)
 		}
 	}
@@ -30,18 +32,18 @@ func (m tableModel) selected(which selection) (found []string) {
 // drawTxn makes random changes in a txn that begins at m, and returns the result.
 func (m tableModel) drawTxn(t *rapid.T) tableModel {
 	next := tableModel{m.tx.begin(), maps.Clone(m.want)}
+	random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 	for range rapid.SampledFrom([]int{0, 1, 3, 200}).Draw(t, "changes") { // 200 changes split and merge B-tree nodes
-		r := Replica{
-			ID:         rapid.StringOfN(rapid.RuneFrom([]rune("abc\x00")), 1, 4, -1).Draw(t, "id"),
-			Node:       rapid.SampledFrom([]string{"", "n", "n1"}).Draw(t, "node"),
-			Deployment: rapid.SampledFrom([]string{"d", "d1", "e"}).Draw(t, "deployment"),
+		r := Replica{Node: []string{"", "n", "n1"}[random.IntN(3)], Deployment: []string{"d", "d1", "e"}[random.IntN(3)]}
+		for range 1 + random.IntN(4) {
+			r.ID += string("abc\x00"[random.IntN(4)])
 		}
 		var err error
-		if rapid.IntRange(0, 2).Draw(t, "operation") == 2 {
+		if random.IntN(3) == 0 {
 			delete(next.want, r.ID)
 			err = replicas().drop(next.tx, r.ID)
 		} else {
-			next.want[r.ID] = r
+			next.want[r.ID] = &r
 			err = replicas().put(next.tx, r)
 		}
 		if err != nil {
@@ -57,7 +59,7 @@ func (m tableModel) drawTxn(t *rapid.T) tableModel {
 func TestTableMatchesModel(t *testing.T) {
 	selections := []selection{allRecords(), keyPrefix("a"), keyPrefix("ab"), indexed("node", "n"), indexed("node", "n1"), indexed("deployment", "d")}
 	rapid.Check(t, func(t *rapid.T) {
-		models := []tableModel{{new(txn), map[string]Replica{}}}
+		models := []tableModel{{new(txn), map[string]*Replica{}}}
 		for range 6 {
 			models = append(models, models[len(models)-1-rapid.IntRange(0, len(models)-1).Draw(t, "age of the base")].drawTxn(t))
 		}

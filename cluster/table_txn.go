@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"iter"
 
 	"github.com/tidwall/btree"
 )
@@ -12,31 +13,31 @@ import (
 type txn struct {
 	stamp *stamp // nil if the txn is read-only
 
-	auditEntries       rows[AuditEntry]
-	backups            rows[Backup]
-	backupResults      rows[BackupResult]
-	certificates       rows[CertificateValue]
-	certificateSums    rows[certificateTotals]
-	certificateWriters rows[certificateWriter]
-	certificateLocks   rows[CertificateLock]
-	claims             rows[Claim]
-	deployments        rows[DeploymentStatus]
-	knownObjects       rows[knownObject]
-	meshNodes          rows[MeshNode]
-	metas              rows[Meta]
-	nodes              rows[Node]
-	refusals           rows[Refusal]
-	replicas           rows[Replica]
-	runRequests        rows[RunRequest]
-	sealedItems        rows[SealedItem]
-	services           rows[Service]
-	meshSlices         rows[Slice]
-	positions          rows[position]
-	syncs              rows[Sync]
-	tokens             rows[Token]
-	volumes            rows[Volume]
-	inventories        rows[Inventory]
-	segments           [EvidenceSegment + 1]rows[Segment]
+	auditEntries       rows
+	backups            rows
+	backupResults      rows
+	certificates       rows
+	certificateSums    rows
+	certificateWriters rows
+	certificateLocks   rows
+	claims             rows
+	deployments        rows
+	knownObjects       rows
+	meshNodes          rows
+	metas              rows
+	nodes              rows
+	refusals           rows
+	replicas           rows
+	runRequests        rows
+	sealedItems        rows
+	services           rows
+	meshSlices         rows
+	positions          rows
+	syncs              rows
+	tokens             rows
+	volumes            rows
+	inventories        rows
+	segments           [EvidenceSegment + 1]rows
 }
 
 // stamp identifies a writable txn by its address.
@@ -50,33 +51,39 @@ func (t *txn) begin() *txn {
 }
 
 // rows holds the records of one table. The zero value is an empty table.
-type rows[T any] struct {
-	all tree[*T]
-	// indexes maps the name of an index to its groups. A group holds the records that have the same
-	// value in the index, and is never empty.
-	indexes map[string]*tree[*tree[*T]]
+type rows struct {
+	all tree // of *T, by key
+	// indexes maps the name of an index to its groups. A group is a *tree of the records that have the
+	// same value in the index, and is never empty.
+	indexes map[string]*tree
 }
 
 // edit makes the table and its indexes writable for a txn. It does not copy the groups.
-func (r *rows[T]) edit(by *stamp, indexes map[string]func(*T) string) {
+func (r *rows) edit(by *stamp, indexes iter.Seq[string]) {
 	if r.all.written == by {
 		return
 	}
 	shared := r.indexes
-	*r = rows[T]{all: *r.all.edit(by)}
-	if len(indexes) > 0 {
-		r.indexes = make(map[string]*tree[*tree[*T]], len(indexes))
-	}
+	*r = rows{all: *r.all.edit(by), indexes: map[string]*tree{}}
 	for name := range indexes {
 		r.indexes[name] = shared[name].edit(by)
 	}
 }
 
+// group returns the records that have a value in an index, or nil if there are none.
+func (r *rows) group(index, value string) *tree {
+	if r.indexes[index] == nil {
+		return nil
+	}
+	found, _ := r.indexes[index].entries.Get(value)
+	group, _ := found.(*tree)
+	return group
+}
+
 // editGroup returns a writable group of an index, and creates the group if necessary. Call edit
 // first.
-func (r *rows[T]) editGroup(index, value string) *tree[*T] {
-	groups := r.indexes[index]
-	shared, _ := groups.entries.Get(value)
+func (r *rows) editGroup(index, value string) *tree {
+	groups, shared := r.indexes[index], r.group(index, value)
 	group := shared.edit(groups.written)
 	if group != shared {
 		groups.entries.Set(value, group)
@@ -85,7 +92,7 @@ func (r *rows[T]) editGroup(index, value string) *tree[*T] {
 }
 
 // removeFromGroup removes a key from a group of an index. Call edit first.
-func (r *rows[T]) removeFromGroup(index, value, key string) {
+func (r *rows) removeFromGroup(index, value, key string) {
 	group := r.editGroup(index, value)
 	if group.entries.Delete(key); group.entries.Len() == 0 {
 		r.indexes[index].entries.Delete(value)
@@ -96,29 +103,31 @@ func (r *rows[T]) removeFromGroup(index, value, key string) {
 // its changes, so larger nodes would make small log entries more costly to apply.
 const treeDegree = 16
 
-// tree is a sorted map that is copied on write.
-type tree[V comparable] struct {
-	entries btree.Map[string, V]
+// tree is a sorted map that is copied on write. It is not generic, because the compiler would
+// instantiate the B-tree for every record type in every package that uses a Snapshot, which adds
+// seconds to the build of each.
+type tree struct {
+	entries btree.Map[string, any]
 	written *stamp // the txn that last changed the map, and the only txn that may change it
 }
 
 // edit returns the tree if the given txn may change it, and otherwise a writable copy. A nil tree is
 // empty.
-func (t *tree[V]) edit(by *stamp) *tree[V] {
+func (t *tree) edit(by *stamp) *tree {
 	switch {
 	case t == nil || t.written == nil:
-		return &tree[V]{entries: *btree.NewMap[string, V](treeDegree), written: by}
+		return &tree{entries: *btree.NewMap[string, any](treeDegree), written: by}
 	case t.written == by:
 		return t
 	}
 	shared := t.entries // Copy writes to its receiver, and other goroutines may be reading t
-	return &tree[V]{entries: *shared.Copy(), written: by}
+	return &tree{entries: *shared.Copy(), written: by}
 }
 
 // addDifferences adds to keys each key that is in only one of two trees, or has different values in
 // them. A nil tree is empty.
-func (t *tree[V]) addDifferences(other *tree[V], keys map[string]bool) {
-	t, other = cmp.Or(t, new(tree[V])), cmp.Or(other, new(tree[V]))
+func (t *tree) addDifferences(other *tree, keys map[string]bool) {
+	t, other = cmp.Or(t, new(tree)), cmp.Or(other, new(tree))
 	if t.written == other.written {
 		return
 	}

@@ -102,7 +102,7 @@ func CheckTokenName(name string) error {
 
 func tokens() table[Token] {
 	return table[Token]{
-		in:  func(t *txn) *rows[Token] { return &t.tokens },
+		in:  func(t *txn) *rows { return &t.tokens },
 		key: func(k *Token) string { return k.ID },
 	}
 }

@@ -159,7 +159,7 @@ func (*ReportVolumes) Kind() CommandKind { return KindReportVolumes }
 
 func volumes() table[Volume] {
 	return table[Volume]{
-		in:  func(t *txn) *rows[Volume] { return &t.volumes },
+		in:  func(t *txn) *rows { return &t.volumes },
 		key: func(v *Volume) string { return VolumeKey(v.Node, v.Engine) },
 		indexes: map[string]func(*Volume) string{
 			"node":   func(v *Volume) string { return v.Node },
@@ -170,7 +170,7 @@ func volumes() table[Volume] {
 
 func inventories() table[Inventory] {
 	return table[Inventory]{
-		in:  func(t *txn) *rows[Inventory] { return &t.inventories },
+		in:  func(t *txn) *rows { return &t.inventories },
 		key: func(i *Inventory) string { return i.Node },
 	}
 }
