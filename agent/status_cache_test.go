@@ -2,6 +2,7 @@ package agent
 
 import (
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -18,8 +19,12 @@ func TestStatusCacheFollowsTheVersion(t *testing.T) {
 	var cache statusCache
 	view := new(cluster.View)
 	for _, name := range []string{"shop", "blog"} {
-		state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-		snapshot := versionedSnapshot{fakeSnapshot{statuses: []cluster.DeploymentStatus{{Name: name}}}, state.Read().DeploymentStatusesVersion()}
+		statuses := []cluster.DeploymentStatus{{Name: name}}
+		state, err := cluster.NewMemoryState(cluster.Records{Deployments: statuses}, 1, time.Time{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		snapshot := versionedSnapshot{fakeSnapshot{statuses: statuses}, state.Read().DeploymentStatusesVersion()}
 		if got := cache.read(snapshot); len(got) != 1 || got[0].Name != name || cache.view != nil {
 			t.Fatalf("after a change: statuses %+v, view %p", got, cache.view)
 		}
