@@ -97,6 +97,8 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
+	case format >= FormatChanges:
+		return signing.RulesChanges
 	case format >= FormatDelivery:
 		return signing.RulesFleetSize
 	case format >= FormatRevocation:

@@ -46,8 +46,10 @@ const (
 	// FormatLogins is the first format whose readers all enforce `auth` on routes. Once it is in force,
 	// an older version can neither join nor open a member's data.
 	FormatLogins = FormatDelivery
+	// FormatChanges verifies claims under signing.RulesChanges.
+	FormatChanges uint32 = 14
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatDelivery
+	FormatNewest = FormatChanges
 )
 
 // KindSetFormat is the kind of SetFormat.

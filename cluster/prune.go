@@ -42,7 +42,7 @@ func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verd
 	if len(p.removed) == 0 {
 		return nil, nil
 	}
-	trust, err := signing.LoadTrust(src, verdict.Position.Commit)
+	trust, err := verdict.Position.Trust(src)
 	if err != nil {
 		return nil, fmt.Errorf("prune guard: %w", err)
 	}

@@ -16,22 +16,6 @@ import (
 // cluster_sections in trust.yaml delegates the section to other signers.
 const sectionPrefix = clusterFile + "#"
 
-// Rules is a version of the approval rules. A history must always be verified under the version
-// that it was first accepted under.
-type Rules int
-
-// The versions of the approval rules. The values are stored: never renumber them.
-const (
-	// RulesWholeFile treats cluster.yaml as one path, and approves only changed content.
-	RulesWholeFile Rules = iota
-	// RulesSections adds the guarded sections of cluster.yaml, and reapproval of unchanged content.
-	RulesSections
-	// RulesFleetSize raises the size limit for all deployments together. A revision that exceeds the
-	// limit stops only its own deployment, where earlier rules refuse the whole commit. A claim
-	// for a merge also no longer needs the whole history as evidence; see ancestry.
-	RulesFleetSize
-)
-
 // SectionReader returns a digest of each top-level section of a cluster.yaml. It must use the same
 // parser as the code that acts on the file.
 type SectionReader func(data []byte) (map[string][sha256.Size]byte, error)

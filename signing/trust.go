@@ -114,6 +114,7 @@ type Trust struct {
 	selfRevoked map[string]bool    // fingerprints of keys that are revoked by their own key blocks
 	keyring     *Keyring
 	nearLimits  limit.Warnings
+	newField    string // a field of the file that needs RulesChanges, or ""
 }
 
 // rule defines who may approve the paths that match its patterns, and how many approvals they need.

@@ -20,6 +20,12 @@ type Position struct {
 	Environments []string `json:"environments,omitempty"`
 }
 
+// PolicyCommit returns the commit whose trust.yaml and keys/ are in force.
+func (p Position) PolicyCommit() Hash { return p.Commit }
+
+// Trust reads the policy that is in force at the position. Its errors are those of LoadTrust.
+func (p Position) Trust(src Source) (*Trust, error) { return LoadTrust(src, p.PolicyCommit()) }
+
 // Names of the units that are not deployments. They are not valid deployment names.
 const (
 	// ClusterUnit is cluster.yaml.

@@ -143,7 +143,9 @@ func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*re
 // the policy in force must have a higher version, and the reanchor's signers must meet its root
 // threshold too. If the target is not acceptable, the result "problem" explains why.
 func (rv *rangeVerifier) reanchorTrust(to *reanchorTarget, offers []*tagOffer) (next *Trust, problem string, err error) {
-	next, err = LoadTrust(rv.history.src, to.commit)
+	if next, err = LoadTrust(rv.history.src, to.commit); err == nil {
+		err = rv.opts.Rules.checkPolicy(next)
+	}
 	switch {
 	case isSourceError(err):
 		return nil, "", err

@@ -47,7 +47,7 @@ func (s *step) changeTrust(who Approval) error {
 func (rv *rangeVerifier) nextTrust(c *Commit) (*Trust, error) {
 	next, err := loadTrust(rv.history.src, c.Tree)
 	if err == nil {
-		return next, nil
+		return next, rv.opts.Rules.checkPolicy(next)
 	}
 	if isSourceError(err) || isBadObject(err) {
 		return nil, err

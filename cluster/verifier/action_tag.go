@@ -39,7 +39,7 @@ func (v *Verifier) VerifyAction(tag *signing.ActionTag, slack time.Duration) (Ve
 		return VerifiedAction{}, err
 	}
 	unit := record.Units[name]
-	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	trust, err := record.Position.Trust(v.config.Objects)
 	if err != nil {
 		return VerifiedAction{}, err
 	}

@@ -141,7 +141,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 		return nil, err
 	}
 	e.Digest = e.content.Digest
-	if e.Trust, err = signing.LoadTrust(src, e.Verdict.Position.Commit); err != nil {
+	if e.Trust, err = e.Verdict.Position.Trust(src); err != nil {
 		return nil, fmt.Errorf("load the accepted trust policy: %w", err)
 	}
 	e.guarded = options.Guards(e.Trust)

@@ -34,7 +34,7 @@ func (v *Verifier) warnOfAssumedGrants(view *cluster.View, record *Record) {
 		}
 		if trust == nil {
 			var err error
-			if trust, err = signing.LoadTrust(v.config.Objects, record.Position.Commit); err != nil {
+			if trust, err = record.Position.Trust(v.config.Objects); err != nil {
 				v.config.Logger.Warn("cannot check running deployments against trust.yaml", "error", err)
 				return
 			}

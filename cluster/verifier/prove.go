@@ -86,7 +86,7 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 	if digest, err := cluster.ContentDigest(p.objects, position); err != nil || digest != claim.Digest {
 		return nil, err
 	}
-	trust, err := signing.LoadTrust(p.objects, position.Commit)
+	trust, err := position.Trust(p.objects)
 	if err != nil {
 		return nil, err
 	}

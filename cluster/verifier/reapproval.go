@@ -100,7 +100,7 @@ func outdatedPart(view *cluster.View, position signing.Position) signing.Positio
 func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 	view.Rules, view.GuardBackupSecrets = record.Rules, true
 	options := v.options(record.Rules, v.config.Now(), nil)
-	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	trust, err := record.Position.Trust(v.config.Objects)
 	var list []signing.Reapproval
 	if err == nil {
 		for name, a := range view.Deployments {

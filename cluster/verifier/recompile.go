@@ -38,7 +38,7 @@ func (r *Record) refusedByOlderVersion() bool {
 
 // recompile compiles the invalid units of the accepted position again. It verifies no new commit.
 func (v *Verifier) recompile(record Record) error {
-	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	trust, err := record.Position.Trust(v.config.Objects)
 	if err != nil {
 		return fmt.Errorf("load the accepted trust policy: %w", err)
 	}

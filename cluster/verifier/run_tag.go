@@ -41,7 +41,7 @@ func (v *Verifier) JudgeRun(tag *signing.RunTag, slack time.Duration) (signer st
 	if err != nil {
 		return "", err
 	}
-	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	trust, err := record.Position.Trust(v.config.Objects)
 	if err != nil {
 		return "", err
 	}

@@ -49,7 +49,7 @@ func (v *Verifier) owners(record *Record) map[string]OwnerRecord {
 	if record.Owners != nil {
 		return record.Owners
 	}
-	trust, err := signing.LoadTrust(v.config.Objects, record.Position.Commit)
+	trust, err := record.Position.Trust(v.config.Objects)
 	if err != nil {
 		return nil
 	}

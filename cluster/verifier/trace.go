@@ -58,7 +58,7 @@ func (v *Verifier) traceCommand(ctx context.Context, snapshot *cluster.Snapshot,
 		command.Problem = "revision " + report.Revision.Short() + " was not approved when the command was assigned"
 		return command, nil
 	}
-	if check.trust, err = signing.LoadTrust(check.objects, check.position.Commit); err != nil {
+	if check.trust, err = check.position.Trust(check.objects); err != nil {
 		return nil, err
 	}
 	if tags, err := check.verifyTags(); err != nil {

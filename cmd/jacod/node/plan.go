@@ -85,7 +85,7 @@ func (m *member) planInput() (preview.Input, error) {
 	if err != nil {
 		return preview.Input{}, fmt.Errorf("read the accepted commit: %w", err)
 	}
-	trust, err := signing.LoadTrust(m.objects, record.Position.Commit)
+	trust, err := record.Position.Trust(m.objects)
 	if err != nil {
 		return preview.Input{}, fmt.Errorf("read the accepted trust policy: %w", err)
 	}
