@@ -134,44 +134,6 @@ type vouch struct {
 	signers []Approval
 }
 
-// vouches holds the vouches for each path. A path can have several, because side branches can hold
-// different versions of it.
-type vouches map[string][]vouch
-
-// add merges the given vouches into the existing vouches for a path.
-func (v vouches) add(path string, more []vouch) {
-	for _, m := range more {
-		at := slices.IndexFunc(v[path], func(have vouch) bool { return have.content == m.content })
-		if at < 0 {
-			v[path] = append(v[path], vouch{content: m.content, signers: slices.Clone(m.signers)})
-			continue
-		}
-		v[path][at].signers = append(v[path][at].signers, m.signers...)
-	}
-}
-
-// of returns the signers who approve this version of the path.
-func (v vouches) of(path string, content version) []Approval {
-	for _, have := range v[path] {
-		if have.content == content {
-			return have.signers
-		}
-	}
-	return nil
-}
-
-// clone returns a copy that can be modified without affecting v.
-func (v vouches) clone() vouches {
-	c := make(vouches, len(v))
-	for path, list := range v {
-		c[path] = make([]vouch, len(list))
-		for i, have := range list {
-			c[path][i] = vouch{content: have.content, signers: slices.Clip(have.signers)}
-		}
-	}
-	return c
-}
-
 // unitState is the working form of a Unit. Its slices and maps are shared between copies, and must
 // not be modified in place.
 type unitState struct {

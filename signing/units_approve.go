@@ -7,73 +7,6 @@ import (
 	"strings"
 )
 
-// inherit returns the per-path approvals (vouches) that a commit inherits from its parents within
-// the step. Approvals from earlier steps are not included; the method step.differences reads those
-// from the unit's stored state.
-func (s *step) inherit(c *Commit) vouches {
-	var held vouches
-	for _, parent := range distinctParents(c.Parents) {
-		from, inside := s.vouches[parent]
-		if !inside {
-			continue
-		}
-		s.children[parent]--
-		last := s.children[parent] == 0
-		if last {
-			s.vouchedPaths -= len(from)
-		}
-		switch {
-		case held == nil && last:
-			held = from
-		case held == nil:
-			held = from.clone()
-		default:
-			for path, list := range from {
-				held.add(path, list)
-			}
-		}
-		if last {
-			delete(s.vouches, parent)
-		}
-	}
-	if held == nil {
-		held = vouches{}
-	}
-	return held
-}
-
-// distinctParents returns the parents without duplicates.
-func distinctParents(parents []Hash) []Hash {
-	var once []Hash
-	for _, parent := range parents {
-		if !slices.Contains(once, parent) {
-			once = append(once, parent)
-		}
-	}
-	return once
-}
-
-// vouchForAll records the signer's approval of every path in the step's tree. It is used after an
-// anchor or a reanchor, where the whole tree needs approval. It skips trust.yaml and keys/, because
-// the anchor pins them. If require_target is set, every path is also treated as a change that must
-// be signed for this branch (see checkTarget).
-func (s *step) vouchForAll(held vouches, who Approval) error {
-	all, err := s.verifier.history.changes([]surface{s.surface, {}}, same)
-	if err != nil {
-		return err
-	}
-	for _, change := range all {
-		if change.area == areaTrust {
-			continue
-		}
-		held.add(change.path, []vouch{{content: change.now, signers: []Approval{who}}})
-		if s.verifier.trust.RequireTarget {
-			s.untargeted = append(s.untargeted, commitChange{commit: s.commit.ID, change: change})
-		}
-	}
-	return nil
-}
-
 // evaluateUnits decides which units are approved at the step's mainline commit, and makes that
 // commit the accepted commit. It uses the policy in force after the commit, so a trust change takes
 // effect without a further commit.
@@ -148,7 +81,7 @@ func (rv *rangeVerifier) revisit() error {
 	if err != nil {
 		return err
 	}
-	s := &step{verifier: rv, commit: c, surface: rv.surface, vouches: make(map[Hash]vouches), revisit: true}
+	s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
 	return s.evaluateUnits()
 }
 

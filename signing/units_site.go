@@ -249,3 +249,11 @@ func (h *history) exportTree(tree Hash, to Objects) Objects {
 	}
 	return to
 }
+
+// path returns the path of the unit's folder, or cluster.yaml.
+func (at site) path() string {
+	if at.unit == ClusterUnit {
+		return clusterFile
+	}
+	return deployDir + "/" + at.folder
+}

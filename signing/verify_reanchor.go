@@ -211,7 +211,8 @@ func (rv *rangeVerifier) approveAnchor() error {
 		return err
 	}
 	held := vouches{}
-	s := &step{verifier: rv, commit: c, surface: rv.surface, vouches: map[Hash]vouches{c.ID: held}, revisit: true, anchorSigners: rv.reanchored.Signers}
+	s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
+	s.vouches, s.anchorSigners = map[Hash]vouches{c.ID: held}, rv.reanchored.Signers
 	for _, who := range s.anchorSigners {
 		if err := s.vouchForAll(held, who); err != nil {
 			return err

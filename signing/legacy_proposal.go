@@ -34,29 +34,6 @@ func (p Proposal) Covers(path string) bool {
 	return found
 }
 
-// proposes reports whether the signer is a forge that may propose changes.
-func (t *Trust) proposes(signer string) bool {
-	s := t.signer(signer)
-	return s != nil && s.Proposes
-}
-
-// Proposers returns the forges that may propose changes, sorted.
-func (t *Trust) Proposers() []string {
-	var names []string
-	for i := range t.Signers {
-		if t.Signers[i].Proposes {
-			names = append(names, t.Signers[i].Name)
-		}
-	}
-	return names
-}
-
-// OnlyProposals reports whether a forge that may propose changes signed all newly accepted commits.
-// Such commits do not show that the branch is current, because the forge can create them at any time.
-func (v *Verdict) OnlyProposals() bool {
-	return v.Reanchored == nil && !slices.ContainsFunc(v.Commits, func(c SignedCommit) bool { return !c.Proposal })
-}
-
 // proposalSet holds proposals by path.
 type proposalSet map[string]Proposal
 
@@ -140,14 +117,6 @@ func (s *step) blockedProposals(at site, state unitState) proposalSet {
 		return proposalSet{folder: {Path: folder, By: kept.sorted()[0].By, Edited: true}}
 	}
 	return kept
-}
-
-// path returns the path of the unit's folder, or cluster.yaml.
-func (at site) path() string {
-	if at.unit == ClusterUnit {
-		return clusterFile
-	}
-	return deployDir + "/" + at.folder
 }
 
 // addUntrackedPaths returns the unit's stored proposals, and a proposal for each differing path that

@@ -12,13 +12,6 @@ type commitChange struct {
 	change change
 }
 
-// targetsBranch reports whether the commit has the trailer "Deploy-Target: <ref>" for this branch.
-func (rv *rangeVerifier) targetsBranch(c *Commit) bool {
-	return slices.ContainsFunc(c.Trailers("Deploy-Target"), func(ref string) bool {
-		return ref == rv.opts.Branch || ref == "refs/heads/"+rv.opts.Branch
-	})
-}
-
 // recordTarget adds the changes of commit c to s.untargeted, unless a Deploy-Target trailer for
 // this branch covers them. The parameter "by" is the commit to read the trailer from: c itself, or
 // the commit that vouches for c. It is nil if a forge signed c, because a forge signs any message

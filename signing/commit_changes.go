@@ -1,0 +1,85 @@
+package signing
+
+import (
+	"fmt"
+	"slices"
+)
+
+// change is a path that a commit changed, with its new version.
+type change struct {
+	path string
+	area area
+	unit string // "" if the path belongs to no unit
+	now  version
+}
+
+// ownChanges returns the changes that a commit itself made. For an ordinary commit, that is the
+// difference from its parent. For a merge, it is the difference from the result of threeWay. For a
+// root commit, it is every path.
+func (h *history) ownChanges(c *Commit) ([]change, error) {
+	own, err := h.surface(c.ID)
+	if err != nil {
+		return nil, err
+	}
+	surfaces := []surface{own}
+	for _, parent := range c.Parents {
+		s, err := h.surface(parent)
+		if err != nil {
+			return nil, fmt.Errorf("parent %s: %w", parent.Short(), err)
+		}
+		surfaces = append(surfaces, s)
+	}
+	if len(c.Parents) == 0 {
+		surfaces = append(surfaces, surface{})
+	}
+	if !slices.ContainsFunc(surfaces, func(s surface) bool { return s != own }) {
+		return nil, nil
+	}
+	settled := same
+	if len(c.Parents) > 1 {
+		shape := mergeShape{parents: len(c.Parents)}
+		for i := 1; i < len(c.Parents); i++ {
+			bases, err := h.baseSurfaces(c.Parents[:i], c.Parents[i])
+			if err != nil {
+				return nil, err
+			}
+			shape.bases = append(shape.bases, len(bases))
+			surfaces = append(surfaces, bases...)
+		}
+		settled = shape.isAutomatic
+	}
+	return h.changes(surfaces, settled)
+}
+
+// baseSurfaces returns the top-level entries (the surface) of each merge base that mergeBases
+// finds. For unrelated histories it returns one empty surface.
+func (h *history) baseSurfaces(others []Hash, one Hash) ([]surface, error) {
+	bases, err := h.mergeBases(others, one)
+	if err != nil {
+		return nil, err
+	}
+	if len(bases) == 0 {
+		return []surface{{}}, nil
+	}
+	surfaces := make([]surface, len(bases))
+	for i, base := range bases {
+		if surfaces[i], err = h.surface(base); err != nil {
+			return nil, fmt.Errorf("merge base %s: %w", base.Short(), err)
+		}
+	}
+	return surfaces, nil
+}
+
+// changes compares the trees of several commits, given their top-level entries. It returns the
+// paths for which the function "settled" returns false. The first element of surfaces holds the new
+// versions.
+func (h *history) changes(surfaces []surface, settled func([]version) bool) ([]change, error) {
+	var changes []change
+	c := comparison{read: h.tree, settled: settled}
+	err := c.walk(surfacePaths(withoutSettledClusterFile(surfaces, settled), settled), func(path string, versions []version) error {
+		in, unit := areaOf(path)
+		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0]})
+		return nil
+	})
+	return changes, err
+}
