@@ -31,6 +31,16 @@ type pgpKey struct {
 	refusal     error     // if not nil, all signatures by this key are rejected for this reason
 }
 
+// openPGPExpired reports whether k is an OpenPGP key whose signing keys have all expired.
+func (k Key) openPGPExpired(now time.Time) bool {
+	for _, part := range k.openpgp {
+		if part.expires.IsZero() || !now.After(part.expires) {
+			return false
+		}
+	}
+	return len(k.openpgp) > 0
+}
+
 // parsePGPKeys reads the public keys of one armored block.
 func parsePGPKeys(block []byte) ([]Key, error) {
 	decoded, err := armor.Decode(bytes.NewReader(block))

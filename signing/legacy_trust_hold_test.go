@@ -186,8 +186,7 @@ func TestTrustPending(t *testing.T) {
 }
 
 // TestExpiredOpenPGPRootKey changes the policy so that its only root signer has an expired OpenPGP
-// key. Trust.usable does not see that expiry, so the lockout check passes. The change must still not
-// be accepted, because it needs a valid root signature under the new policy.
+// key. The refusal must name the lockout, and must not ask for that signer's signature.
 func TestExpiredOpenPGPRootKey(t *testing.T) {
 	r, from := started(t)
 	expired, err := os.ReadFile("testdata/fixtures/keys/openpgp-expired.asc")
@@ -196,7 +195,7 @@ func TestExpiredOpenPGPRootKey(t *testing.T) {
 	}
 	policy := strings.Replace(r.trustText(2), "root: {signers: [alice]}\nsigners:", "root: {signers: [erin]}\nsigners:\n  erin: {keys: [keys/erin.asc]}", 1)
 	v := r.verify(from, r.commit("alice", "Hand over", edits{"trust.yaml": policy, "keys/erin.asc": string(expired)}, from.Commit))
-	if v.Position.Commit != from.Commit || v.Refusal == nil || v.Refusal.Reason != ReasonTrustPending {
-		t.Fatalf("position %s, refusal %+v; want the change to stay pending", v.Position.Commit.Short(), v.Refusal)
+	if v.Position.Commit != from.Commit || v.Refusal == nil || !strings.Contains(v.Refusal.Detail, "would lock out the root signers") {
+		t.Fatalf("position %s, refusal %+v; want a refusal that names the lockout", v.Position.Commit.Short(), v.Refusal)
 	}
 }

@@ -296,11 +296,11 @@ func (t *Trust) approvers(path string, now time.Time) []string {
 
 // usable reports whether the signer can sign at the given time. The signer must not have expired,
 // and needs at least one valid key. A key is valid if it is not revoked and is within its validity
-// period from allowed_signers. The expiry of OpenPGP keys is not checked.
+// period.
 func (t *Trust) usable(s *Signer, now time.Time) bool {
 	return s.validAt(now) && slices.ContainsFunc(s.Keys, func(k Key) bool {
 		_, revoked := t.revoked[k.Fingerprint]
-		return !revoked && !t.selfRevoked[k.Fingerprint] && k.checkTime(now) == nil
+		return !revoked && !t.selfRevoked[k.Fingerprint] && k.checkTime(now) == nil && !k.openPGPExpired(now)
 	})
 }
 
