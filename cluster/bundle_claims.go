@@ -275,7 +275,7 @@ func (v *bundleVerifier) checkClaim(at signing.Position, claim Claim) (*signing.
 	case verdict.Position.Commit != claim.Commit:
 		return nil, fmt.Sprintf("the history verifies only up to commit %s", verdict.Position.Commit)
 	}
-	guard, err := PruneGuard(v.objects, at, verdict, v.meta.Repo.Branch)
+	guard, err := PruneGuard(v.objects, at, verdict, options)
 	if err != nil {
 		return nil, err.Error()
 	}

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -14,12 +16,9 @@ import (
 // value is stored in journals and reports and must not change.
 const ReasonPrune signing.Reason = "mass-deletion"
 
-// pruneTrailer is the commit trailer with which a root signer allows a mass deletion.
-const pruneTrailer = "Allow-Prune"
-
-// PruneGuard protects against accidental mass deletion. It returns a refusal if the commits in a
-// verdict remove too many deployments, and nil otherwise. The refusal applies to all of those
-// commits.
+// PruneGuard protects against accidental mass deletion. If the commits in a verdict remove too many
+// deployments, it changes the verdict so that those removals wait; see holdRemovals. Before
+// signing.RulesChanges, it returns a refusal that applies to all of the commits instead.
 //
 // The limit is prune.max_deployments in the previously accepted cluster.yaml, and defaults to one
 // deployment or a third of all deployments, whichever is more. Removing the last deployment always
@@ -29,12 +28,17 @@ const pruneTrailer = "Allow-Prune"
 // Each of the cluster's environments is counted separately, and N must cover the removals in all
 // environments that exceed their limit. A further environment may lose its last deployment.
 //
-// The parameter branch is used only in the refusal's advice. An error means that a git object is
-// missing.
+// The options must be the options of the verdict. An error means that a git object is missing.
 //
 // Removals are counted from the last accepted claim. Every node sees the same claims in the same
 // order, so the result does not depend on when a node polled.
-func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verdict, branch string) (*signing.Refusal, error) {
+func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verdict, options signing.Options) (*signing.Refusal, error) {
+	if options.Rules >= signing.RulesChanges {
+		if err := holdRemovals(src, from, verdict, options.Branch); err != nil {
+			return nil, fmt.Errorf("prune guard: %w", err)
+		}
+		return nil, nil
+	}
 	p, err := excessiveRemovals(src, from, verdict.Position)
 	if err != nil {
 		return nil, fmt.Errorf("prune guard: %w", err)
@@ -53,7 +57,7 @@ func PruneGuard(src signing.Source, from signing.Position, verdict *signing.Verd
 	if len(p.removed) <= allowed {
 		return nil, nil
 	}
-	return pruneRefusal(p, trust.Root, verdict.Position.Commit, branch), nil
+	return pruneRefusal(p, trust.Root, verdict.Position.Commit, options.Branch), nil
 }
 
 // excessiveRemovals returns the removals in the environments that exceed their limit, with the
@@ -143,7 +147,7 @@ func maxRemoved(src signing.Source, from signing.Position, before int) (int, err
 	return settings.MaxPrune, nil
 }
 
-// pruning describes the deployments that a refused claim would remove.
+// pruning describes the deployments that a claim removes in excess of the limit.
 type pruning struct {
 	removed      []string
 	before, most int
@@ -156,15 +160,19 @@ func pruneRefusal(p pruning, root []string, tip signing.Hash, branch string) *si
 	if p.empties {
 		why = "which would leave no deployments"
 	}
-	if branch == "" {
-		branch = "main"
-	}
-	begin := fmt.Sprintf("git switch %s && git pull --ff-only", branch)
+	command := pruneCommand(branch, fmt.Sprintf("Remove %d deployments", n), strconv.Itoa(n))
 	return &signing.Refusal{
 		Commit: tip, Chain: tip, Reason: ReasonPrune,
 		Detail: fmt.Sprintf("the commit removes %d of %d deployments (%s), %s; it is not applied until %s confirms the removal",
 			n, p.before, ListNames(p.removed), why, strings.Join(root, " or ")),
-		Advice: fmt.Sprintf("To confirm the removal, a root signer (%s) must run:\n  %s && git commit --allow-empty -S -m \"Remove %d deployments\" --trailer \"%s: %d\" && git push\n"+
-			"Otherwise, restore the folders with git revert and push.", strings.Join(root, " or "), begin, n, pruneTrailer, n),
+		Advice: fmt.Sprintf("To confirm the removal, a root signer (%s) must run:\n  %s\n"+
+			"Otherwise, restore the folders with git revert and push.", strings.Join(root, " or "), command),
 	}
+}
+
+// pruneCommand returns the shell command that pushes an Allow-Prune trailer. With --only, the commit
+// stays empty even if the signer has staged changes.
+func pruneCommand(branch, subject, value string) string {
+	return fmt.Sprintf(`git switch %s && git pull --ff-only && git commit --allow-empty --only -S -m "%s" --trailer "%s: %s" && git push`,
+		cmp.Or(branch, "main"), subject, signing.PruneTrailer, value)
 }

@@ -142,7 +142,7 @@ func (r Renaming) settled(l LeftVolume) bool {
 // folderOf returns the hash of a deployment's folder as it is on the git branch, whether approved
 // or not. It returns zero if the branch has no such folder.
 func folderOf(u signing.Unit) signing.Hash {
-	if u.Since.IsZero() {
+	if u.Since.IsZero() && u.Removed.IsZero() {
 		return u.Tree
 	}
 	return u.Waits

@@ -159,6 +159,10 @@ type unitState struct {
 func unitStates(p Position) map[string]unitState {
 	units := make(map[string]unitState, len(p.Units))
 	for name, u := range p.Units {
+		u, exists := u.afterRemoval()
+		if !exists {
+			continue
+		}
 		s := unitState{
 			revision: u.Revision, tree: u.Tree, folder: u.Folder, environment: u.Environment, at: u.At, signers: u.Signers, grounds: u.Grounds,
 			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals, proposed: u.Proposed,

@@ -81,6 +81,10 @@ type Unit struct {
 	// rule applies to the pending content.
 	Promotion *Promotion        `json:"promotion,omitempty"`
 	Promoting *PendingPromotion `json:"promoting,omitempty"`
+	// Removed is set if the unit's removal is approved, but awaits an Allow-Prune trailer. It is the
+	// accepted commit at which the wait began. Verify treats the unit as removed, and never sets
+	// the field. Its caller keeps the approved revision in place; see WithApprovedOf.
+	Removed Hash `json:"removed,omitzero"`
 }
 
 // Blocked describes a problem in a deployment's folder or in cluster.yaml that requires a new
@@ -208,6 +212,9 @@ type SignedCommit struct {
 	// AllowPrune is the number in the trailer "Allow-Prune: N" if a root signer signed the commit,
 	// and 0 otherwise.
 	AllowPrune int
+	// AllowPruneOf lists the deployments in a root signer's "Allow-Prune: NAME, NAME" trailers, in
+	// the form that Position.Resolve accepts.
+	AllowPruneOf []string `json:",omitempty"`
 	// Proposal is set if the signer is a forge that may propose changes.
 	Proposal bool
 }

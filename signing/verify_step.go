@@ -2,7 +2,6 @@ package signing
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 )
@@ -115,24 +114,12 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *vouch
 		}
 	}
 	if trailersCount && trust.isRoot(who.Signer) {
-		made.AllowPrune = allowPrune(c)
+		made.AllowPrune, made.AllowPruneOf = allowPrune(c)
 	}
 	if by == nil {
 		s.recordGiveUps(c, who)
 	}
 	s.commits = append(s.commits, made)
-}
-
-// allowPrune returns the highest N among the commit's "Allow-Prune: N" trailers, or 0.
-func allowPrune(c *Commit) int {
-	most := 0
-	for _, value := range c.Trailers("Allow-Prune") {
-		n, err := strconv.ParseUint(value, 10, 31)
-		if err == nil && value[0] != '0' && value[0] != '+' {
-			most = max(most, int(n))
-		}
-	}
-	return most
 }
 
 // maxSubject is the length in bytes at which SignedCommit.Subject is truncated.

@@ -117,7 +117,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	}
 	src = verdict.Computed.Over(src)
 	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
-	guard, err := cluster.PruneGuard(src, record.Position, verdict, options.Branch)
+	guard, err := cluster.PruneGuard(src, record.Position, verdict, options)
 	if err != nil {
 		return nil, err
 	}

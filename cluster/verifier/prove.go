@@ -126,14 +126,15 @@ func (v *Verifier) replayClaims(ctx context.Context, evidence *cluster.Evidence,
 			}
 			moved = moved[1:]
 		}
-		verdict, err := signing.Verify(evidence, position, claim.Commit, v.options(claim.Rules, claim.Time, claim.Tags))
+		options := v.options(claim.Rules, claim.Time, claim.Tags)
+		verdict, err := signing.Verify(evidence, position, claim.Commit, options)
 		if cluster.IsSegmentError(err) {
 			return err
 		}
 		if err != nil || verdict.Refusal != nil || verdict.Position.Commit != claim.Commit {
 			continue // this node refused the claim originally, for the same reason
 		}
-		guard, err := cluster.PruneGuard(evidence, position, verdict, v.config.Branch)
+		guard, err := cluster.PruneGuard(evidence, position, verdict, options)
 		if err != nil {
 			return err
 		}

@@ -34,6 +34,8 @@ type Input struct {
 	// ClusterName and State describe the cluster. State is nil for an offline preview.
 	ClusterName string
 	State       *scheduler.Input
+	// Branch is the branch in printed commands. The default is "main".
+	Branch string
 	// Stalled is the reason why the cluster has stopped following the branch, or "".
 	Stalled string
 	// Key returns the decryption key of a deployment or of cluster.yaml. It is nil for an offline
@@ -153,14 +155,18 @@ func (p *planner) review() error {
 	return nil
 }
 
-// checkMassDeletion refuses a change that removes too many deployments at once. Only a commit
-// trailer can allow that, and the commit does not exist yet.
+// checkMassDeletion warns that the removal of too many deployments waits for a confirmation. Under
+// older rules it refuses the change. Only a commit trailer can allow the removal, and the commit
+// does not exist yet.
 func (p *planner) checkMassDeletion() error {
 	if p.Against.IsZero() {
 		return nil
 	}
-	guard, err := cluster.PruneGuard(p.source, p.position(), &signing.Verdict{Position: p.after}, "main")
+	verdict, options := &signing.Verdict{Position: p.positionAfter()}, p.verifyOptions()
+	options.Branch = p.Branch
+	guard, err := cluster.PruneGuard(p.source, p.position(), verdict, options)
 	if err != nil || guard == nil {
+		p.warnOfWaitingRemovals(verdict.Pending)
 		return err
 	}
 	p.plan.RefusedWhole = true
@@ -169,6 +175,20 @@ func (p *planner) checkMassDeletion() error {
 		Message: guard.Detail + `; to allow the removal, sign a commit with the trailer "Allow-Prune: N"`,
 	})
 	return nil
+}
+
+// warnOfWaitingRemovals adds one warning for each command that confirms removals.
+func (p *planner) warnOfWaitingRemovals(waiting []signing.Pending) {
+	for len(waiting) > 0 {
+		first := waiting[0]
+		var names []string
+		for ; len(waiting) > 0 && waiting[0].Command == first.Command; waiting = waiting[1:] {
+			names = append(names, waiting[0].Unit)
+		}
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
+			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command))
+	}
 }
 
 func unitOf(u signing.UnitReview, environment string) Unit {

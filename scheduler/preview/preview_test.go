@@ -321,3 +321,19 @@ func TestTakeOverApprovals(t *testing.T) {
 		})
 	}
 }
+
+func TestPlanWarnsThatAMassDeletionWaits(t *testing.T) {
+	before := fileTree(t, "trust.yaml", trust1, "deployments/blog/compose.yaml", one, "deployments/shop/compose.yaml", one)
+	p := offline(t, before, fileTree(t, "trust.yaml", trust1), func(in *Input) {
+		commit := signing.Object{Type: signing.CommitObject, Data: []byte("tree " + before.Root.String() +
+			"\nauthor a <a@example.com> 1 +0000\ncommitter a <a@example.com> 1 +0000\n\nAccepted\n")}
+		id, err := signing.HashObject(commit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		in.Against, in.Accepted, in.Branch = id, signing.Objects{id: commit}.Over(before), "live"
+	})
+	if len(p.Refused) > 0 || len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "git switch live") || !strings.Contains(p.Warnings[0], `"Allow-Prune: blog, shop"`) {
+		t.Errorf("refused %+v, warnings %q", p.Refused, p.Warnings)
+	}
+}

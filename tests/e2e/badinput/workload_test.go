@@ -1,6 +1,7 @@
 package badinput
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -171,7 +172,10 @@ func hostile(t *testing.T, s *stage.Stage) {
 	}
 	s.Commit(nil)
 	s.Push()
-	readable(t, s.JacoFails(3, "status", "--wait", "--timeout", "30s"), "Allow-Prune")
+	rig.Eventually(t, time.Minute, "the removals to wait", func(context.Context) (bool, string) {
+		out := s.Jaco("status", "sync")
+		return strings.Contains(out, "Allow-Prune"), out
+	})
 	message := fmt.Sprintf("Take the hostile ones away\n\nAllow-Prune: %d", len(files))
 	rig.Must[string](t)(s.Repo.CommitFiles(t.Context(), nil, rig.CommitOptions{Message: message, Key: s.Alice}))
 	s.Push()
