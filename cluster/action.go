@@ -138,7 +138,7 @@ func (t *tx) beginActionReplica(r *Replica, q RunRequest) error {
 	return runRequests().put(t.txn, q)
 }
 
-// ActionsValidFrom returns the time before which action tags have no effect. The state may lack
+// ActionsValidFrom returns the time before which request tags have no effect. The state may lack
 // earlier requests that were already served: by a cluster that this one replaces, or in the log
 // entries that a recovery discarded.
 func (m *Meta) ActionsValidFrom() time.Time {
@@ -149,15 +149,13 @@ func (m *Meta) ActionsValidFrom() time.Time {
 	return from.Truncate(time.Second) // git dates have no fractions
 }
 
-// cancelActions refuses the action requests that have not started, and invalidates all older tags.
+// cancelActions refuses the requests that could take effect again, and invalidates all older tags.
 // It is applied with the record of a recovery or restore.
 func (t *tx) cancelActions() error {
 	m := *metas().get(t.txn, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
 	for _, q := range runRequests().list(t.txn, allRecords()) {
-		r := replicas().get(t.txn, q.Replica)
-		started := !q.BeganAt.IsZero() && (r == nil || r.Phase.rank() >= Running.rank())
-		if !q.Requests(q.Action()) || started || q.SignedAt.Add(RunRequestAge).Before(t.now) {
+		if q.Refused != "" || q.SignedAt.Add(RunRequestAge).Before(t.now) || !t.couldRepeat(&q) {
 			continue
 		}
 		q.Refused = "the cluster was recovered or restored, so JACO cannot tell whether the tag took effect: check, then push a new tag"
@@ -167,6 +165,27 @@ func (t *tx) cancelActions() error {
 		}
 	}
 	return metas().put(t.txn, m)
+}
+
+// couldRepeat reports whether an accepted request may still take effect. After a recovery, it may
+// already have done so in the discarded log entries. Before FormatChanges, the result is false for run
+// and backup tags.
+func (t *tx) couldRepeat(q *RunRequest) bool {
+	r := replicas().get(t.txn, q.Replica)
+	switch {
+	case q.Requests(q.Action()):
+		return q.BeganAt.IsZero() || r != nil && r.Phase.rank() < Running.rank()
+	case q.Action() != "" || t.needFormat(FormatChanges) != nil:
+		return false
+	case q.IsBackup():
+		return slices.ContainsFunc(q.Volumes, func(volume string) bool {
+			wanted := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
+			result := backupResults().get(t.txn, wanted.key())
+			return result == nil || !result.Done()
+		})
+	}
+	// The scheduler repeats a job's run that was lost or rejected.
+	return q.Replica == "" || r != nil && (!r.Phase.Final() || r.Phase == Lost || r.Phase == Rejected)
 }
 
 // hasActions reports whether the plan refers to a restart or a retry.

@@ -87,7 +87,7 @@ func (v *View) WaitingRetries(requests []RunRequest, now time.Time) map[string]*
 
 // CheckApproval returns an error unless the tag approves the command that q requests. The caller
 // must also verify the tag's signature and content.
-func (q *RunRequest) CheckApproval(tag *signing.ActionTag) error {
+func (q *RunRequest) CheckApproval(tag *signing.RequestTag) error {
 	switch {
 	case tag.Approves != q.Tag || tag.Time.Before(q.SignedAt.Add(-ClockTolerance)):
 		return fmt.Errorf("tag %s is not an approval of the tag %s that was signed at %s", tag.Name, q.Tag, q.SignedAt.UTC().Format(time.RFC3339))

@@ -47,6 +47,7 @@ const (
 	// an older version can neither join nor open a member's data.
 	FormatLogins = FormatDelivery
 	// FormatChanges verifies claims under signing.RulesChanges.
+	// It also limits the stored request tags per signer, and cancels run and backup tags in a recovery.
 	FormatChanges uint32 = 14
 	// FormatNewest is the newest format that this version can read.
 	FormatNewest = FormatChanges

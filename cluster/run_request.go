@@ -10,25 +10,18 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-const (
-	// RunRequestAge is how long after its timestamp a tag can start a run.
-	RunRequestAge = 24 * time.Hour
-	// maxRunRequests limits the accepted requests in the state, and maxRefusedRuns limits the
-	// refused requests. The limits are separate because only authorized signers can add accepted
-	// requests, while anyone who can push tags can add refused requests.
-	maxRunRequests = 1000
-	maxRefusedRuns = 100
-)
+// RunRequestAge is how long after its timestamp a request tag can take effect.
+const RunRequestAge = 24 * time.Hour
 
-// RunID identifies a run request (signing.RunTag.ID). The zero value means no request.
+// RunID identifies a run request (signing.RequestTag.ID). The zero value means no request.
 type RunID [32]byte
 
-// RunRequest is a signed tag that requests a job run, a backup or a signing.Action. The state keeps
+// RunRequest is a signed tag that requests a signing.Action. The state keeps
 // it so that the request is served once, across leader changes and repeated pushes.
 type RunRequest struct {
 	ID         RunID
 	Tag        string // "run/shop/report/2026-12-21" or "backup/shop/2026-12-21"
-	Deployment string
+	Deployment string // empty in a refusal if the signer has no rights for the deployment
 	Job        string // only for a run tag
 	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted. It is
 	// written from FormatLineage on.
@@ -53,10 +46,22 @@ func (q *RunRequest) Waits(now time.Time) bool {
 	return q.Refused == "" && q.Replica == "" && q.BeganAt.IsZero() && !now.After(q.SignedAt.Add(RunRequestAge))
 }
 
+// FormatOfAction returns the lowest log format that can store an accepted request for an action.
+func FormatOfAction(action signing.Action) uint32 {
+	switch action {
+	case signing.ActionRun:
+		return FormatJobs
+	case signing.ActionBackup:
+		return FormatLineage
+	default:
+		return FormatDelivery
+	}
+}
+
 // KindRequestRun is the kind of RequestRun.
 const KindRequestRun CommandKind = "run-requested"
 
-// RequestRun records a run or backup tag that the proposer has accepted or refused. It has no
+// RequestRun records a request tag that the proposer has accepted or refused. It has no
 // effect if the id is already recorded. Apply sets CreatedAt and the indexes, and may set Refused.
 //
 // Apply returns ErrInvalid if the id or tag is missing. For an accepted tag, it also returns
@@ -100,7 +105,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 			return fmt.Errorf("%w: tag %s: it lacks its signer, its time or its content", ErrInvalid, q.Tag)
 		}
 	}
-	if err := t.evictOldRequests(&q); err != nil {
+	if store, err := t.makeRoomForRequest(&q); err != nil || !store {
 		return err
 	}
 	if q.Refused != "" {
@@ -109,45 +114,6 @@ func (t *tx) requestRun(c *RequestRun) error {
 	q.Replica, q.CreatedAt, q.CreateIndex, q.ModifyIndex = "", t.now, t.index, t.index
 	t.changed = true
 	return runRequests().put(t.txn, q)
-}
-
-// evictOldRequests makes room for the new request q. If the limit for accepted or for refused
-// requests is reached, it drops the oldest request of that kind.
-//
-// A dropped request must not be served again if its tag is pushed again. Accepted requests are
-// therefore ordered by the timestamps in their tags, and node clocks are not used. At the limit, q
-// is refused unless it is newer than the oldest accepted request.
-func (t *tx) evictOldRequests(q *RunRequest) error {
-	var taken, refused []RunRequest
-	for _, known := range runRequests().list(t.txn, allRecords()) {
-		switch {
-		case known.Refused != "":
-			refused = append(refused, known)
-		case q.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge:
-			// The stored request is dated so far after q that an honest node cannot have accepted
-			// both. Drop the stored request. Otherwise a dishonest leader could use future-dated
-			// requests to make all new tags look too old.
-			if err := t.dropRequest(&known); err != nil {
-				return err
-			}
-		default:
-			taken = append(taken, known)
-		}
-	}
-	if q.Refused == "" && len(taken) >= maxRunRequests {
-		oldest := slices.MinFunc(taken, func(a, b RunRequest) int {
-			return cmp.Or(a.SignedAt.Compare(b.SignedAt), cmp.Compare(a.CreateIndex, b.CreateIndex))
-		})
-		if q.SignedAt.After(oldest.SignedAt) {
-			return t.dropRequest(&oldest)
-		}
-		q.Refused = fmt.Sprintf(legacyRunTooOld, maxRunRequests)
-	}
-	if q.Refused != "" && len(refused) >= maxRefusedRuns {
-		oldest := slices.MinFunc(refused, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
-		return t.dropRequest(&oldest)
-	}
-	return nil
 }
 
 // beginRun records r as the run for its request, if it has one. A request gets a second run only if

@@ -50,12 +50,8 @@ type Limits struct {
 	// Commits is the maximum number of commits in a pack, and the maximum that Contains searches.
 	// The default is 100,000.
 	Commits int
-	// Tags is the maximum number of approval tags (refs/tags/approve/…); the default is 10,000.
-	// With more approval tags, the sync stops. Tags whose approvals have been accepted are stored
-	// in the raft log, and can be deleted from the repository.
-	//
-	// The same limit applies separately to each kind of request tag, such as refs/tags/run/…. Too
-	// many tags there disable only that kind of request.
+	// Tags is the maximum number of tags of one kind, such as approve/ or run/, by one signer; the
+	// default is 10,000. Above it, that signer's tags of that kind are ignored.
 	Tags int
 	// ObjectBytes is the maximum size of an object that is read from the mirror. The default is 16
 	// MiB, which equals desired.MaxTotalBytes, the separate limit for all deployment files

@@ -124,8 +124,8 @@ func TestPartialMirror(t *testing.T) {
 
 			m := open(p.resolve("main~3"))
 			fetchPartial(t, m, 3*5+tags)
-			if len(m.Tags()) != 3 || len(m.runTags()) != 1 {
-				t.Errorf("tags %v and %v", m.Tags(), m.runTags())
+			if len(m.Tags()) != 3 || len(m.fetchedTags()) != 4 {
+				t.Errorf("tags %v and %v", m.Tags(), m.fetchedTags())
 			}
 			history := m.History(t.Context())
 			read := func(revision string, maxNew int) {

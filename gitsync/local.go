@@ -44,9 +44,8 @@ func gitDirectory(path string) (string, error) {
 	return dir, nil
 }
 
-// localRefs returns the branch head and the approval and request tags of a local repository. The
-// limit on tags is applied by sortTags.
-func localRefs(path, branch string, most int) (signing.Hash, []tagRef, error) {
+// localRefs returns the branch head and the approval and request tags of a local repository.
+func localRefs(path, branch string) (signing.Hash, []tagRef, error) {
 	dir, err := gitDirectory(path)
 	if err != nil {
 		return signing.Hash{}, nil, err
@@ -68,10 +67,7 @@ func localRefs(path, branch string, most int) (signing.Hash, []tagRef, error) {
 	case err != nil:
 		return signing.Hash{}, nil, missingBranch(branch, branches)
 	}
-	if tags, err = sortTags(tags, most); err != nil {
-		return signing.Hash{}, nil, fmt.Errorf("read the refs of %s: %w", path, err)
-	}
-	return signing.Hash(ref.Hash()), tags, nil
+	return signing.Hash(ref.Hash()), sortTags(tags), nil
 }
 
 // withoutLocks hides git's lock files. Git creates one beside each ref that it updates, and go-git

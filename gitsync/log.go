@@ -2,6 +2,7 @@ package gitsync
 
 import (
 	"context"
+	"crypto/sha256"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -14,6 +15,16 @@ type Judge interface {
 	// that states that a commit is approved). An error does not mean that a commit is refused; the
 	// call is retried later.
 	Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error)
+	// Policies returns the trust policy in force, followed by the valid policies of the given commits.
+	Policies(src signing.Source, commits []signing.Hash) ([]TagPolicy, error)
+}
+
+// TagPolicy identifies the signers of tags under one trust policy.
+type TagPolicy struct {
+	// Digest changes when the policy changes.
+	Digest [sha256.Size]byte
+	// Signer returns the listed signer who signed the tag, or the reason why there is none.
+	Signer func(*signing.Tag) (string, error)
 }
 
 // Evaluation is the result of Judge.Evaluate.
@@ -98,20 +109,19 @@ type Log interface {
 	Refuse(ctx context.Context, refusal Refusal) error
 	// Transition records a change of state or reason.
 	Transition(ctx context.Context, transition Transition) error
-	// RequestRun records a run or backup tag as accepted or refused. If it returns false, the tag
+	// RequestRun records a request tag as accepted or refused. If it returns false, the tag
 	// is offered again in the next round.
 	RequestRun(ctx context.Context, tag RunTag) (bool, error)
 }
 
-// RunTag is a tag below run/ or backup/, which requests a job run or a backup.
+// RunTag is a request tag that a listed signer signed; see signing.RequestKinds.
 type RunTag struct {
-	Name string // "run/shop/report/2026-12-21"
-	ID   signing.Hash
+	Name   string // "run/shop/report/2026-12-21"
+	Signer string
 	// Content is the raw tag object. The tag name in the object matches the name of the ref.
 	Content []byte
-	// Problem explains why Content is empty. If ID is zero, the problem affects all tags of this
-	// kind, and is reported in every round.
-	Problem string
+	// Ignored is true if an earlier round ignored the tag, because its key was not listed.
+	Ignored bool
 	// Earlier is true if the tag already existed when Syncer.Run started. The tag may have been
 	// handled long ago.
 	Earlier bool

@@ -37,13 +37,13 @@ type Mirror struct {
 	rebuiltIndex  int64                   // total size of the pack indexes after the last rebuild
 	storedTags    map[signing.Hash]bool   // tags that are known to be in the store
 	oversizedTags map[signing.Hash]bool   // tags whose fetch exceeded a limit
-	kinds         map[tagRef]tagKind      // the kinds of the tags at the last Fetch
+	tagProblems   map[tagRef]string       // the final results of checkTag at the last Fetch
 
 	mu           sync.Mutex   // guards the fields below
 	broken       bool         // the next Fetch rebuilds the mirror
 	rebuilt      signing.Hash // the head at the last rebuild
 	approvalTags []signing.Hash
-	requestTags  []tagRef // the run and backup tags
+	allTags      []fetchedTag
 }
 
 var _ signing.Source = (*Mirror)(nil)
@@ -189,7 +189,7 @@ func (m *Mirror) listHead(ctx context.Context) (signing.Hash, error) {
 // every time, because an operator may have moved or recreated it.
 func (m *Mirror) localRefs() (signing.Hash, []tagRef, error) {
 	path := m.config.Repository.URL
-	head, tags, err := localRefs(path, m.config.Repository.Branch, m.config.Limits.Tags)
+	head, tags, err := localRefs(path, m.config.Repository.Branch)
 	if err != nil {
 		return signing.Hash{}, nil, err
 	}
@@ -242,10 +242,7 @@ func (m *Mirror) Fetch(ctx context.Context) (signing.Hash, error) {
 	if err := m.tooLarge[wanted]; err != nil {
 		return signing.Hash{}, err // fetching this head again would hit the same limit
 	}
-	tags, err := refs.tags(m.config.Limits.Tags)
-	if err != nil {
-		return signing.Hash{}, fmt.Errorf("query %s: %w", m.config.Repository.URL, err)
-	}
+	tags := refs.tags()
 	have, err := m.readHead()
 	if err != nil {
 		m.markBroken()

@@ -2,10 +2,13 @@ package gitsync
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -206,7 +209,9 @@ type fakeJudge struct {
 	calls    int
 	before   func() // called at the start of Evaluate
 	approved map[signing.Hash]bool
-	offered  []signing.Hash // the tags of the last call
+	// keys maps a commit to the signers that its policy lists, besides "approve". See Policies.
+	keys    map[signing.Hash]string
+	offered []signing.Hash // the tags of the last call
 }
 
 // approve reads the tags and reports whether any is new.
@@ -220,6 +225,23 @@ func (j *fakeJudge) approve(src signing.Source, tags []signing.Hash) (bool, erro
 		fresh = fresh || !j.approved[tag]
 	}
 	return fresh, nil
+}
+
+// Policies implements Judge. The message of a tag stands for its signer.
+func (j *fakeJudge) Policies(_ signing.Source, commits []signing.Hash) ([]TagPolicy, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var policies []TagPolicy
+	for _, commit := range append([]signing.Hash{j.accepted}, commits...) {
+		listed := "approve " + j.keys[commit]
+		policies = append(policies, TagPolicy{Digest: sha256.Sum256([]byte(listed)), Signer: func(tag *signing.Tag) (string, error) {
+			if signer := strings.TrimSpace(tag.Message); slices.Contains(strings.Fields(listed), signer) {
+				return signer, nil
+			}
+			return "", errors.New("unknown key")
+		}})
+	}
+	return policies, nil
 }
 
 var _ Judge = (*fakeJudge)(nil)
@@ -381,13 +403,12 @@ func (l *fakeLog) Transition(_ context.Context, t Transition) error {
 func (l *fakeLog) RequestRun(_ context.Context, tag RunTag) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	text := tag.Problem
-	if text == "" {
-		decoded, err := signing.DecodeTag(tag.Content)
-		if err != nil || decoded.Name != tag.Name {
-			return false, fmt.Errorf("tag %s has the content of %+v: %w", tag.Name, decoded, err)
-		}
-		text = "signed"
+	if decoded, err := signing.DecodeTag(tag.Content); err != nil || decoded.Name != tag.Name {
+		return false, fmt.Errorf("tag %s has the content of %+v: %w", tag.Name, decoded, err)
+	}
+	text := "signed"
+	if tag.Ignored {
+		text += ", ignored before"
 	}
 	if tag.Earlier {
 		text += ", from before"

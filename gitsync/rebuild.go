@@ -32,14 +32,10 @@ func (m *Mirror) rebuild(ctx context.Context, c session, refs *advertised, commi
 	if err := initMirror(fresh); err != nil {
 		return err
 	}
-	refsTags, err := refs.tags(m.config.Limits.Tags)
-	if err != nil {
-		return err
-	}
 	var tags []signing.Hash
 	seen := map[signing.Hash]bool{}
-	for _, tag := range refsTags {
-		if !tag.light && !tag.id.IsZero() && !m.oversizedTags[tag.id] && !seen[tag.id] {
+	for _, tag := range refs.tags() {
+		if !tag.light && !m.oversizedTags[tag.id] && !seen[tag.id] {
 			tags, seen[tag.id] = append(tags, tag.id), true
 		}
 	}
@@ -47,7 +43,7 @@ func (m *Mirror) rebuild(ctx context.Context, c session, refs *advertised, commi
 		return err
 	}
 	check := newStore(fresh, m.config.Limits.ObjectBytes)
-	err = m.checkHead(check, head)
+	err := m.checkHead(check, head)
 	check.release()
 	if err != nil {
 		return fmt.Errorf("%w: the server omitted objects: %w", ErrUnreachable, err)

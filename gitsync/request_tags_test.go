@@ -39,7 +39,6 @@ run/shop/report/old: signed, from before`)
 		wantTranscript(t, l, `
 advance one to two with 1 objects
 Synced at two
-run/shop/report/light: a lightweight tag has no signature: delete the tag and create it with git tag -s
 run/shop/report/new: signed`)
 
 		const post = "POST /fleet.git/git-upload-pack"
@@ -80,58 +79,4 @@ func TestRunTagsAreAskedAgain(t *testing.T) {
 	l.setFail(nil)
 	wantRefresh(t, s, one)
 	wantTranscript(t, l, "run/shop/report/2: signed")
-}
-
-// TestTooManyRunTags checks that too many run tags disable run requests but do not stop the sync.
-func TestTooManyRunTags(t *testing.T) {
-	p := newPeer(t)
-	one := p.push("one")
-	for name, c := range map[string]Config{"http": httpConfig(t, p.serve()), "local": testConfig(t, p.bare)} {
-		c.Limits.Tags, c.PollOnly, c.Interval = 2, true, func() time.Duration { return time.Hour }
-		j, l := newFakes()
-		s := start(t, c, j, l)
-		for _, tag := range []string{"run/a/b/1", "run/a/b/2", "run/a/b/3", "approve/shop/1"} {
-			p.tag(tag+name, one.String())
-		}
-		wantRefresh(t, s, one)
-		if said := l.take(); !strings.Contains(said, "run/: the repository has more than 2 tags that request runs") || strings.Contains(said, "run/a") {
-			t.Errorf("%s: the log was told\n%s", name, said)
-		}
-		two := p.push("two" + name)
-		wantRefresh(t, s, two)
-		if len(j.offered) == 0 {
-			t.Errorf("%s: approvals are not offered any more", name)
-		}
-		one = two
-	}
-}
-
-// TestBackupTags checks that backup tags reach the log, and that too many do not disable run tags.
-func TestBackupTags(t *testing.T) {
-	for _, local := range []bool{false, true} {
-		p := newPeer(t)
-		c := httpConfig(t, p.serve())
-		if local {
-			c = testConfig(t, p.bare)
-		}
-		c.Limits.Tags, c.PollOnly, c.Interval = 2, true, func() time.Duration { return time.Hour }
-		one := p.push("one")
-		j, l := newFakes()
-		s := start(t, c, j, l)
-		wantRefresh(t, s, one)
-		l.take()
-		p.tag("backup/shop/1", one.String())
-		p.run("tag", "backup/shop/light", one.String())
-		wantRefresh(t, s, one)
-		wantTranscript(t, l, `
-backup/shop/1: signed
-backup/shop/light: a lightweight tag has no signature: delete the tag and create it with git tag -s`)
-
-		p.tag("backup/shop/2", one.String())
-		p.tag("run/shop/report/1", one.String())
-		wantRefresh(t, s, one)
-		if got := l.take(); !strings.Contains(got, "backup/: the repository has more than 2 tags that request backups") || !strings.Contains(got, "run/shop/report/1: signed") {
-			t.Errorf("with too many backup tags, the log received\n%s", got)
-		}
-	}
 }

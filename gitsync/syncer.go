@@ -29,14 +29,15 @@ type Soft struct {
 	LastError error
 	// NearLimits lists the kinds of tags that had almost reached Limits.Tags at the last fetch.
 	NearLimits limit.Warnings
+	// IgnoredTags is the warning about the tags that no listed signer signed, or "".
+	IgnoredTags string
 }
 
 // repository is the part of Mirror that a Syncer uses.
 type repository interface {
 	signing.Source
 	Fetch(ctx context.Context) (signing.Hash, error)
-	Tags() []signing.Hash
-	runTags() []tagRef
+	fetchedTags() []fetchedTag
 	// source returns a Source that fetches missing objects until ctx ends.
 	source(ctx context.Context) signing.Source
 	// requestRebuild is called when objects of the head are missing. It reports whether the next
@@ -119,7 +120,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		watching.Go(func() { s.watcher.run(ctx) })
 	}
 	defer s.mirror.release()
-	state := newRunState()
+	state := newRunState(s.config.Limits.Tags)
 	failures := 0
 	for {
 		if s.watcher != nil {
@@ -221,7 +222,7 @@ func (s *Syncer) update(change func()) {
 	s.changed.Broadcast()
 }
 
-// round fetches once, verifies the head, and processes run and backup tags. It reports whether it
+// round fetches once, verifies the head, and processes request tags. It reports whether it
 // failed and should be retried with backoff.
 func (s *Syncer) round(ctx context.Context, state *runState) (retry bool) {
 	s.update(func() {
@@ -233,8 +234,7 @@ func (s *Syncer) round(ctx context.Context, state *runState) (retry bool) {
 	})
 	head, err := s.mirror.Fetch(ctx)
 	if err == nil {
-		near := tagWarnings(len(s.mirror.Tags()), s.mirror.runTags(), s.config.Limits.Tags)
-		s.update(func() { s.soft.Head, s.soft.FetchedAt, s.soft.NearLimits = head, time.Now(), near })
+		s.update(func() { s.soft.Head, s.soft.FetchedAt = head, time.Now() })
 		err = s.syncHead(ctx, state, head)
 		if err == nil { // verify first, because a tag may request a job that the new head adds
 			err = s.requestRuns(ctx, state)

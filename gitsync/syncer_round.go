@@ -2,9 +2,9 @@ package gitsync
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/jaco-sh/jaco/signing"
@@ -18,14 +18,17 @@ const maxRefusals = 1000
 // are not reported twice.
 type runState struct {
 	lastReported announcement
-	result       announcement      // the result for the last head that was completely verified
-	tags         [sha256.Size]byte // the fingerprint of the approval tags that were used for that result
+	result       announcement // the result for the last head that was completely verified
+	tags         []fetchedTag // the tags that were used for that result
+	selected     tagSelection // the signed tags among them
+	filter       tagFilter
 	refused      map[refusalKey]bool
-	runs         []tagRef // the existing run and backup tags that the log has recorded
-	tagsOffered  bool     // the tags that existed at the start of the Run have been offered
+	requests     map[tagRef]tagProgress // nil until the request tags are offered for the first time
 }
 
-func newRunState() *runState { return &runState{refused: make(map[refusalKey]bool)} }
+func newRunState(tagLimit int) *runState {
+	return &runState{refused: make(map[refusalKey]bool), filter: tagFilter{limit: tagLimit}}
+}
 
 // announcement is a transition to report to the log. The zero value means none.
 type announcement struct {
@@ -96,16 +99,15 @@ func (s *Syncer) finishHead(ctx context.Context, state *runState, a announcement
 // the head is accepted or refused. If the head and the tags are unchanged, syncHead only reports
 // the cached result. That report restores the sync state after the repository was unreachable.
 func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Hash) error {
-	tags := s.mirror.Tags()
-	with := fingerprint(tags)
-	if state.result.head == head && state.result.state != "" && state.tags == with {
+	tags := s.mirror.fetchedTags()
+	if state.result.head == head && state.result.state != "" && slices.Equal(state.tags, tags) {
 		return s.announce(ctx, state, state.result)
 	}
-	state.result, state.tags = announcement{}, with
+	state.result, state.tags = announcement{}, tags
 	defer s.mirror.release()
 	for reached := (signing.Hash{}); ; {
 		src := &fetchWatcher{Source: s.Source(ctx)}
-		e, err := s.judge.Evaluate(ctx, src, head, tags)
+		e, err := s.evaluate(ctx, state, src, head)
 		if failure := src.failure.Load(); failure != nil {
 			return s.fetchFailed(ctx, state, *failure)
 		}
@@ -115,6 +117,11 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		if e.Moved {
 			if err := s.advance(ctx, e); err != nil {
 				return err
+			}
+			if added, err := s.reselectTags(src, state, head, e); err != nil {
+				return err
+			} else if added {
+				continue
 			}
 		}
 		if e.Refusal != nil {

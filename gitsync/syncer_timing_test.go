@@ -55,8 +55,7 @@ func (r *fakeRepository) Object(signing.Hash) (signing.Object, error) {
 	return signing.Object{}, signing.ErrNotFound
 }
 func (r *fakeRepository) source(context.Context) signing.Source { return r }
-func (r *fakeRepository) Tags() []signing.Hash                  { return nil }
-func (r *fakeRepository) runTags() []tagRef                     { return nil }
+func (r *fakeRepository) fetchedTags() []fetchedTag             { return nil }
 func (r *fakeRepository) release()                              {}
 
 func (r *fakeRepository) requestRebuild(signing.Hash) bool {

@@ -2,7 +2,6 @@ package gitsync
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,26 +17,16 @@ const (
 	approveRefs = tagRefs + "approve/"
 )
 
-// requestPrefixes returns the prefixes of the names of request tags.
-func requestPrefixes() []string {
-	return []string{
-		signing.RunPrefix, signing.BackupPrefix,
-		string(signing.ActionExec) + "/", string(signing.ActionRestart) + "/", string(signing.ActionRetry) + "/",
-	}
-}
-
 // tagRef is an approval tag or a request tag.
 type tagRef struct {
 	name string // "approve/…"
 	id   signing.Hash
-	// light is set for a lightweight tag, which has no tag object and therefore no signature.
+	// light is set if the refs show that the tag is lightweight, and therefore has no signature.
 	light bool
 }
 
-// isRequest reports whether the tag requests a job run, a backup or a signing.Action.
-func (r tagRef) isRequest() bool {
-	return slices.ContainsFunc(requestPrefixes(), func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
-}
+// isRequest reports whether the tag requests a signing.Action.
+func (r tagRef) isRequest() bool { return signing.RequestKindOf(r.name).Action != "" }
 
 // isRelevantTag reports whether a ref is an approval tag or a request tag.
 func isRelevantTag(ref string) bool {
@@ -45,40 +34,21 @@ func isRelevantTag(ref string) bool {
 	return strings.HasPrefix(ref, approveRefs) || isTag && tagRef{name: name}.isRequest()
 }
 
-// sortTags sorts tags by name, and limits each kind of tag to the given maximum. Too many approval
-// tags are an error. Too many request tags of one kind disable only that kind of request.
-// All tags of that kind are then replaced by one placeholder, whose name is the kind's prefix and
-// whose id is zero.
-func sortTags(tags []tagRef, most int) ([]tagRef, error) {
-	counts := map[string]int{}
-	for _, tag := range tags {
-		kind, _, _ := strings.Cut(tag.name, "/")
-		counts[kind+"/"]++
-	}
-	approvals := strings.TrimPrefix(approveRefs, tagRefs)
-	if n := counts[approvals]; n > most {
-		return nil, fmt.Errorf("%w: found %d tags below %s, more than %d; delete the tags whose approvals have already been accepted",
-			ErrTooLarge, n, approvals, most)
-	}
-	for _, prefix := range requestPrefixes() {
-		if counts[prefix] > most {
-			tags = slices.DeleteFunc(tags, func(tag tagRef) bool { return strings.HasPrefix(tag.name, prefix) })
-			tags = append(tags, tagRef{name: prefix})
-		}
-	}
+// sortTags sorts tags by name.
+func sortTags(tags []tagRef) []tagRef {
 	slices.SortFunc(tags, func(a, b tagRef) int { return strings.Compare(a.name, b.name) })
-	return tags, nil
+	return tags
 }
 
-// tags returns the request tags and the annotated approval tags among the refs.
-func (a *advertised) tags(most int) ([]tagRef, error) {
+// tags returns the approval and request tags among the refs, sorted by name.
+func (a *advertised) tags() []tagRef {
 	var tags []tagRef
 	for ref, id := range a.refs {
 		if _, annotated := a.peeled[ref]; isRelevantTag(ref) {
 			tags = append(tags, tagRef{name: strings.TrimPrefix(ref, tagRefs), id: signing.Hash(id), light: !annotated})
 		}
 	}
-	return sortTags(slices.DeleteFunc(tags, func(tag tagRef) bool { return tag.light && !tag.isRequest() }), most)
+	return sortTags(tags)
 }
 
 // missingTags returns the ids of the tags that the mirror lacks, without duplicates. It skips tags
@@ -87,7 +57,7 @@ func (m *Mirror) missingTags(tags []tagRef) []signing.Hash {
 	var missing []signing.Hash
 	seen := map[signing.Hash]bool{}
 	for _, tag := range tags {
-		if tag.light || tag.id.IsZero() || m.storedTags[tag.id] || m.oversizedTags[tag.id] || seen[tag.id] {
+		if tag.light || m.storedTags[tag.id] || m.oversizedTags[tag.id] || seen[tag.id] {
 			continue
 		}
 		if _, err := m.store.Object(tag.id); err == nil {
@@ -100,7 +70,7 @@ func (m *Mirror) missingTags(tags []tagRef) []signing.Hash {
 }
 
 // receiveWithTags fetches the wanted objects and the tags into a git directory. If the combined
-// pack exceeds a limit, it fetches the branch and each tag separately, and skips the tags that are
+// pack exceeds a limit, it fetches the branch and the tags separately, and skips the tags that are
 // too large. Without this fallback, anyone who can push tags could stop the sync. The caller must
 // hold m.fetching.
 func (m *Mirror) receiveWithTags(ctx context.Context, c session, refs *advertised, t transfer, tags []signing.Hash) error {
@@ -130,17 +100,25 @@ func (m *Mirror) receiveWithTags(ctx context.Context, c session, refs *advertise
 		}
 		t.have = slices.Concat(branch, t.have)
 	}
-	for _, tag := range tags {
-		t.want = []signing.Hash{tag}
-		switch err := m.receiveAgain(ctx, t); {
-		case errors.Is(err, ErrTooLarge):
-			m.config.Logger.Warn("skipping a tag that exceeds a limit", "tag", tag.String(), "error", err)
-			m.oversizedTags[tag] = true
-		case err != nil:
-			return err
-		}
+	return m.receiveTags(ctx, t, tags)
+}
+
+// receiveTags fetches tags in a new session. If the pack exceeds a limit, it fetches each half of the
+// list separately, so that a few oversized tags among many cost few sessions.
+func (m *Mirror) receiveTags(ctx context.Context, t transfer, tags []signing.Hash) error {
+	t.want = tags
+	switch err := m.receiveAgain(ctx, t); {
+	case !errors.Is(err, ErrTooLarge):
+		return err
+	case len(tags) == 1:
+		m.config.Logger.Warn("skipping a tag that exceeds a limit", "tag", tags[0].String(), "error", err)
+		m.oversizedTags[tags[0]] = true
+		return nil
 	}
-	return nil
+	if err := m.receiveTags(ctx, t, tags[:len(tags)/2]); err != nil {
+		return err
+	}
+	return m.receiveTags(ctx, t, tags[len(tags)/2:])
 }
 
 // receiveAgain runs a transfer in a new session.
@@ -154,65 +132,60 @@ func (m *Mirror) receiveAgain(ctx context.Context, t transfer) error {
 	return err
 }
 
-// updateTags stores the tags that Mirror.Tags and Mirror.runTags will return. It drops a tag if the
-// name in the tag object differs from the name of the ref, because the signature does not cover the
-// ref. The caller must hold m.fetching.
-func (m *Mirror) updateTags(tags []tagRef) {
-	kinds := make(map[tagRef]tagKind, len(tags))
-	var ids []signing.Hash
-	var runs []tagRef
-	for _, tag := range tags {
-		if tag.light || tag.id.IsZero() {
-			runs = append(runs, tag)
-			continue
-		}
-		kind, known := m.kinds[tag]
-		if !known {
-			object, err := m.store.Object(tag.id)
-			if err != nil {
-				continue // too large, or omitted by the server; check again at the next Fetch
-			}
-			kind = m.kindOf(tag, object)
-		}
-		kinds[tag] = kind
-		switch {
-		case kind != tagInvalid && tag.isRequest():
-			tag.light = kind == tagLight
-			runs = append(runs, tag)
-		case kind == tagValid && !slices.Contains(ids, tag.id):
-			ids = append(ids, tag.id)
-		}
-	}
-	m.kinds = kinds
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.approvalTags, m.requestTags = ids, runs
+// fetchedTag is a tag whose object was checked. Its signature is not verified.
+type fetchedTag struct {
+	tagRef
+	problem string // why the object cannot be a signed tag with this name, or ""
 }
 
-// tagKind classifies the object that a tag's ref points to.
-type tagKind uint8
+// updateTags stores the tags that Mirror.Tags and Mirror.fetchedTags will return. The caller must hold
+// m.fetching.
+func (m *Mirror) updateTags(tags []tagRef) {
+	problems := make(map[tagRef]string, len(tags))
+	var approvals []signing.Hash
+	fetched := make([]fetchedTag, len(tags))
+	for i, tag := range tags {
+		problem, final := m.tagProblems[tag]
+		if !final {
+			problem, final = m.checkTag(tag)
+		}
+		if final {
+			problems[tag] = problem
+		}
+		if fetched[i] = (fetchedTag{tag, problem}); problem == "" && !tag.isRequest() {
+			approvals = append(approvals, tag.id)
+		}
+	}
+	m.tagProblems = problems
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.approvalTags, m.allTags = approvals, fetched
+}
 
-const (
-	tagInvalid tagKind = iota // malformed, too large, or named differently from its ref
-	tagValid                  // an annotated tag with the same name as its ref
-	tagLight                  // not a tag object: the ref is a lightweight tag
-)
-
-// kindOf classifies a tag's object.
-func (m *Mirror) kindOf(tag tagRef, object signing.Object) tagKind {
-	if object.Type != signing.TagObject {
-		return tagLight // in a local repository, the refs do not show which tags are lightweight
+// checkTag returns the value for fetchedTag.problem. The result "final" is false if the next Fetch
+// must check the tag again.
+func (m *Mirror) checkTag(tag tagRef) (problem string, final bool) {
+	const lightweight = "a lightweight tag has no signature"
+	if tag.light {
+		return lightweight, true
+	}
+	object, err := m.store.Object(tag.id)
+	switch {
+	case err != nil:
+		return "its objects are too large, or the server omitted them", false
+	case object.Type != signing.TagObject: // in a local repository, the refs do not show which tags are lightweight
+		return lightweight, true
+	case len(object.Data) > signing.MaxApprovalTag:
+		return fmt.Sprintf("it has %d bytes, and the limit is %d", len(object.Data), signing.MaxApprovalTag), true
 	}
 	decoded, err := signing.DecodeTag(object.Data)
-	if err == nil && len(object.Data) > signing.MaxApprovalTag {
-		err = fmt.Errorf("%w: the tag has %d bytes, and the limit is %d", ErrTooLarge, len(object.Data), signing.MaxApprovalTag)
+	switch {
+	case err != nil:
+		return "it is malformed", true
+	case decoded.Name != tag.name: // the signature does not cover the ref
+		return "it was created under another name", true
 	}
-	if err != nil || decoded.Name != tag.name {
-		m.config.Logger.Warn("ignoring an invalid tag", "ref", tagRefs+tag.name, "error", err,
-			"advice", "create the tag with git tag -s, and push it under the same name")
-		return tagInvalid
-	}
-	return tagValid
+	return "", true
 }
 
 // Tags returns the ids of the approval tags at the last Fetch, sorted by name. These are the
@@ -224,19 +197,10 @@ func (m *Mirror) Tags() []signing.Hash {
 	return m.approvalTags
 }
 
-// runTags returns the request tags of the last Fetch, sorted by name.
-// The slice must not be changed.
-func (m *Mirror) runTags() []tagRef {
+// fetchedTags returns the approval and request tags of the last Fetch, sorted by name. The caller must
+// not modify the slice.
+func (m *Mirror) fetchedTags() []fetchedTag {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.requestTags
-}
-
-// fingerprint returns a hash of a list of tags, for detecting changes.
-func fingerprint(tags []signing.Hash) [sha256.Size]byte {
-	h := sha256.New()
-	for _, id := range tags {
-		h.Write(id[:])
-	}
-	return [sha256.Size]byte(h.Sum(nil))
+	return m.allTags
 }

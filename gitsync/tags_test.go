@@ -2,10 +2,8 @@ package gitsync
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,7 +14,13 @@ import (
 // tag makes an annotated tag in the clone and pushes it.
 func (p *peer) tag(name, rev string) signing.Hash {
 	p.t.Helper()
-	id := p.hash(p.clone.Tag(p.t.Context(), name, rev, rig.CommitOptions{Message: "approve"}))
+	return p.tagBy("approve", name, rev)
+}
+
+// tagBy is tag for another signer of fakeJudge.
+func (p *peer) tagBy(signer, name, rev string) signing.Hash {
+	p.t.Helper()
+	id := p.hash(p.clone.Tag(p.t.Context(), name, rev, rig.CommitOptions{Message: signer}))
 	p.must(p.clone.Push(p.t.Context(), "refs/tags/"+name))
 	return id
 }
@@ -116,19 +120,6 @@ func TestTagTooLarge(t *testing.T) {
 	m.markBroken()
 	wantFetch(t, m, two)
 	wantTags(t, m, good)
-}
-
-func TestTooManyTags(t *testing.T) {
-	p := newPeer(t)
-	one := p.push("one")
-	p.tag("approve/shop/1", one.String())
-	p.tag("approve/shop/2", one.String())
-	for name, c := range map[string]Config{"http": httpConfig(t, p.serve()), "local": testConfig(t, p.bare)} {
-		c.Limits.Tags = 1
-		if _, err := openTestMirror(t, c).Fetch(t.Context()); !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), "2 tags") {
-			t.Errorf("%s: error %v", name, err)
-		}
-	}
 }
 
 // TestSyncerTagArrivesLater checks that a new tag for an unchanged head causes a claim, and that

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 const (
@@ -141,7 +143,11 @@ const maxTagDirectories = 1000
 // any depth. Approvals come first, so that other tags cannot use up the limit.
 func tagDirectories(git string) []string {
 	dirs := []string{filepath.Join(git, "refs", "tags")}
-	for _, prefix := range append([]string{strings.TrimPrefix(approveRefs, tagRefs)}, requestPrefixes()...) {
+	prefixes := []string{strings.TrimPrefix(approveRefs, tagRefs)}
+	for _, kind := range signing.RequestKinds() {
+		prefixes = append(prefixes, string(kind.Action))
+	}
+	for _, prefix := range prefixes {
 		root := filepath.Join(dirs[0], prefix)
 		_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			switch {

@@ -73,7 +73,7 @@ func (p *pass) downDependency(s *service) string {
 	if !s.spec.Job {
 		return ""
 	}
-	always := !s.triggered() || len(s.slots) > 0 && shouldRetryRun(s.slots[0].last)
+	always := !s.triggered() || len(s.slots) > 0 && p.shouldRetryRun(s.slots[0].last)
 	for _, d := range s.spec.DependsOn {
 		on := p.dependency(s, d)
 		if !d.Required || d.Condition == desired.Completed || on == nil || len(on.slots) == 0 || p.anyUp(on, d.Condition == desired.Healthy) {

@@ -98,6 +98,22 @@ func TestOnDemandLost(t *testing.T) {
 	}
 }
 
+// TestOnDemandLostInRecovery checks that a lost run is not repeated after a recovery, and does not
+// block later requests.
+func TestOnDemandLostInRecovery(t *testing.T) {
+	m := newJobSim(t, svc("backup", "v1", 1, onDemand))
+	m.must(&cluster.SetFormat{Format: cluster.FormatChanges})
+	m.takes = 2 * time.Minute
+	m.requestRun()
+	m.elapse(30 * time.Second)
+	m.powerOff(m.get(t, "shop", "backup", 1).Node)
+	m.must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Epoch: 1}}})
+	m.elapse(10 * time.Minute)
+	m.requestRun()
+	m.elapse(time.Minute)
+	m.want("after the recovery", "12:00", "12:10")
+}
+
 // TestOnDemandTooLate checks that a request expires if it cannot run for a day.
 func TestOnDemandTooLate(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, onDemand))

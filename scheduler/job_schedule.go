@@ -67,9 +67,9 @@ func (p *pass) runJob(s *service) {
 	case running != nil:
 		s.rec.Decided = decided
 		p.watchRun(s, sl, running)
-	case !start.IsZero() && shouldRetryRun(sl.last) && sl.last.Request != cluster.RunID{}:
+	case !start.IsZero() && p.shouldRetryRun(sl.last) && sl.last.Request != cluster.RunID{}:
 		p.repeatRun(s, sl) // a later scheduled run does not replace a requested run
-	case request != nil && !shouldRetryRun(sl.last) && (start.IsZero() || dueDuringRun(sl.last, start) && request.CreatedAt.Before(start)):
+	case request != nil && !p.shouldRetryRun(sl.last) && (start.IsZero() || dueDuringRun(sl.last, start) && request.CreatedAt.Before(start)):
 		if start.IsZero() {
 			s.rec.Decided = decided
 		}
@@ -175,9 +175,11 @@ func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
 }
 
 // shouldRetryRun reports whether the slot's last run should be retried, because the run was lost or
-// its node rejected the run. A rejected run is attempted at most maxStarts times.
-func shouldRetryRun(last *cluster.Replica) bool {
-	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts)
+// its node rejected the run. A rejected run is attempted at most maxStarts times. A requested run is
+// not retried after a recovery has cancelled its request.
+func (p *pass) shouldRetryRun(last *cluster.Replica) bool {
+	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts) &&
+		(last.Request == cluster.RunID{} || slices.ContainsFunc(p.in.Requests, func(q cluster.RunRequest) bool { return q.ID == last.Request && q.Refused == "" }))
 }
 
 // repeatRun retries a run that was lost or rejected. A failed run is not retried: repeatRun adds
@@ -187,7 +189,7 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 	if last == nil || last.Due.IsZero() || last.Succeeded() {
 		return
 	}
-	if shouldRetryRun(last) {
+	if p.shouldRetryRun(last) {
 		v := p.decideRestart(s, s.spec, last)
 		if p.now.Before(v.at) {
 			p.out.wakeAt(v.at)

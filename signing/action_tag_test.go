@@ -32,7 +32,7 @@ func TestSignedAction(t *testing.T) {
 		{"an altered service", bytes.Replace(good, []byte("/web/"), []byte("/sql/"), 1), "bad-signature"},
 		{"no service", r.tagData("bob", "exec/shop/1", tip, "seed"), "expected the name exec/DEPLOYMENT/SERVICE/NAME"},
 		{"an approval without a request", r.tagData("bob", "exec/shop/web/+2", tip, "seed"), "expected the name"},
-		{"a run tag", r.tagData("bob", "run/shop/web/1", tip, "seed"), "expected a name below"},
+		{"a run tag", r.tagData("bob", "run/shop/web/1", tip, "seed"), "expected the name to start with"},
 		{"a tree", bytes.Replace(good, []byte("type commit"), []byte("type tree"), 1), "not to a commit"},
 	} {
 		a, err := ReadActionTag(tt.data)

@@ -34,14 +34,14 @@ func TestSignedRun(t *testing.T) {
 		{"a person with slashes behind the job", r.tagData("bob", "run/shop/report/a/b", tip, "why"), ""},
 		{"nobody", r.tagData("", name, tip, "why"), "no signature found"},
 		{"a stranger", r.tagData("mallory", name, tip, "why"), "is not listed in trust.yaml"},
-		{"a bot that approves another file", r.tagData("ci", name, tip, "why"), "ci may not request job runs, because that requires permission to approve deployments/shop/compose.yaml (allowed signers: alice, bob, carol)"},
-		{"a forge", r.tagData("hub", name, tip, "why"), "hub may not request job runs"},
+		{"a bot that approves another file", r.tagData("ci", name, tip, "why"), "ci may not sign run tags, because that requires permission to approve deployments/shop/compose.yaml (allowed signers: alice, bob, carol)"},
+		{"a forge", r.tagData("hub", name, tip, "why"), "hub may not sign run tags"},
 		{"another name than was signed", bytes.Replace(good, []byte("report"), []byte("backup"), 1), "bad-signature"},
-		{"no job", r.tagData("bob", "run/shop/report", tip, "why"), "expected the name run/DEPLOYMENT/JOB/ANYTHING"},
+		{"no job", r.tagData("bob", "run/shop/report", tip, "why"), "expected the name run/DEPLOYMENT/JOB/NAME"},
 		{"an empty part", r.tagData("bob", "run//report/1", tip, "why"), "expected the name"},
 		{"an approval", r.tagData("bob", "approve/shop/report/1", tip, "why"), "expected the name"},
 		{"a tree", bytes.Replace(good, []byte("type commit"), []byte("type tree"), 1), "not to a commit"},
-		{"too much", r.tagData("bob", name, tip, strings.Repeat("why\n", MaxApprovalTag/4)), "the limit for a run or backup tag"},
+		{"too much", r.tagData("bob", name, tip, strings.Repeat("why\n", MaxApprovalTag/4)), "the limit is 16384"},
 	} {
 		t.Run(tt.what, func(t *testing.T) {
 			signer := ""
@@ -114,9 +114,9 @@ func TestSignedBackupTag(t *testing.T) {
 		{"bob", "backup/shop/monday", ""},
 		{"bob", "backup/shop/a/b", ""},
 		{"", "backup/shop/monday", "no signature found"},
-		{"ci", "backup/shop/monday", "may not request backups, because that requires permission to approve deployments/shop/compose.yaml (allowed signers: alice, bob, carol)"},
-		{"bob", "backup/shop", "expected the name backup/DEPLOYMENT/ANYTHING"},
-		{"bob", "run/shop/report/1", "expected the name backup/"},
+		{"ci", "backup/shop/monday", "may not sign backup tags, because that requires permission to approve deployments/shop/compose.yaml (allowed signers: alice, bob, carol)"},
+		{"bob", "backup/shop", "expected the name backup/DEPLOYMENT/NAME"},
+		{"bob", "run/shop/report/1", "expected the name to start with one of [backup]"},
 	} {
 		tag, err := ReadBackupTag(r.tagData(tt.signer, tt.name, tip, "why"))
 		if err == nil {

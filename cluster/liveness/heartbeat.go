@@ -124,6 +124,8 @@ type LeaderStatus struct {
 	UpgradeTurn *UpgradeTurn `json:"upgrade_turn,omitempty"`
 	// NearLimits lists the limits that the git repository has almost reached.
 	NearLimits limit.Warnings `json:"near_limits,omitempty"`
+	// IgnoredTags is the warning about the repository's tags that no listed signer signed, or "".
+	IgnoredTags string `json:"ignored_tags,omitempty"`
 }
 
 // LastHeartbeat is the latest heartbeat that the leader received from a node.

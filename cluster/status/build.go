@@ -51,8 +51,9 @@ type Soft struct {
 	// Head is the newest known tip of the branch. If it is zero, the head in the log is shown.
 	Head      signing.Hash
 	FetchedAt time.Time // zero if unknown
-	// NearLimits comes from the answering node's own git syncer, if it has one.
-	NearLimits limit.Warnings
+	// NearLimits and IgnoredTags come from the answering node's own git syncer, if it has one.
+	NearLimits  limit.Warnings
+	IgnoredTags string
 	// AddressChange is set if the answering node's address has changed.
 	AddressChange *liveness.AddressChange
 	// Fault explains why the answering node cannot write to its disk, or is "". The raft log cannot

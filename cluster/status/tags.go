@@ -23,7 +23,7 @@ const (
 // Tag is the outcome of a run, backup, exec, restart or retry tag.
 type Tag struct {
 	Tag        string   `json:"tag"`
-	Deployment string   `json:"deployment"` // "" if the tag does not name a deployment
+	Deployment string   `json:"deployment"`
 	State      TagState `json:"state"`
 	Reason     string   `json:"reason"`
 }
@@ -45,6 +45,9 @@ func tagStatuses(in Input) []Tag {
 	var backups map[string][]BackupRequest // by tag; computed only if a backup tag exists
 	all := in.Snapshot.RunRequests()
 	for _, q := range slices.Backward(all) {
+		if q.Deployment == "" { // the signer has no rights, so the refusal must not fail a wait
+			continue
+		}
 		tag, changed, blocking := Tag{Tag: q.Tag, Deployment: q.Deployment}, q.CreateIndex, true
 		approval := q.Action() == signing.ActionExec && strings.Contains(q.Tag, signing.ApprovalSeparator)
 		about := subject{q.Deployment, q.Job, q.Service, q.Action(), q.IsBackup(), approval}
@@ -137,4 +140,16 @@ func backupTagState(in Input, q *cluster.RunRequest, backups []BackupRequest) (T
 		return TagFailed, reason
 	}
 	return TagDone, ""
+}
+
+// ignoredTagWarnings returns the git syncer's warning about unsigned tags, if it has one.
+func ignoredTagWarnings(in Input) []string {
+	text := in.Soft.IgnoredTags
+	if leader := in.Soft.FromLeader; leader != nil {
+		text = cmp.Or(text, leader.IgnoredTags)
+	}
+	if text == "" {
+		return nil
+	}
+	return []string{text}
 }

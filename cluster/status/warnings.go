@@ -36,6 +36,7 @@ func clusterWarnings(in Input, nodes []Node) []string {
 	out = append(out, clusterFileWarnings(in.View)...)
 	out = append(out, metricsWarnings(in.View)...)
 	out = append(out, giveUpWarnings(in)...)
+	out = append(out, ignoredTagWarnings(in)...)
 	out = append(out, runTagWarnings(in)...)
 	out = append(out, backupTagWarnings(in)...)
 	out = append(out, backupWarnings(in)...)

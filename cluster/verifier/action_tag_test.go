@@ -128,11 +128,11 @@ func TestVerifyActionNames(t *testing.T) {
 	}{
 		"restart/blog/web/1":      {accepted, "deployment blog has no accepted revision"},
 		"restart/cluster/web/1":   {accepted, "deployment cluster has no accepted revision"},
-		"restart/shop@prod/web/1": {accepted, "deployment shop@prod has no accepted revision"},
+		"restart/shop@prod/web/1": {accepted, "is not a deployment of this cluster"},
 		"exec/shop/web/1":         {newer, "tag an accepted commit"},
 	} {
 		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(b.alice, name, "true", tt.of)))
-		if _, err := b.VerifyAction(tag, 0); err == nil || !strings.Contains(err.Error(), tt.want) {
+		if _, err := b.signerOf(tag); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: error %v, want %q", name, err, tt.want)
 		}
 	}
@@ -157,16 +157,16 @@ func TestVerifyActionInEnvironments(t *testing.T) {
 		"exec/shop@staging/web/1":  {b.mallory, "shop--staging", head},
 		"exec/shop@prod/web/2":     {b.mallory, "mallory may not sign exec tags", signing.Hash{}},
 		"exec/shop/web/1":          {b.alice, "name one in the tag, such as shop@prod", signing.Hash{}},
-		"exec/shop--staging/web/1": {b.alice, "name one in the tag, such as shop@staging", signing.Hash{}},
+		"exec/shop--staging/web/1": {b.mallory, "name one in the tag, such as shop@staging", signing.Hash{}},
 	} {
 		tag := rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(b.actionTag(tt.key, name, "true", head)))
-		got, err := b.VerifyAction(tag, 0)
+		got, tagged, err := b.VerifyTag(tag)
 		if tt.revision.IsZero() {
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("%s: error %v, want %q", name, err, tt.want)
 			}
-		} else if err != nil || got.Request.Deployment != tt.want || !slices.Equal(got.Tagged, []signing.Hash{tt.revision}) {
-			t.Errorf("%s: deployment %q with revisions %v: %v", name, got.Request.Deployment, got.Tagged, err)
+		} else if err != nil || got.Deployment != tt.want || !slices.Equal(tagged, []signing.Hash{tt.revision}) {
+			t.Errorf("%s: deployment %q with revisions %v: %v", name, got.Deployment, tagged, err)
 		}
 	}
 	if b.IsForeign("shop@staging") || !b.IsForeign("shop@test") {

@@ -137,13 +137,13 @@ func TestEnvironmentRunTags(t *testing.T) {
 	}{
 		{b.alice, "shop@prod", ""},
 		{b.mallory, "shop@staging", ""},
-		{b.mallory, "shop@prod", "mallory may not request job runs"},
-		{b.alice, "shop@staging", "alice may not request job runs"},
+		{b.mallory, "shop@prod", "mallory may not sign run tags"},
+		{b.alice, "shop@staging", "alice may not sign run tags"},
 		{b.alice, "shop", "name one in the tag, such as shop@prod"},
 		{b.mallory, "shop--staging", "name one in the tag, such as shop@staging"},
 		{b.alice, "blog@prod", "has no accepted revision"},
 	} {
-		_, err := b.JudgeRun(b.runTag(test.key, fmt.Sprintf("run/%s/job/%d", test.name, i), gained), 0)
+		_, err := b.signerOf(b.runTag(test.key, fmt.Sprintf("run/%s/job/%d", test.name, i), gained))
 		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: error %v, want %q", test.name, err, test.want)
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
@@ -28,7 +27,7 @@ func (v *Verifier) Retirements(snapshot *cluster.Snapshot, retention cluster.Ret
 		inUse.ids[replica.Revision] = true
 	}
 	for _, request := range snapshot.RunRequests() {
-		if request.Refused == "" && !errors.Is(checkTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), ErrTooOld) {
+		if request.Refused == "" && !errors.Is(cluster.CheckTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), cluster.ErrTagTooOld) {
 			inUse.addRequest(&record, &request)
 		}
 	}
@@ -108,10 +107,8 @@ func (s *objectSet) addRecord(r *Record) {
 		s.addContent(name, unit.Since, unit.Waits)
 	}
 	for name, unit := range r.Units {
-		for _, pin := range slices.Concat([]*Pin{unit.Active, unit.Previous}, unit.Earlier) {
-			if pin != nil {
-				s.addContent(name, pin.Revision, pin.Tree)
-			}
+		for _, pin := range unit.pins() {
+			s.addContent(name, pin.Revision, pin.Tree)
 		}
 		if unit.Invalid != nil {
 			s.addContent(name, unit.Invalid.Revision, unit.Invalid.Tree)
@@ -163,9 +160,7 @@ func (s *objectSet) addRequest(r *Record, request *cluster.RunRequest) {
 	if err != nil {
 		return
 	}
-	acceptedBefore(s, r.Position.Commit, tag.Object)
-	if unit := r.Units[request.Deployment]; unit.Active != nil {
-		folder, _ := r.Position.Locate(request.Deployment)
-		revisionsWithContent(s, unit, folder, tag.Object)
-	}
+	searchAncestors(s, r.Position.Commit, tag.Object, maxTagDepth)
+	check := cluster.RequestCheck{Objects: s, Position: r.Position, Revision: r.revision}
+	check.HasContentOf(request.Deployment, tag.Object, request.Revision)
 }

@@ -220,7 +220,10 @@ func TestRequestTagsOutliveRetirement(t *testing.T) {
 	id := rig.Must[string](t)(leader.repo.Tag(t.Context(), "retry/shop/1", tagged.String(), rig.CommitOptions{Message: "retry", Key: leader.alice, Date: leader.now}))
 	leader.load()
 	content := rig.Must[[]byte](t)(signing.ReadObject(leader.objects, rig.Must[signing.Hash](t)(signing.ParseHash(id)), signing.TagObject))
-	request := rig.Must[VerifiedAction](t)(leader.VerifyAction(rig.Must[*signing.ActionTag](t)(signing.ReadActionTag(content)), 0)).Request
+	request, _, err := leader.VerifyTag(rig.Must[*signing.RequestTag](t)(signing.DecodeRequestTag(content)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	request.Content, request.Revision = content, leader.Record().Units["shop"].Active.Revision
 	leader.apply(leader.now, &cluster.RequestRun{Request: request})
 	for _, image := range manyImages {
@@ -229,7 +232,7 @@ func TestRequestTagsOutliveRetirement(t *testing.T) {
 	}
 	node := leader.join(t, leader.checkpoint())
 	node.install(leader)
-	if err := node.VerifyActionRequest(&request); err != nil {
+	if err := node.VerifyRequest(&request); err != nil {
 		t.Error(err)
 	}
 }

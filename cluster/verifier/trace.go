@@ -107,47 +107,25 @@ type commandCheck struct {
 	tree     signing.Hash     // the content of the replica's revision
 }
 
-// verifyTags returns the request and its valid approvals, or an error if they lack signers.
+// verifyTags returns the request and one valid approval per further signer, or an error if they lack
+// signers.
 func (c *commandCheck) verifyTags() ([]cluster.TraceTag, error) {
 	q := &c.record.Request
-	tag, need, err := c.verifyTag(q.Content)
-	if err != nil {
-		return nil, fmt.Errorf("tag %s: %w", q.Tag, err)
+	if q.Deployment != c.report.Deployment || cluster.ExecService(q.Service) != c.report.Service || q.Revision != c.report.Revision {
+		return nil, fmt.Errorf("tag %s does not request a command in this service and revision", q.Tag)
 	}
-	if tag.Approves != "" || tag.Name != q.Tag || !tag.Time.Equal(q.SignedAt) || tag.Command.Line != q.Command || tag.Command.Timeout != q.Timeout {
-		return nil, fmt.Errorf("the request does not match its tag %s", tag.Name)
+	check := cluster.RequestCheck{
+		Objects: c.objects, Position: c.position, Trust: c.trust, Time: c.record.Time, Slack: cluster.ClockTolerance,
+		Revision: func(unit string, _ signing.Hash) signing.Unit {
+			return signing.Unit{Tree: c.tree, Environment: c.position.Units[unit].Environment}
+		},
 	}
-	tags := []cluster.TraceTag{{Tag: tag.Name, Signer: need.Have[0]}}
-	for i := range c.record.Approvals {
-		approval, signed, err := c.verifyTag(c.record.Approvals[i].Content)
-		if err == nil && q.CheckApproval(approval) == nil && !slices.ContainsFunc(tags, func(t cluster.TraceTag) bool { return t.Signer == signed.Have[0] }) {
-			tags = append(tags, cluster.TraceTag{Tag: approval.Name, Signer: signed.Have[0]})
+	_, counted, err := verifyCommand(check.VerifyRecord, q, c.record.Approvals)
+	var tags []cluster.TraceTag
+	for _, r := range counted {
+		if !slices.ContainsFunc(tags, func(t cluster.TraceTag) bool { return t.Signer == r.Signer }) {
+			tags = append(tags, cluster.TraceTag{Tag: r.Tag, Signer: r.Signer})
 		}
 	}
-	if len(tags) < need.Need {
-		return nil, fmt.Errorf("the command has %d of %d signers", len(tags), need.Need)
-	}
-	return tags, nil
-}
-
-// verifyTag checks that an allowed signer signed an exec tag for the replica's service and content.
-func (c *commandCheck) verifyTag(content []byte) (tag *signing.ActionTag, need signing.Requirement, err error) {
-	if tag, err = signing.ReadActionTag(content); err != nil {
-		return nil, need, err
-	}
-	name, found := c.position.Resolve(tag.Deployment)
-	if !found || name != c.report.Deployment || tag.Action != signing.ActionExec || cluster.ExecService(tag.Service) != c.report.Service {
-		return nil, need, errors.New("the tag does not request a command in this service")
-	}
-	if err := checkTagTime(tag.Time, c.record.Time, cluster.ClockTolerance); err != nil {
-		return nil, need, err
-	}
-	folder, environment := c.position.Locate(name)
-	if tag.Commit != c.report.Revision {
-		if tree, err := signing.ContentAt(c.objects, tag.Commit, folder, c.position.Units[name].Environment); err != nil || tree != c.tree {
-			return nil, need, fmt.Errorf("the tag is for other files than those of revision %s", c.report.Revision.Short())
-		}
-	}
-	need, err = c.trust.In(environment).SignedAction(tag, c.objects, folder, c.tree, c.record.Time)
-	return tag, need, err
+	return tags, err
 }

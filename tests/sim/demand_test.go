@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -15,6 +16,23 @@ const requests = 4
 // simStart is the virtual time at which every simulation starts. The tags are dated explicitly,
 // because git would use the real time, which is decades later.
 var simStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// requestDate is the date of the request tags. A new leader refuses a tag that is dated less than
+// cluster.ClockTolerance after the cluster's creation.
+var requestDate = simStart.Add(cluster.ClockTolerance + 20*time.Second)
+
+// refusedForDate reports whether a request was refused because it was pushed long before its date by
+// the clock of the node that polls the repository.
+func (p *player) refusedForDate(i int) bool {
+	for _, m := range p.machines {
+		if n := m.node.Load(); n != nil {
+			if st := n.Status(); st != nil && strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+cluster.ErrTagTooEarly.Error()) {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 func requestName(i int) string { return fmt.Sprintf("run/shop/tick/%d", i) }
 
@@ -67,7 +85,7 @@ func (p *player) wantAsked(first, end int) {
 			}
 		}
 		for i := first; i < end; i++ {
-			if !done[requestName(i)] {
+			if !done[requestName(i)] && !p.refusedForDate(i) {
 				return false
 			}
 		}

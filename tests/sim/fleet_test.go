@@ -173,7 +173,7 @@ func newFleet(t *testing.T, more extras) *fleet {
 		}
 	}
 	for i := range requests {
-		id := rig.Must[string](t)(repo.Tag(ctx, requestName(i), f.steps[0].commit, rig.CommitOptions{Message: "Run it", Key: alice, Date: simStart}))
+		id := rig.Must[string](t)(repo.Tag(ctx, requestName(i), f.steps[0].commit, rig.CommitOptions{Message: "Run it", Key: alice, Date: requestDate}))
 		f.requests = append(f.requests, id)
 		run("push", "-q", "origin", fmt.Sprintf("%s:refs/kept/%d", id, i)) // the simulation creates the tag's ref later
 	}

@@ -88,15 +88,24 @@ func (j syncEvaluator) Evaluate(ctx context.Context, src signing.Source, tip sig
 	}, nil
 }
 
+// Policies implements gitsync.Judge.
+func (j syncEvaluator) Policies(src signing.Source, commits []signing.Hash) ([]gitsync.TagPolicy, error) {
+	all, err := j.verifier.Policies(j.verifier.WithComputedTrees(src), commits)
+	policies := make([]gitsync.TagPolicy, len(all))
+	for i, trust := range all {
+		policies[i] = gitsync.TagPolicy{Digest: trust.Digest, Signer: func(tag *signing.Tag) (string, error) { return j.verifier.TagSigner(trust, tag) }}
+	}
+	return policies, err
+}
+
 // syncLog writes the results of the repository sync to the raft log.
 type syncLog struct {
-	member        *member
-	refusals      *rate.Limiter // limits the entries for refused run and backup tags
-	lastFutureTag signing.Hash  // the last future-dated tag that was reported
+	member   *member
+	refusals map[string]*rate.Limiter // by signer; see refusalBurst
 }
 
 func newSyncLog(m *member) *syncLog {
-	return &syncLog{member: m, refusals: rate.NewLimiter(rate.Every(refusalInterval), refusalBurst)}
+	return &syncLog{member: m, refusals: map[string]*rate.Limiter{}}
 }
 
 // Have implements gitsync.Log.
@@ -290,6 +299,11 @@ func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) e
 
 // Backup implements agent.Reporter.
 func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) error {
+	return r.member.propose(ctx, report)
+}
+
+// BackupResult implements agent.Reporter.
+func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
 	return r.member.propose(ctx, report)
 }
 

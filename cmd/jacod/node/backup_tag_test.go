@@ -4,9 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -18,7 +16,6 @@ func TestBackupTags(t *testing.T) {
 	n.start(t)
 	git := rig.StartGit(t)
 	alice := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "alice", "ed25519"))
-	stranger := rig.Must[*rig.Key](t)(git.NewSSHKey(t.Context(), "stranger", "ed25519"))
 	result, err := n.client.Init(t.Context(), &rpc.InitRequest{ClusterName: "test", Signers: []rpc.Signer{{Name: "alice", Key: []byte(alice.Public)}}})
 	check(t, err)
 	n.waitLeader(t)
@@ -42,8 +39,6 @@ func TestBackupTags(t *testing.T) {
 		key  *rig.Key
 		want string
 	}{
-		{"backup/shop/unsigned", nil, "no signature found"},
-		{"backup/shop/stranger", stranger, "is not listed in trust.yaml"},
 		{"backup/blog/1", alice, "deployment blog has no volume with x-jaco-backup: add it"},
 		{"backup/nothing/1", alice, "deployment nothing has no accepted revision"},
 	} {
@@ -72,14 +67,4 @@ func TestBackupTags(t *testing.T) {
 		t.Errorf("requests: %+v", requests)
 	}
 	n.stop(t)
-}
-
-// TestUpgradeNotice checks that older nodes can read the notice, and that it leaves the tag's id
-// free.
-func TestUpgradeNotice(t *testing.T) {
-	q := cluster.RunRequest{ID: cluster.RunID{1}, Tag: "backup/shop/1", Deployment: "shop", Volumes: []string{"data"}, SignedAt: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)}
-	notice := upgradeNotice(&q)
-	if notice.ID == q.ID || cluster.FormatOf(&cluster.RequestRun{Request: notice}) != cluster.FormatJobs || !strings.Contains(notice.Refused, "after 2026-12-21T12:00:00Z you must push a new tag") {
-		t.Errorf("notice: %+v", notice)
-	}
 }

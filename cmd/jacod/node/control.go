@@ -46,7 +46,7 @@ func (a *controlService) status(query liveness.StatusQuery) *status.Status {
 	if syncer := m.syncer.Load(); syncer != nil {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
-		input.Soft.NearLimits = soft.NearLimits
+		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, soft.IgnoredTags
 	}
 	now := scheduler.InputOf(snapshot, view, m.clock())
 	input.Drains = scheduler.Drains(now)

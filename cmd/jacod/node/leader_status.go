@@ -70,7 +70,7 @@ func (t *term) addSyncStatus(status *liveness.LeaderStatus) {
 	if syncer := t.member.syncer.Load(); syncer != nil {
 		soft := syncer.Status()
 		status.Head, status.FetchedAt, status.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
-		status.NearLimits = soft.NearLimits
+		status.NearLimits, status.IgnoredTags = soft.NearLimits, soft.IgnoredTags
 	}
 }
 

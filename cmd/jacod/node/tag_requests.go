@@ -5,56 +5,62 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
+	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// RequestRun implements gitsync.Log. It skips tags that the cluster state already records. It also
-// skips expired tags that existed before this node started polling, because those tags were handled
-// long ago.
-func (l *syncLog) RequestRun(ctx context.Context, tag gitsync.RunTag) (bool, error) {
+// refusalBurst and refusalInterval limit how fast one signer can add refusals to the raft log: a token
+// bucket of size refusalBurst gains one token per refusalInterval. While the bucket is empty, that
+// signer's tags wait unverified, so no refusal goes unrecorded.
+const (
+	refusalBurst    = 100
+	refusalInterval = time.Minute
+)
+
+// errPredates is the reason to refuse a tag that may have taken effect without a record in this
+// cluster's state.
+var errPredates = errors.New("the tag predates the cluster's creation, upgrade, recovery or restore")
+
+// RequestRun implements gitsync.Log. It records a signed tag of any kind as accepted or refused.
+func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, error) {
 	m, snapshot := l.member, l.member.state.Read()
 	if snapshot.Format() < cluster.FormatJobs || m.verifier.View() == nil {
 		return false, nil
 	}
-	if signing.ActionOf(tag.Name) != "" {
-		return l.requestAction(ctx, tag)
+	tag, err := signing.DecodeRequestTag(ref.Content)
+	if err != nil {
+		return false, err
 	}
-	request, err := m.requestOf(tag, snapshot)
-	if _, known := snapshot.RunRequest(request.ID); known || errors.Is(err, errOtherEnvironment) || tag.Earlier && errors.Is(err, verifier.ErrTooOld) {
+	if m.verifier.IsForeign(tag.Deployment) || wasHandled(snapshot, tag, ref, m.clock()) {
 		return true, nil
 	}
-	if errors.Is(err, verifier.ErrTooEarly) {
-		if tag.ID == l.lastFutureTag || !l.refusals.AllowN(m.clock(), 1) {
-			return false, nil
-		}
-		l.lastFutureTag = tag.ID
-		kind, action := cluster.EventRunRefused, "run"
-		if request.IsBackup() {
-			kind, action = cluster.EventBackupRefused, "backup"
-		}
-		return false, m.recordEvents(ctx, []cluster.Event{{
-			Type: kind, Deployment: request.Deployment, Service: request.Job, Message: fmt.Sprintf("tag %s cannot start a %s yet: %s", tag.Name, action, err),
-		}})
+	if l.refusals[ref.Signer] == nil {
+		l.refusals[ref.Signer] = rate.NewLimiter(rate.Every(refusalInterval), refusalBurst)
 	}
+	if l.refusals[ref.Signer].TokensAt(m.clock()) < 1 {
+		return false, nil
+	}
+	request, err := m.requestOf(tag, ref, snapshot)
 	if err != nil {
+		if request.Deployment == "" {
+			request = cluster.RunRequest{ID: unauthorizedID(tag, ref.Signer), Tag: tag.Name, Signer: ref.Signer, SignedAt: tag.Time}
+		}
+		if snapshot.Format() < cluster.FormatDelivery {
+			request.ActionDetails = cluster.ActionDetails{}
+		}
 		request.Refused = err.Error()
+		l.refusals[ref.Signer].AllowN(m.clock(), 1)
 		m.logger.Warn("a tag was refused", "tag", tag.Name, "reason", request.Refused)
-		if !l.refusals.AllowN(m.clock(), 1) {
-			return true, nil
-		}
-	}
-	if cluster.FormatOf(&cluster.RequestRun{Request: request}) > snapshot.Format() {
-		notice := upgradeNotice(&request)
-		if _, known := snapshot.RunRequest(notice.ID); known || !l.refusals.AllowN(m.clock(), 1) {
-			return false, nil
-		}
-		return false, m.propose(ctx, &cluster.RequestRun{Request: notice})
+	} else {
+		request.Content = ref.Content
 	}
 	err = m.propose(ctx, &cluster.RequestRun{Request: request})
 	if errors.Is(err, cluster.ErrInvalid) || errors.Is(err, rpc.ErrForbidden) { // must not block other tags
@@ -64,89 +70,96 @@ func (l *syncLog) RequestRun(ctx context.Context, tag gitsync.RunTag) (bool, err
 	return err == nil, err
 }
 
-// upgradeNotice returns a refused request that asks the user to upgrade the nodes. It is recorded
-// for a valid backup tag while the log format does not support backups on demand. The notice has
-// its own ID, so the tag is still accepted after the upgrade.
-func upgradeNotice(q *cluster.RunRequest) cluster.RunRequest {
-	return cluster.RunRequest{
-		ID: sha256.Sum256(q.ID[:]), Tag: q.Tag, Deployment: q.Deployment,
-		Refused: fmt.Sprintf("some nodes run a version without backups on demand: upgrade every node (jaco status nodes); the backup then starts automatically, but after %s you must push a new tag",
-			q.SignedAt.Add(cluster.RunRequestAge).UTC().Format(time.RFC3339)),
-	}
+// unauthorizedID identifies the refusal of a tag whose signer has no rights for the deployment. It
+// differs from the tag's ID, or that signer could suppress a tag by signing the same text first.
+func unauthorizedID(tag *signing.RequestTag, signer string) cluster.RunID {
+	return sha256.Sum256(slices.Concat(tag.ID[:], []byte(signer)))
 }
 
-// errOtherEnvironment is returned for a tag that is meant for another cluster. It is not recorded.
-var errOtherEnvironment = errors.New("the tag names an environment that this cluster does not have")
-
-// requestOf builds the request for a tag that asks for a job run or a backup. A non-nil error is
-// the reason to refuse the request.
-func (m *member) requestOf(tag gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.RunRequest, error) {
-	identity := tag.ID.String()
-	if tag.ID.IsZero() { // a lasting problem is recorded once a day
-		identity = m.clock().UTC().Format(time.DateOnly)
-	}
-	request := cluster.RunRequest{ID: sha256.Sum256([]byte(identity + " " + tag.Name)), Tag: tag.Name, Content: tag.Content}
-	if tag.Problem != "" {
-		return request, errors.New(tag.Problem)
-	}
-	run, err := readTag(&request)
-	if err != nil {
-		request.Content = nil
-		return request, err
-	}
-	if m.verifier.IsForeign(run.Deployment) {
-		return request, errOtherEnvironment
-	}
-	request.ID, request.Deployment, request.Job, request.SignedAt = run.ID, m.verifier.DeploymentOfTag(run.Deployment), run.Job, run.Time
-	if request.Signer, err = m.verifier.JudgeRun(run, 0); err != nil {
-		return request, err
-	}
-	view := m.verifier.View().InForce(snapshot.DeploymentStatuses())
-	if request.IsBackup() {
-		request.Volumes, err = view.BackupVolumes(request.Deployment)
-		return request, err
-	}
-	return request, view.CheckOnDemand(request.Deployment, run.Job)
+// wasHandled reports whether a tag needs no new record. Either the state has one, or the tag existed
+// before this node began to poll and can never take effect.
+func wasHandled(snapshot *cluster.Snapshot, tag *signing.RequestTag, ref gitsync.RunTag, now time.Time) bool {
+	_, known := snapshot.RunRequest(tag.ID)
+	_, unauthorized := snapshot.RunRequest(unauthorizedID(tag, ref.Signer))
+	return known || unauthorized ||
+		ref.Earlier && (now.Sub(tag.Time) > cluster.RunRequestAge || errors.Is(checkRecorded(snapshot, tag.Time, now, true), errPredates))
 }
 
-// readTag decodes the tag of a request.
-func readTag(q *cluster.RunRequest) (*signing.RunTag, error) {
-	if q.IsBackup() {
-		return signing.ReadBackupTag(q.Content)
+// requestOf builds the record for a tag. A non-nil error is the reason to refuse the tag.
+func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.RunRequest, error) {
+	q, tagged, err := m.verifier.VerifyTag(tag)
+	switch {
+	case errors.Is(err, cluster.ErrTagTooEarly):
+		return q, fmt.Errorf("%w, and push a new tag", err)
+	case err != nil:
+		return q, err
+	case ref.Ignored:
+		return q, fmt.Errorf("trust.yaml did not list the key of %s when the tag was pushed: push a new tag", q.Signer)
+	case snapshot.Format() < cluster.FormatOfAction(tag.Action):
+		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
 	}
-	return signing.ReadRunTag(q.Content)
+	if err := checkRecorded(snapshot, tag.Time, m.clock(), ref.Earlier); err != nil {
+		return q, err
+	}
+	switch view := m.verifier.View(); {
+	case tag.Action == signing.ActionRun:
+		err = view.InForce(snapshot.DeploymentStatuses()).CheckOnDemand(q.Deployment, q.Job)
+	case tag.Action == signing.ActionBackup:
+		q.Volumes, err = view.InForce(snapshot.DeploymentStatuses()).BackupVolumes(q.Deployment)
+	case tag.Approves != "":
+		q.Approves, q.Revision, err = approvedRequest(snapshot, tag, tagged)
+	default:
+		q.Revision, err = snapshot.ActionRevision(view, &q, tagged)
+	}
+	return q, err
 }
 
-// checkRequest verifies the signed tag of a recorded or proposed request against the trust policy
-// that this node has accepted. It also checks that the request matches the tag.
-func (m *member) checkRequest(q *cluster.RunRequest) error {
-	if q.Action() != "" {
-		return markTooEarly(m.verifier.VerifyActionRequest(q))
-	}
-	run, err := readTag(q)
-	if err != nil {
-		return err
-	}
-	signer, err := m.verifier.JudgeRun(run, cluster.ClockTolerance)
-	if err != nil {
-		return markTooEarly(err)
-	}
-	if run.ID != q.ID || run.Name != q.Tag || m.verifier.DeploymentOfTag(run.Deployment) != q.Deployment || run.Job != q.Job || signer != q.Signer || !run.Time.Equal(q.SignedAt) {
-		return fmt.Errorf("the request does not match its tag %s, signed by %s", run.Name, signer)
+// checkRecorded returns an error unless the state would have a record of the tag if the tag had
+// already taken effect. A tag that existed before this node began to poll (earlier) may be older
+// than its date, because the signer's clock may have been ahead.
+func checkRecorded(snapshot *cluster.Snapshot, signed, now time.Time, earlier bool) error {
+	from := snapshot.Meta().ActionsValidFrom()
+	switch {
+	case from.After(now.Add(cluster.ClockTolerance)): // a future time comes from a wrong clock
+	case signed.Before(from):
+		return fmt.Errorf("%w at %s: push a new tag", errPredates, from.UTC().Format(time.RFC3339))
+	case earlier && signed.Before(from.Add(cluster.ClockTolerance)):
+		return fmt.Errorf("the tag may predate the cluster's creation, upgrade, recovery or restore at %s: check whether it took effect, then push a new tag",
+			from.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
 
-// BackupResult implements agent.Reporter.
-func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
-	return r.member.propose(ctx, report)
+// approvedRequest returns the request that a tag approves, and the request's revision. The parameter
+// tagged lists the revisions with the content of the tagged commit.
+func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged []signing.Hash) (cluster.RunID, signing.Hash, error) {
+	for _, q := range slices.Backward(snapshot.RunRequests()) {
+		if q.Tag != tag.Approves || !q.Requests(signing.ActionExec) {
+			continue
+		}
+		if !slices.Contains(tagged, q.Revision) {
+			return q.ID, q.Revision, fmt.Errorf("the tagged commit has other files than revision %s, which %s is for: tag that commit instead", q.Revision.Short(), q.Tag)
+		}
+		return q.ID, q.Revision, q.CheckApproval(tag)
+	}
+	return cluster.RunID{}, signing.Hash{}, fmt.Errorf("the name has a %s, so the tag is an approval, but no accepted tag is named %s", signing.ApprovalSeparator, tag.Approves)
 }
 
-const (
-	// refusalBurst and refusalInterval rate-limit the log entries for refused tags: a token bucket
-	// of size refusalBurst gains one token per refusalInterval. Without the limit, anyone who can
-	// push tags could fill the raft log. Refused tags over the limit still appear in jacod's log
-	// output.
-	refusalBurst    = 20
-	refusalInterval = time.Minute
-)
+// checkRequest implements agent.Deps.VerifyTag.
+func (m *member) checkRequest(q *cluster.RunRequest) error {
+	return markTooEarly(m.verifier.VerifyRequest(q))
+}
+
+// verifyCommand implements agent.Deps.VerifyCommand.
+func (m *member) verifyCommand(q *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []cluster.RunID, error) {
+	command, tags, err := m.verifier.VerifyCommand(q, approvals)
+	return command, tags, markTooEarly(err)
+}
+
+// markTooEarly makes the agent check a tag again later if the tag is dated in the future.
+func markTooEarly(err error) error {
+	if errors.Is(err, cluster.ErrTagTooEarly) {
+		return fmt.Errorf("%w: %w", agent.ErrTooEarly, err)
+	}
+	return err
+}

@@ -79,7 +79,7 @@ volumes: {data: {}}
 	a.pushTag(t, a.Alice, "exec/shop/web/bad", "--unknown")
 	wantText(t, wait(), "exited with code 1")
 	wantText(t, a.Any().Jaco("status", "logs", "shop/_exec-web", "-o", "json"), "usage: peer")
-	a.pushTag(t, nil, "exec/shop/web/unsigned", "-idle")
+	a.pushTag(t, a.Alice, "exec/shop/web/pipe", "-idle | cat")
 	wantText(t, wait(), "the tag was refused")
 	a.pushTag(t, a.Alice, "exec/shop@elsewhere/web/1", "-idle")
 	a.pushTag(t, a.Alice, "exec/shop/web/slow", "-idle\n\nTimeout: 10s")

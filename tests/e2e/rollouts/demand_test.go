@@ -58,7 +58,7 @@ func onDemand(t *testing.T, c *stage.Cluster) {
 	if n := len(st.Jobs[1].Runs); n != 2 || asked(st, first) != 1 {
 		t.Errorf("got %d runs for two requests, want one run each: %+v", n, st.Jobs)
 	}
-	if said := strings.Join(st.Cluster.Warnings, "\n"); !strings.Contains(said, "the run tag "+unsigned+" was refused: unsigned: no signature found") {
+	if said := strings.Join(st.Cluster.Warnings, "\n"); !strings.Contains(said, `"`+unsigned+`": unsigned: no signature found`) {
 		t.Errorf("warnings do not report the unsigned run tag: %s", said)
 	}
 	if out := c.Any().Jaco("audit", "--type", string(cluster.KindRequestRun)); strings.Count(out, "alice requested a run of shop/report") != 2 {

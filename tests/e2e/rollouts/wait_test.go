@@ -36,8 +36,8 @@ func TestWaitOutcomes(t *testing.T) {
 		}
 	}
 
-	request("run/shop/good/1", nil)
-	wantFailure("tag run/shop/good/1: the tag was refused")
+	request("run/shop/good/unsigned", nil)
+	s.Converge()
 	request("run/shop/good/2", s.Alice)
 	s.Converge()
 	if runs := s.Any().Status().Jobs[1].Runs; len(runs) != 1 || runs[0].Phase != cluster.Complete {

@@ -1,0 +1,152 @@
+package gitsync
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired/limit"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// tagFilter selects the tags that a listed signer signed. Branch protection usually does not cover
+// tags, so all other tags must have no effect except a warning.
+type tagFilter struct {
+	limit int // Limits.Tags
+	// signatures caches the results of the last call of apply.
+	signatures map[signatureKey]signatureResult
+}
+
+// signatureResult holds either the signer of a tag, or the reason why it has none.
+type signatureResult struct{ signer, problem string }
+
+type signatureKey struct {
+	policy [sha256.Size]byte
+	tag    signing.Hash
+}
+
+// signedTag is a tag with its signer. The signer is "" if only a policy that is not in force lists it.
+type signedTag struct {
+	tagRef
+	signer string
+}
+
+// tagGroup is a set of tags that Limits.Tags applies to.
+type tagGroup struct{ prefix, signer string }
+
+func (t signedTag) group() tagGroup {
+	kind, _, _ := strings.Cut(t.name, "/")
+	return tagGroup{kind + "/", t.signer}
+}
+
+// tagSelection is the result of a tagFilter. Its lists are sorted by name.
+type tagSelection struct {
+	approvals  []signing.Hash
+	requests   []signedTag
+	ignored    []fetchedTag // the tags that no listed signer signed
+	nearLimits limit.Warnings
+}
+
+// apply selects among the tags. The first policy is in force. The other policies count only for
+// approval tags, because the commits that such a tag approves may also add its key.
+func (f *tagFilter) apply(src signing.Source, tags []fetchedTag, policies []TagPolicy) (tagSelection, error) {
+	var result tagSelection
+	var signed []signedTag
+	counts := map[tagGroup]int{}
+	cached := f.signatures
+	f.signatures = map[signatureKey]signatureResult{}
+	for _, tag := range tags {
+		found, err := f.verify(src, tag, policies, cached)
+		if err != nil {
+			return result, fmt.Errorf("tag %s: %w", tag.name, err)
+		}
+		if tag.problem = found.problem; tag.problem != "" {
+			result.ignored = append(result.ignored, tag)
+			continue
+		}
+		next := signedTag{tag.tagRef, found.signer}
+		signed = append(signed, next)
+		counts[next.group()]++
+	}
+	for _, tag := range signed {
+		switch {
+		case counts[tag.group()] > f.limit:
+		case tag.isRequest():
+			result.requests = append(result.requests, tag)
+		default:
+			result.approvals = append(result.approvals, tag.id)
+		}
+	}
+	result.nearLimits = f.warnings(counts)
+	return result, nil
+}
+
+// verify returns the value for signedTag.signer, or the reason why no policy lists the tag's signer.
+func (f *tagFilter) verify(src signing.Source, tag fetchedTag, policies []TagPolicy, cached map[signatureKey]signatureResult) (signatureResult, error) {
+	result := signatureResult{problem: tag.problem}
+	switch {
+	case tag.problem != "":
+		return result, nil
+	case tag.isRequest():
+		policies = policies[:1]
+	}
+	for i, policy := range policies {
+		key, found := signatureKey{policy.Digest, tag.id}, false
+		if result, found = cached[key]; !found {
+			decoded, err := readTag(src, tag.id)
+			if err != nil {
+				return result, err
+			}
+			if result.signer, err = policy.Signer(decoded); err != nil {
+				result.problem = err.Error()
+			}
+		}
+		if f.signatures[key] = result; result.problem == "" {
+			if i > 0 {
+				result.signer = ""
+			}
+			break
+		}
+	}
+	return result, nil
+}
+
+func readTag(src signing.Source, id signing.Hash) (*signing.Tag, error) {
+	data, err := signing.ReadObject(src, id, signing.TagObject)
+	if err != nil {
+		return nil, err
+	}
+	return signing.DecodeTag(data)
+}
+
+// warnings returns a warning for each group that is close to the limit, or above it.
+func (f *tagFilter) warnings(counts map[tagGroup]int) limit.Warnings {
+	var ws limit.Warnings
+	byName := func(a, b tagGroup) int { return strings.Compare(a.prefix+a.signer, b.prefix+b.signer) }
+	for _, g := range slices.SortedFunc(maps.Keys(counts), byName) {
+		subject := "signer " + g.signer
+		if g.signer == "" {
+			subject = "the waiting trust.yaml"
+		}
+		ws.Check(limit.Limit{
+			Of: "tags below " + g.prefix, Max: int64(f.limit),
+			Remedy: "Above the limit, all of them are ignored. Delete the tags that the cluster has already acted on, with `git push --delete origin TAG`.",
+		}, subject, int64(counts[g]))
+	}
+	return ws
+}
+
+// warning describes the ignored tags, or returns "".
+func (s *tagSelection) warning() string {
+	if len(s.ignored) == 0 {
+		return ""
+	}
+	count, first := "1 tag is", s.ignored[0]
+	if len(s.ignored) > 1 {
+		count = fmt.Sprintf("%d tags are", len(s.ignored))
+	}
+	return fmt.Sprintf("%s ignored for lack of a valid signature by a signer in trust.yaml, such as %.100q: %.200s\n"+
+		"Create tags with `git tag -s`. Delete an ignored tag with `git push --delete origin TAG`.", count, first.name, first.problem)
+}
