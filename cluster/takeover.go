@@ -22,6 +22,8 @@ type TakeOver struct {
 	Now    time.Time
 	// Position determines the environment of each deployment.
 	Position signing.Position
+	// Rules is the version of the approval rules.
+	Rules signing.Rules
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -38,7 +40,7 @@ func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired
 func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired.Need) (r *signing.Requirement, refusal string) {
 	owner, impossible := need.From, &signing.Requirement{Need: 1, Paths: []string{need.File}}
 	switch {
-	case need.Into != "" && holdsVolume(t.Before[deployment], "volume:"+need.Into), need.Cluster != "" && len(t.Position.Environments) == 0:
+	case need.Into != "" && t.hasRestore(t.Before[deployment], need), need.Cluster != "" && len(t.Position.Environments) == 0:
 		return nil, ""
 	case need.Cluster != "":
 		return impossible, "the backups of cluster " + need.Cluster + " may belong to another environment"
@@ -58,6 +60,17 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 	}
 	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
 	return &needed, ""
+}
+
+// hasRestore reports whether a revision already restores the same backup into the same volume. The
+// revision may be nil. Rules before signing.RulesChanges compare only the volume's name.
+func (t TakeOver) hasRestore(d *desired.Deployment, need desired.Need) bool {
+	if t.Rules < signing.RulesChanges {
+		return holdsVolume(d, "volume:"+need.Into)
+	}
+	return d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool {
+		return v.Restores() && v.Engine == need.Into && v.Restore.Selects() == need.Backup
+	})
 }
 
 // holdsVolume reports whether a deployment has the volume that a privilege names.

@@ -93,7 +93,7 @@ func (b *builder) checkRestoreScope(d *Deployment, v *Volume) {
 	if v.Restore.Cluster != "" {
 		d.RestoreNeeds = append(d.RestoreNeeds, Need{
 			Privilege: privilegeRestore + v.Restore.Cluster + "/" + cmp.Or(v.Restore.Volume, b.name+"/"+v.Name),
-			File:      sanitize(file), Line: line, Field: sanitize(field), Into: v.Engine, Cluster: v.Restore.Cluster,
+			File:      sanitize(file), Line: line, Field: sanitize(field), Into: v.Engine, Backup: v.Restore.Selects(), Cluster: v.Restore.Cluster,
 		})
 	}
 }

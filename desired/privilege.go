@@ -88,6 +88,8 @@ type Need struct {
 	From string `json:",omitempty"`
 	// Into is the engine name of the volume that the backup is restored into.
 	Into string `json:",omitempty"`
+	// Backup identifies the backup that is restored into that volume.
+	Backup BackupSelector `json:",omitzero"`
 	// Cluster is the id of the cluster that made the backup. It is set only in Deployment.RestoreNeeds.
 	Cluster string `json:",omitempty"`
 	// Below is true if a pattern for a parent directory, such as bind:/srv/**, also grants this

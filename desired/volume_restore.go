@@ -65,6 +65,19 @@ func (r *VolumeRestore) String() string {
 	return r.At.UTC().Format("2006-01-02T15:04Z")
 }
 
+// BackupSelector holds the settings of x-jaco-restore that determine the restored data. The name of
+// the restored volume cannot replace it, because a compose file can produce that name in other ways.
+type BackupSelector struct {
+	Cluster string `json:"cluster,omitempty"`
+	Volume  string `json:"volume,omitempty"`
+	Time    string `json:"time,omitempty"` // VolumeRestore.String
+}
+
+// Selects returns the source and the time of the restore.
+func (r *VolumeRestore) Selects() BackupSelector {
+	return BackupSelector{Cluster: r.Cluster, Volume: r.Volume, Time: r.String()}
+}
+
 // suffix returns the suffix that is appended to the Docker name of the restored volume. Restores
 // from different sources, or of different exact times, have different suffixes and so use different
 // volumes.
@@ -159,7 +172,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
 		b.need(privilegeVolume+defaultVolumeName(source, volume), "this deployment restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
 		need := &b.needs[len(b.needs)-1]
-		need.From, need.Into = source, v.Engine
+		need.From, need.Into, need.Backup = source, v.Engine, r.Selects()
 	}
 }
 

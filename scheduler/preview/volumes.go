@@ -13,7 +13,7 @@ import (
 // checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 func (p *planner) checkTakeOvers() {
-	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after}
+	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
