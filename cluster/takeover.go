@@ -24,6 +24,8 @@ type TakeOver struct {
 	Position signing.Position
 	// Rules is the version of the approval rules.
 	Rules signing.Rules
+	// Approvers limits the signers whose approvals count, by deployment.
+	Approvers map[string]*TakeOverApprovers
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -59,6 +61,7 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
 	}
 	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
+	needed.Have = t.Approvers[deployment].Filter(need, needed.Have)
 	return &needed, ""
 }
 
@@ -91,13 +94,27 @@ func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Nee
 		return ""
 	case len(r.Eligible) < r.Need:
 		return "too few signers may approve both deployments"
+	}
+	return t.advice(r)
+}
+
+// advice explains how to get the missing approvals.
+func (t TakeOver) advice(r *signing.Requirement) string {
+	const withdraw = "push a valid revision without this line, such as a revert"
+	switch who := strings.Join(r.Eligible, " or "); {
+	case r.Need == 1 && t.Rules >= signing.RulesChanges:
+		return withdraw + ", and then ask " + who + " to add the line"
 	case r.Need == 1:
-		return "ask " + strings.Join(r.Eligible, " or ") + " to sign a change of this file"
+		return "ask " + who + " to sign a change of this file"
+	}
+	change := "change this file again"
+	if t.Rules >= signing.RulesChanges {
+		change = withdraw + ", then add the line again"
 	}
 	have := "none"
 	if len(r.Have) > 0 {
 		have = strings.Join(r.Have, ", ")
 	}
-	return fmt.Sprintf("%d of %s must approve (approvals so far: %s): change this file again, and push the commit together with all its approvals",
-		r.Need, strings.Join(r.Eligible, ", "), have)
+	return fmt.Sprintf("%d of %s must approve (approvals so far: %s): %s, and push the commit together with all its approvals",
+		r.Need, strings.Join(r.Eligible, ", "), have, change)
 }

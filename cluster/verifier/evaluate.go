@@ -48,6 +48,8 @@ type Evaluation struct {
 	guarded  bool // signing.RulesSections applies, because Rules or the trust policy enables it
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
+
+	takeOvers map[string]*cluster.TakeOverApprovers // by newly compiled deployment
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -177,6 +179,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		}
 		results[name] = result
 	}
+	e.takeOvers = e.takeOverApprovers(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
@@ -186,7 +189,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	for name, result := range results {
 		unit, before := e.Verdict.Position.Units[name], e.Units[name]
 		if result.invalid != nil {
-			before.Invalid = &InvalidPin{Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(), Format: cluster.FormatNewest}
+			before.Invalid = &InvalidPin{Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(), Format: cluster.FormatNewest, TakeOvers: e.takeOvers[name]}
 			e.Units[name] = before
 			continue
 		}

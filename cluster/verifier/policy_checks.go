@@ -69,7 +69,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if err != nil {
 		return err
 	}
-	e.refuseTakeOvers(results, cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules})
+	e.refuseTakeOvers(results, cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Approvers: e.takeOvers})
 	next, active, gone := map[string]*desired.Deployment{}, make(map[string]*desired.Deployment, len(before)), map[string]*desired.Deployment{}
 	for name, result := range results {
 		if result.deployment != nil && result.invalid == nil {
@@ -132,22 +132,6 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 		}
 	}
 	return running, nil
-}
-
-// refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
-// over another deployment's volume without permission. A takeover is permitted if its approvers
-// could also have approved the deployment that loses the volume.
-func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster.TakeOver) {
-	for name, result := range results {
-		if result.deployment == nil || result.invalid != nil {
-			continue
-		}
-		gate := e.gate(name)
-		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := result.deployment.Gate(gate); err != nil {
-			results[name] = &compiled{invalid: err}
-		}
-	}
 }
 
 // ranks orders new revisions by the time of their approval, and revisions with the same time by

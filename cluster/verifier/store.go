@@ -212,6 +212,8 @@ type InvalidPin struct {
 	// Format is the newest log format of the version that refused the revision, or 0 if that version
 	// did not record it.
 	Format uint32 `json:"format,omitempty"`
+	// TakeOvers is nil if the revision was refused under rules before signing.RulesChanges.
+	TakeOvers *cluster.TakeOverApprovers `json:"takeovers,omitempty"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

@@ -66,13 +66,17 @@ func TestTakeOver(t *testing.T) {
 	b.wantVolume("while old runs", "new", `deployments/new/compose.yaml:6: volumes.data.x-jaco-from: refused: this deployment takes over the volume "old/data"`)
 	b.remove("deployments/old")
 	b.claim(b.deploy(b.alice, "blog", "blog:1"), nil)
-	b.wantVolume("by bob alone", "new", "ask alice to sign a change of this file; or a root signer can grant it with this `allow` entry")
+	b.wantVolume("by bob alone", "new", "and then ask alice to add the line; or a root signer can grant it with this `allow` entry")
 	b.claim(b.commit(b.alice, map[string]string{"deployments/new/notes": "harmless"}), nil)
 	b.wantVolume("with another file by alice", "new", "refused")
 	b.claim(b.commit(bob, map[string]string{file: volumeFile(from) + "# again\n", "deployments/new/notes": "by bob"}), nil)
 	b.wantVolume("by bob again", "new", "refused")
 
 	b.claim(b.commit(b.alice, map[string]string{file: volumeFile(from) + "# by alice\n"}), nil)
+	b.wantVolume("with an unrelated edit by alice", "new", "refused")
+
+	b.claim(b.commit(bob, map[string]string{file: volumeFile("")}), nil)
+	b.claim(b.commit(b.alice, map[string]string{file: volumeFile(from)}), nil)
 	b.wantVolume("signed by alice", "new", "jaco_old_data")
 	b.claim(b.commit(bob, map[string]string{file: strings.Replace(volumeFile(from), "web:1", "web:2", 1)}), nil)
 	b.wantVolume("changed by bob", "new", "jaco_old_data")
@@ -106,7 +110,8 @@ func TestRestoreIntoAnotherDeployment(t *testing.T) {
 	b, bob := newTeams(t)
 	b.claim(b.commit(bob, map[string]string{file: restore("latest")}), nil)
 	b.wantVolume("by bob", "new", `refused: this deployment restores a backup of the volume "old/data"`)
-	b.claim(b.commit(b.alice, map[string]string{file: restore("latest") + "# by alice\n"}), nil)
+	b.claim(b.commit(bob, map[string]string{file: volumeFile("")}), nil)
+	b.claim(b.commit(b.alice, map[string]string{file: restore("latest")}), nil)
 	b.claim(b.commit(bob, map[string]string{file: strings.Replace(restore("latest"), "web:1", "web:2", 1)}), nil)
 	b.wantVolume("approved by alice, changed by bob", "new", "jaco_new_data.latest-")
 	if b.image("new") != "web:2" {

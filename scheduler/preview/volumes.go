@@ -15,6 +15,9 @@ import (
 func (p *planner) checkTakeOvers() {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
+		if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
+			terms.Approvers = map[string]*cluster.TakeOverApprovers{name: p.State.View.Deployments[name].TakeOvers}
+		}
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
@@ -27,19 +30,30 @@ func (p *planner) checkTakeOvers() {
 
 // checkTakeOver returns why taking over one volume of another deployment would be refused, or "".
 // If the compose file is unchanged, it must already have the approvals. If the file has changed,
-// there must be enough eligible signers, and the required approvals are added to the plan.
+// there must be enough signers whose approval would count. If the change itself needs their approval,
+// that is added to the plan.
 func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.Need) string {
-	if !slices.Contains(p.changed[name].Paths, n.File) {
-		return terms.Missing(name, p.Units[name], n)
+	unit, earlier := p.Units[name], terms.Approvers[name]
+	change, changed := p.changed[name]
+	edited := slices.Contains(change.Paths, n.File)
+	if edited {
+		unit = signing.Unit{}
 	}
-	r := terms.Requirement(name, signing.Unit{}, n)
+	r := terms.Requirement(name, unit, n)
 	if r == nil {
 		return ""
 	}
-	if len(r.Eligible) < r.Need {
-		return terms.Missing(name, signing.Unit{}, n)
+	signers := r.Have
+	if edited {
+		signers = earlier.Filter(n, r.Eligible)
 	}
-	need := Need{Need: r.Need, Eligible: r.Eligible, Have: []string{}, Files: r.Paths}
+	if len(signers) < r.Need {
+		return terms.Missing(name, unit, n)
+	}
+	if !edited && (!changed || earlier.Has(n) || terms.Rules < signing.RulesChanges) {
+		return ""
+	}
+	need := Need{Need: r.Need, Eligible: signers, Have: []string{}, Files: r.Paths}
 	for i := range p.plan.Units {
 		u := &p.plan.Units[i]
 		if u.Unit == name && !slices.ContainsFunc(u.Needs, func(other Need) bool { return other.covers(need) }) {

@@ -2,9 +2,16 @@ package node
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/scheduler/preview"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 const (
@@ -31,6 +38,35 @@ func (f *signedFleet) wantRefusal(deployment, part string) {
 	f.t.Helper()
 	if got := f.refusal(deployment); !strings.Contains(got, part) {
 		f.t.Fatalf("%s is refused with %q, want %q", deployment, got, part)
+	}
+}
+
+// planRefusals returns the refusals of the cluster's plan for HEAD, one per line.
+func (f *signedFleet) planRefusals() string {
+	f.t.Helper()
+	var tree []rpc.PlanFile
+	for path := range strings.FieldsSeq(f.git("ls-files")) {
+		tree = append(tree, rpc.PlanFile{Path: path, Mode: string(preview.Plain), Data: rig.Must[[]byte](f.t)(os.ReadFile(filepath.Join(f.repo.Dir, path)))})
+	}
+	var plan preview.Plan
+	check(f.t, json.Unmarshal(rig.Must[[]byte](f.t)(f.node.client.Plan(f.t.Context(), tree)), &plan))
+	var lines string
+	for _, r := range plan.Refused {
+		lines += r.Unit + ": " + r.Message + "\n"
+	}
+	return lines
+}
+
+// pushAsPlanned pushes HEAD, and checks that both the plan and the cluster refuse the deployment
+// with a message that contains the text. If the text is empty, both must accept the deployment.
+func (f *signedFleet) pushAsPlanned(deployment, text string) {
+	f.t.Helper()
+	planned := f.planRefusals()
+	f.push()
+	for by, got := range map[string]string{"the plan": planned, "the cluster": f.refusal(deployment)} {
+		if !strings.Contains(got, text) || (got == "") != (text == "") {
+			f.t.Fatalf("%s refuses %s with %q, want %q", by, deployment, got, text)
+		}
 	}
 }
 
@@ -65,4 +101,108 @@ func TestVolumeNameDoesNotAllowRestore(t *testing.T) {
 		f.commit("alice", files{shopFile: volumeCompose("web:1", "data", withBackup)})
 		try(f, "blog", blogFile, "", "needs approval from signers who may also approve that deployment")
 	})
+}
+
+const (
+	restoreOfShop  = "x-jaco-restore: {backup: latest, volume: shop/data}"
+	takeOverOfShop = "x-jaco-from: shop/old"
+	askAlice       = "push a valid revision without this line, such as a revert, and then ask alice to add the line"
+)
+
+// newShopAndBlog returns a fleet in which shop and blog each run web:1 with the volume data.
+func newShopAndBlog(t *testing.T, policy string) *signedFleet {
+	f := newSignedFleet(t, policy)
+	f.addBackupTarget()
+	f.commit("alice", files{shopFile: volumeCompose("web:1", "data", withBackup)})
+	f.commit("bob", files{blogFile: volumeCompose("web:1", "data", "")})
+	f.push()
+	f.wantImage("blog", "web:1")
+	return f
+}
+
+// changeBlog commits a revision of blog whose volume "copy" has the given settings.
+func (f *signedFleet) changeBlog(by, image, settings string) string {
+	return f.commit(by, files{blogFile: volumeCompose(image, "copy", settings)})
+}
+
+func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
+	for name, line := range map[string]string{"restore": restoreOfShop, "takeover": takeOverOfShop} {
+		t.Run(name, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.changeBlog("bob", "web:2", line)
+			f.push()
+			f.changeBlog("alice", "web:3", line)
+			f.pushAsPlanned("blog", askAlice)
+			f.wantImage("blog", "web:1")
+
+			f.commit("bob", files{blogFile: volumeCompose("web:1", "data", "")})
+			f.changeBlog("alice", "web:3", line)
+			f.push()
+			f.wantImage("blog", "web:3")
+		})
+	}
+	t.Run("in the same push", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("bob", "web:2", restoreOfShop)
+		f.changeBlog("alice", "web:3", restoreOfShop)
+		f.push()
+		f.waitForHead()
+		f.wantRefusal("blog", askAlice)
+	})
+	t.Run("that fixes an error", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("bob", "Not An Image", restoreOfShop)
+		f.push()
+		f.changeBlog("alice", "web:2", restoreOfShop)
+		f.pushAsPlanned("blog", askAlice)
+	})
+}
+
+// waitForHead syncs until HEAD is accepted. A push with an invalid revision can take several claims.
+func (f *signedFleet) waitForHead() {
+	head := f.git("rev-parse", "HEAD")
+	f.node.eventually(f.t, "commit "+head, func() bool { return f.sync().Sync.Accepted == head })
+}
+
+func TestTakeOverKeepsItsApprovalWhileInvalid(t *testing.T) {
+	t.Run("the owner fixes an error", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("alice", "Not An Image", restoreOfShop)
+		f.push()
+		f.changeBlog("alice", "web:2", restoreOfShop)
+		f.pushAsPlanned("blog", "")
+		f.wantImage("blog", "web:2")
+	})
+	t.Run("the volume is released later", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("alice", "web:2", "x-jaco-from: shop/data")
+		f.pushAsPlanned("blog", "deployment shop still has the volume")
+		f.commit("bob", files{"deployments/blog/notes": "unrelated"})
+		f.pushAsPlanned("blog", "deployment shop still has the volume")
+		f.commit("alice", files{shopFile: webCompose("web:1")})
+		f.pushAsPlanned("blog", "")
+		f.wantImage("blog", "web:2")
+	})
+	t.Run("other changes are in the same push", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("bob", "web:2", "")
+		f.changeBlog("alice", "web:3", restoreOfShop)
+		f.changeBlog("bob", "web:4", restoreOfShop)
+		f.push()
+		f.waitForHead()
+		f.wantImage("blog", "web:4")
+	})
+}
+
+func TestTakeOverAdviceForSeveralSigners(t *testing.T) {
+	f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/shop/**\"], signers: [alice, erin], approvals: 2}\n")
+	f.changeBlog("alice", "web:2", restoreOfShop)
+	f.push()
+	f.wantRefusal("blog", "2 of alice, erin must approve (approvals so far: alice): push a valid revision without this line, such as a revert, "+
+		"then add the line again, and push the commit together with all its approvals")
+	f.commit("alice", files{blogFile: volumeCompose("web:1", "data", "")})
+	f.push()
+	f.tag("erin", "approve/blog/1", f.changeBlog("alice", "web:2", restoreOfShop), "Approve")
+	f.push()
+	f.wantImage("blog", "web:2")
 }
