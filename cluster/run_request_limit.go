@@ -20,6 +20,9 @@ const (
 // the second case, the signer's tags that are not newer than the remaining records are refused. One
 // signer's tags never displace another signer's valid tags.
 func (t *tx) makeRoomForRequest(q *RunRequest) (store bool, err error) {
+	if err := t.dropFutureRequests(q); err != nil {
+		return false, err
+	}
 	if t.needFormat(FormatChanges) != nil {
 		return true, t.evictOldRequests(q)
 	}
@@ -58,6 +61,19 @@ func (t *tx) makeRoomForRequest(q *RunRequest) (store bool, err error) {
 	return true, nil
 }
 
+// dropFutureRequests drops the accepted requests that are dated so far after q that an honest node
+// cannot have accepted both. Otherwise a dishonest leader could use up the limit permanently.
+func (t *tx) dropFutureRequests(q *RunRequest) error {
+	for _, known := range runRequests().list(t.txn, allRecords()) {
+		if q.Refused == "" && known.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge {
+			if err := t.dropRequest(&known); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // requestGroup holds either the accepted or the refused requests, oldest tag first.
 type requestGroup struct {
 	limit int
@@ -93,17 +109,9 @@ func compareSignedAt(a, b RunRequest) int {
 func (t *tx) evictOldRequests(q *RunRequest) error {
 	var taken, refused []RunRequest
 	for _, known := range runRequests().list(t.txn, allRecords()) {
-		switch {
-		case known.Refused != "":
+		if known.Refused != "" {
 			refused = append(refused, known)
-		case q.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge:
-			// The stored request is dated so far after q that an honest node cannot have accepted
-			// both. Drop the stored request. Otherwise a dishonest leader could use future-dated
-			// requests to make all new tags look too old.
-			if err := t.dropRequest(&known); err != nil {
-				return err
-			}
-		default:
+		} else {
 			taken = append(taken, known)
 		}
 	}
