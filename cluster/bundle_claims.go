@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -102,17 +103,20 @@ func (v *bundleVerifier) warn(format string, args ...any) {
 	v.report.Warnings = append(v.report.Warnings, fmt.Sprintf(format, args...))
 }
 
-// verifyClaims verifies every claim in order, as the nodes did.
+// verifyClaims verifies every claim in order, as the nodes did, and the requests between the claims.
 func (v *bundleVerifier) verifyClaims() error {
 	v.report.Accepted, v.report.Environments = v.meta.Anchor, v.meta.Environments
-	var at signing.Position
+	requests := newRequestQueue(v.requests)
+	defer requests.stop()
 	expected := uint64(1)
 	for claim, err := range v.claims.All() {
+		if err == nil {
+			err = v.verifyRequests(requests, claim.Entry)
+		}
 		if err != nil {
 			return err
 		}
-		var result BundleClaim
-		at, result, err = v.verifyNextClaim(at, claim, expected)
+		result, err := v.verifyNextClaim(claim, expected)
 		// A failure to read an object says nothing about the claim.
 		if err := cmp.Or(v.objects.Err(), err); err != nil {
 			return err
@@ -122,90 +126,83 @@ func (v *bundleVerifier) verifyClaims() error {
 		} else if err := v.opts.EachClaim(result); err != nil {
 			return err
 		}
-		v.report.Accepted, v.report.Environments = at.Commit, at.Environments
+		v.report.Accepted, v.report.Environments = v.tracks[0].at.Commit, v.tracks[0].at.Environments
 		expected++
 	}
-	return nil
+	return v.verifyRequests(requests, math.MaxUint64)
 }
 
 // verifyNextClaim checks a claim's number and calls verifyClaim. The first claim is verified from
 // the anchor.
-func (v *bundleVerifier) verifyNextClaim(at signing.Position, claim bundledClaim, expected uint64) (signing.Position, BundleClaim, error) {
+func (v *bundleVerifier) verifyNextClaim(claim bundledClaim, expected uint64) (BundleClaim, error) {
 	if expected == 1 {
-		var err error
-		if at, _, err = signing.Anchor(v.objects, v.meta.Anchor); err != nil {
-			return at, BundleClaim{}, claim.fail("%v", err)
+		at, _, err := signing.Anchor(v.objects, v.meta.Anchor)
+		if err != nil {
+			return BundleClaim{}, claim.fail("%v", err)
 		}
 		at.Environments = v.meta.Environments
+		v.tracks = []claimTrack{{at: at}}
 	}
 	if claim.Number != expected {
-		return at, BundleClaim{}, claim.fail("found claim %d, expected claim %d", claim.Number, expected)
+		return BundleClaim{}, claim.fail("found claim %d, expected claim %d", claim.Number, expected)
 	}
-	return v.verifyClaim(at, claim)
+	return v.verifyClaim(claim)
 }
 
 func (c *bundledClaim) fail(format string, args ...any) error {
 	return &VerificationError{Record: c.Record, Entry: c.Entry, What: fmt.Sprintf(format, args...)}
 }
 
-// verifyClaim verifies one claim, starting from the last verified commit (at), and returns the new
-// verified position. An invalid claim is normally an error. If the audit log shows that a node
-// refused the claim too, verifyClaim only warns and returns the old position.
-func (v *bundleVerifier) verifyClaim(at signing.Position, claim bundledClaim) (signing.Position, BundleClaim, error) {
+// verifyClaim verifies one claim and updates v.tracks. An invalid claim is normally an error. If the
+// audit log shows that a node refused the claim too, verifyClaim only warns. A valid claim is always
+// followed, whatever the nodes reported.
+func (v *bundleVerifier) verifyClaim(claim bundledClaim) (BundleClaim, error) {
 	reported := BundleClaim{
 		Number: claim.Number, Index: claim.Index, Entry: claim.Entry, Time: claim.Time, Commit: claim.Commit,
-		Tags: v.tagsOf(claim.Claim),
+		Tags: v.tagsOf(claim.Claim), TimeDisputed: v.timingReport(claim.Claim),
 	}
-	// Never verify a claim at an earlier time than the previous valid claim. Otherwise a backdated
-	// claim could use an expired key.
-	if claim.Time.Before(v.last) {
-		claim.Time = v.last
-	}
-	verdict, problem := v.checkClaim(at, claim.Claim)
-	if problem != "" && len(v.leftOut) > 0 {
-		// Earlier claims that this verifier skipped as invalid may have been accepted by some
-		// nodes. Retry with the approval tags of those claims added.
-		whole := claim.Claim
-		whole.Tags = slices.Concat(v.leftOut, claim.Tags)
-		if completed, still := v.checkClaim(at, whole); still == "" {
-			verdict, problem = completed, ""
-		}
-	}
-	if problem != "" {
-		elsewhere, untrusted := v.checkFromReanchor(at, claim.Claim, problem)
+	said, refused := v.refusedBy[claim.Commit.String()]
+	results := v.checkTracks(claim.Claim, reported.TimeDisputed != "")
+	valid := slices.IndexFunc(results, trackResult.isValid)
+	for i := 0; valid < 0 && i < len(v.tracks); i++ {
+		verdict, untrusted := v.checkFromReanchor(v.tracks[i].at, v.tracks[i].dated(claim.Claim), results[i].problem)
 		if untrusted != "" {
-			return at, reported, claim.fail("claim %d: %s", claim.Number, untrusted)
+			return reported, claim.fail("claim %d: %s", claim.Number, untrusted)
 		}
-		if elsewhere != nil {
-			verdict, problem, reported.Reanchored = elsewhere, "", true
+		if verdict != nil {
+			results[i], valid, reported.Reanchored = trackResult{verdict: verdict}, i, true
 		}
 	}
-	if problem == "" {
-		problem = v.checkClaimTime(claim.Claim)
-	}
-	if problem != "" {
-		said, refused := v.refusedBy[claim.Commit.String()]
-		if !refused {
-			return at, reported, claim.fail("claim %d of commit %s: %s", claim.Number, claim.Commit, problem)
-		}
+	switch problem := results[0].problem; {
+	case valid < 0 && !refused:
+		return reported, claim.fail("claim %d of commit %s: %s", claim.Number, claim.Commit, problem)
+	case valid < 0:
 		reported.Refused = problem
-		if len(v.leftOut) < MaxClaimTags {
-			v.leftOut = append(v.leftOut, claim.Tags...)
+		v.warn("claim %d of commit %s is invalid (%s), and the nodes refused it (%s)", claim.Number, claim.Commit.Short(), problem, said)
+	default:
+		if valid > 0 {
+			v.warn("claim %d continues from commit %s, without the claims whose time a node disputed. With them it is invalid (%s)",
+				claim.Number, v.tracks[valid].at.Commit.Short(), problem)
 		}
-		v.warn("claim %d of commit %s is invalid (%s), and the nodes refused it (%s)",
-			claim.Number, claim.Commit.Short(), problem, said)
-	} else {
-		reported.Promotions = verdict.Position.PromotedSince(at)
-		at, v.last, v.leftOut = verdict.Position, claim.Time, nil
-		var signers set
-		for _, c := range verdict.Commits {
-			signers.add(c.Signer)
+		if reported.TimeDisputed != "" {
+			v.warn("claim %d of commit %s is valid at its stated time, but that time is disputed by %s", claim.Number, claim.Commit.Short(), reported.TimeDisputed)
 		}
-		signers.join() // called only to sort signers
-		reported.Commits, reported.Signers, reported.Reapproved = len(verdict.Commits), signers, verdict.Reapproved
-		reported.Reanchored = reported.Reanchored || verdict.Reanchored != nil
+		reported.setVerdict(v.tracks[valid].at, results[valid].verdict)
 	}
-	return at, reported, nil
+	v.tracks = advanceTracks(v.tracks, results, claim.Claim, reported.TimeDisputed != "", refused)
+	return reported, nil
+}
+
+// setVerdict describes a claim that is valid from the given position.
+func (c *BundleClaim) setVerdict(from signing.Position, verdict *signing.Verdict) {
+	var signers set
+	for _, commit := range verdict.Commits {
+		signers.add(commit.Signer)
+	}
+	signers.join() // called only to sort signers
+	c.Commits, c.Signers, c.Reapproved = len(verdict.Commits), signers, verdict.Reapproved
+	c.Promotions = verdict.Position.PromotedSince(from)
+	c.Reanchored = c.Reanchored || verdict.Reanchored != nil
 }
 
 // tagsOf returns the ids and names of a claim's approval tags.
@@ -249,16 +246,15 @@ func (v *bundleVerifier) recordRefusal(event Event) {
 	}
 }
 
-// checkClaimTime returns why a node refused the claim's timestamp, or "" if no node did. A
-// timestamp can be checked only at the moment when the claim is made, so the node's report is
-// trusted. A false report does no harm, because the next claim also covers the commits of this
-// claim.
-func (v *bundleVerifier) checkClaimTime(claim Claim) string {
+// timingReport returns the name and the explanation of a node that refused the claim's timestamp, or
+// "" if no node did. The report cannot be verified, and any node can write one.
+func (v *bundleVerifier) timingReport(claim Claim) string {
 	details := v.untimely[claimKey{claim.Commit, claim.Number}]
 	if len(details) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s: %s", ReasonWrongTime, details[slices.Min(slices.Collect(maps.Keys(details)))])
+	node := slices.Min(slices.Collect(maps.Keys(details)))
+	return withReason(node, details[node])
 }
 
 // checkClaim verifies one claim, starting from the last verified commit (at). It returns the

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,8 +38,8 @@ func TestRefusedClaimsAreReported(t *testing.T) {
 	}
 }
 
-// TestClaimsRefusedForTheirTime checks that a claim that a node refused only for its timestamp is
-// skipped, so that the next claim is verified from the position before it.
+// TestClaimsRefusedForTheirTime checks that a claim may continue from the position before a claim
+// that a node refused only for its timestamp.
 func TestClaimsRefusedForTheirTime(t *testing.T) {
 	r := newSignedRig(t)
 	at := r.at
@@ -64,33 +65,32 @@ func TestClaimsRefusedForTheirTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "wrong-time: its time is back-dated: by 9 min"; got.Claims[2].Refused != want || got.Claims[3].Refused != "" || got.Accepted != r.at.Commit {
+	if want := "node-1: its time is back-dated: by 9 min"; got.Claims[2].TimeDisputed != want || len(got.Warnings) != 2 || got.Claims[3].Refused != "" || got.Accepted != r.at.Commit {
 		t.Errorf("claims %+v, accepted %s", got.Claims, got.Accepted)
 	}
 }
 
-// TestWrongClockOfOneNode checks that a claim is accepted again once the node that refused it
-// reports that its own clock was wrong. No other node can withdraw that refusal.
+// TestWrongClockOfOneNode checks that a disputed claim is followed, and that its warning ends once the
+// node reports that its own clock was wrong. No other node can withdraw that report.
 func TestWrongClockOfOneNode(t *testing.T) {
 	r := newSignedRig(t)
-	before := r.at.Commit
 	r.push("shop:3")
 	report := func(node, message string) {
 		r.must(&RecordEvents{Events: []Event{{Type: EventLeaderMisbehaviour, Node: node, Revision: r.at.Commit, Message: message}}})
 	}
-	accepted := func(want signing.Hash) {
+	disputed := func(want bool) {
 		t.Helper()
 		got, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
-		if err != nil || got.Accepted != want {
-			t.Errorf("accepted %s, want %s: %v", got.Accepted, want, err)
+		if err != nil || got.Accepted != r.at.Commit || (got.Claims[2].TimeDisputed != "") != want || (len(got.Warnings) > 0) != want {
+			t.Errorf("got %+v, want disputed: %t: %v", got, want, err)
 		}
 	}
 	report("node-1", "claim 3 refused (wrong-time): its time is in the future")
-	accepted(before)
+	disputed(true)
 	report("node-2", "claim 3 was made when it says: the clock was wrong")
-	accepted(before)
+	disputed(true)
 	report("node-1", "claim 3 was made when it says: the clock was wrong")
-	accepted(r.at.Commit)
+	disputed(false)
 
 	r.must(&SetFormat{Format: FormatTypedReasons})
 	reportTyped := func(timely bool) {
@@ -99,9 +99,32 @@ func TestWrongClockOfOneNode(t *testing.T) {
 		}}})
 	}
 	reportTyped(false)
-	accepted(before)
+	disputed(true)
 	reportTyped(true)
-	accepted(r.at.Commit)
+	disputed(false)
+}
+
+// TestFalseReportsBesideATrueOne disputes every claim of a history in which the nodes really skipped
+// one claim.
+func TestFalseReportsBesideATrueOne(t *testing.T) {
+	r := newSignedRig(t)
+	for i := range 2 * maxTracks {
+		r.push(fmt.Sprint("shop:a", i))
+	}
+	at := r.at
+	r.push("shop:skipped")
+	r.at = at
+	r.push("shop:sibling")
+	r.push("shop:last")
+	for _, claim := range r.state.Read().ClaimsAfter(0) {
+		r.must(&RecordEvents{Events: []Event{{
+			Type: EventLeaderMisbehaviour, Node: "node-1", Revision: claim.Commit, Message: fmt.Sprintf("claim %d refused (wrong-time): x", claim.Number),
+		}}})
+	}
+	got, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
+	if err != nil || got.Accepted != r.at.Commit || slices.ContainsFunc(got.Claims, func(c BundleClaim) bool { return c.Refused != "" }) {
+		t.Errorf("got %+v: %v", got, err)
+	}
 }
 
 // TestBackDatedClaim checks that offline verification rejects a claim that was backdated to before

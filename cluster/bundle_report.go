@@ -41,6 +41,7 @@ type BundleReport struct {
 	Environments []string          `json:"environments,omitempty"` // pinned at the last valid claim
 	Accepted     signing.Hash      `json:"accepted"`
 	Claims       []BundleClaim     `json:"claims"`
+	Requests     []BundleRequest   `json:"requests"`
 	Signatures   []BundleSignature `json:"signatures"`
 	Warnings     []string          `json:"warnings"`
 }
@@ -65,6 +66,24 @@ type BundleClaim struct {
 	Reanchored bool `json:"reanchored,omitempty"`
 	// Refused is why the claim was refused, or "" if it was accepted.
 	Refused string `json:"refused,omitempty"`
+	// TimeDisputed names a node that reported the claim's timestamp as wrong, with its explanation.
+	TimeDisputed string `json:"time_disputed,omitempty"`
+}
+
+// BundleRequest is the result of verifying a request tag that the log records as accepted.
+type BundleRequest struct {
+	Entry      uint64    `json:"entry"` // number of its audit entry
+	Time       time.Time `json:"time"`
+	Tag        string    `json:"tag"`
+	Deployment string    `json:"deployment"`
+	Signer     string    `json:"signer"`
+	Command    string    `json:"command,omitempty"`
+	Need       int       `json:"need,omitempty"` // the number of signers that the command needed
+	// Verified is true if the tag was valid and matches the record. Otherwise Problem is the reason, and
+	// the fields above are only the proposer's statement.
+	Verified      bool   `json:"verified"`
+	Problem       string `json:"problem,omitempty"`
+	PolicyVersion int    `json:"policy_version"`
 }
 
 // BundleTag is an approval tag in a bundle.

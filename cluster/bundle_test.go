@@ -40,6 +40,7 @@ func TestBundleVerifies(t *testing.T) {
 			{Number: 2, Index: 6, Entry: 6, Time: claims[1].Time, Commit: claims[1].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
 		},
 		Signatures: []BundleSignature{{Node: "node-1", Key: fmt.Sprintf("%x", r.signer.fingerprint())}},
+		Requests:   []BundleRequest{},
 		Warnings:   []string{},
 	}
 	if diff := cmp.Diff(want, report); diff != "" {

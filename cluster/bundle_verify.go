@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster/spool"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
@@ -21,8 +20,11 @@ import (
 //   - every git object matches its id;
 //   - every claim follows from signed commits, starting at the anchor.
 //
+// It also verifies every accepted request tag, and lists the results in the report.
+//
 // A failed check returns a *VerificationError. Git objects may be in any order, and may be repeated.
-// Objects and claims are kept in temporary files, which need at most about the size of the bundle.
+// Objects, claims and requests are kept in temporary files, which need at most about the size of the
+// bundle.
 func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	objects, err := spool.NewObjects()
 	if err != nil {
@@ -34,10 +36,15 @@ func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 		return nil, err
 	}
 	defer func() { _ = claims.Close() }() // a temporary file
+	requests, err := spool.NewList[bundledRequest]()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = requests.Close() }() // a temporary file
 	v := &bundleVerifier{
-		opts: opts, r: bufio.NewReader(r), chain: bundleStart(), objects: objects, claims: claims,
+		opts: opts, r: bufio.NewReader(r), chain: bundleStart(), objects: objects, claims: claims, requests: requests,
 		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*set),
-		report: BundleReport{Claims: []BundleClaim{}, Signatures: []BundleSignature{}, Warnings: []string{}},
+		report: BundleReport{Claims: []BundleClaim{}, Requests: []BundleRequest{}, Signatures: []BundleSignature{}, Warnings: []string{}},
 	}
 	if err := v.read(); err != nil {
 		return nil, err
@@ -66,8 +73,9 @@ type bundleVerifier struct {
 	cas           caHistory
 	keys          map[[32]byte]string // maps each certificate key in the audit log to its node's name
 	claims        *spool.List[bundledClaim]
-	newest        Claim     // the last claim in the list
-	last          time.Time // the time at which the last valid claim was verified
+	newest        Claim // the last claim in the list
+	requests      *spool.List[bundledRequest]
+	tracks        []claimTrack // empty until the first claim
 	objects       *spool.Objects
 	objectRecords uint64 // includes repeated objects
 	head          *headRecord
@@ -78,8 +86,6 @@ type bundleVerifier struct {
 	// untimely records the claims whose timestamp a node refused. The inner map holds each node's
 	// explanation, keyed by node name. See ReasonWrongTime.
 	untimely map[claimKey]map[string]string
-	// leftOut holds the approval tags of the claims that were refused since the last valid claim.
-	leftOut []signing.Hash
 	// moved maps a commit to the nodes that an operator reanchored to it.
 	moved  map[signing.Hash]*set
 	report BundleReport
@@ -259,6 +265,10 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 		}
 		v.newest = claim
 		return v.claims.Append(bundledClaim{Claim: claim, Record: v.number, Entry: e.Number})
+	case *RequestRun:
+		if c.Request.Refused == "" {
+			return v.requests.Append(bundledRequest{Request: c.Request, Entry: e.Number, Time: entry.Time})
+		}
 	case *RecordEvents:
 		for _, event := range c.Events {
 			if event.Type == EventReanchored {

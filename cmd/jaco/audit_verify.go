@@ -26,7 +26,8 @@ func newAuditVerify(global *globalFlags, flags *auditFlags) *cobra.Command {
 		Use:   "verify",
 		Short: "Verify the audit log and the signatures of all accepted commits",
 		Long: `Verify the hash chain of the audit log, the signature on its last entry, and the
-signatures of every commit that was accepted since the anchor.
+signatures of every commit that was accepted since the anchor. Also verify and
+list every accepted request tag, such as run/ and exec/.
 
 With --bundle, no cluster, network or git is needed. The exit code is 4 if
 verification fails. The command needs about as much space in the temporary

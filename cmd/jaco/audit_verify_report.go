@@ -44,7 +44,22 @@ func showBundleReport(out io.Writer, report *cluster.BundleReport, claims *claim
 			fmt.Fprintf(buffered, "claim %d promoted %s to %s: %s\n", c.Number, sanitize(p.Unit), p.Revision.Short(), sanitize(strings.Join(p.Describe(), "; ")))
 		}
 	}
+	for i := range report.Requests {
+		fmt.Fprintln(buffered, sanitize(requestLine(&report.Requests[i])))
+	}
 	return buffered.Flush()
+}
+
+// requestLine describes the result for one request tag.
+func requestLine(r *cluster.BundleRequest) string {
+	if !r.Verified {
+		return fmt.Sprintf("entry %d: tag %s is NOT verified: %s", r.Entry, r.Tag, r.Problem)
+	}
+	line := fmt.Sprintf("entry %d: tag %s is signed by %s under policy version %d", r.Entry, r.Tag, r.Signer, r.PolicyVersion)
+	if r.Command != "" {
+		line += ": " + r.Command
+	}
+	return line
 }
 
 func printBundleSummary(out io.Writer, report *cluster.BundleReport, claims int) {
