@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // maxAuthResponse is the maximum size of the body of an auth service's response, in bytes.
@@ -39,7 +41,11 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.server.options.AuthTimeout)
 	defer cancel()
-	response, err := a.check(ctx, r, protected)
+	response, err := a.check(ctx, r, protected, authRequestHeader(r, protected))
+	loginPage := false
+	if err == nil {
+		loginPage, err = a.isLoginPage(ctx, r, protected, response)
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		serveLoginError(w, http.StatusGatewayTimeout, "the auth service did not respond in time")
@@ -49,6 +55,14 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 		return nil, false
 	case response.status/100 != 2:
 		response.relay(w)
+		return nil, false
+	}
+	if protected.gotLoginPage.Load() != loginPage {
+		protected.gotLoginPage.Store(loginPage)
+		wait.Wake(a.server.changed)
+	}
+	if loginPage {
+		serveLoginError(w, http.StatusBadGateway, "the auth service responded with a web page instead of a decision; see jaco status routes")
 		return nil, false
 	}
 	for _, cookie := range response.header["Set-Cookie"] { // a refreshed session
@@ -67,12 +81,12 @@ func (a forwardAuth) authenticate(w http.ResponseWriter, r *http.Request, protec
 func (forwardAuth) removeCredentials(http.Header) {}
 
 // check sends the auth request for r to the replicas of the auth service, until a replica responds.
-func (a forwardAuth) check(ctx context.Context, r *http.Request, protected *route) (*authResponse, error) {
+func (a forwardAuth) check(ctx context.Context, r *http.Request, protected *route, header http.Header) (*authResponse, error) {
 	target, err := url.ParseRequestURI(protected.config.Auth.Forward.Path)
 	if err != nil {
 		return nil, fmt.Errorf("parse the auth service's path: %w", err)
 	}
-	options, header := &a.server.options, authRequestHeader(r, protected)
+	options := &a.server.options
 	var tried []*backend
 	for len(tried) < maxAttempts && ctx.Err() == nil {
 		b := protected.authPool.choose(options.Now(), tried)
@@ -135,7 +149,7 @@ var requestDescriptionHeaders = slices.Concat(forwardingHeaders, []string{"X-Ori
 func authRequestHeader(r *http.Request, protected *route) http.Header {
 	header := r.Header.Clone()
 	removeConnectionHeaders(header)
-	removeHeaders(header, slices.Concat(requestDescriptionHeaders, framingHeaders, protected.identityHeaders, []string{"Expect"}))
+	removeHeaders(header, slices.Concat(requestDescriptionHeaders, framingHeaders, protected.identityHeaders, []string{"Expect"}, bodyNegotiationHeaders))
 	if values := r.Header["Authorization"]; values != nil { // a credential, even if it is also an identity header
 		header["Authorization"] = values
 	}

@@ -12,6 +12,8 @@ type Status struct {
 	Problem error    // why the configuration is not fully applied; nil if it is
 	// PasswordProblems lists the unusable htpasswd files.
 	PasswordProblems []edgestate.PasswordProblem
+	// LoginPageRoutes lists the routes that refuse requests because their auth service responds with a login page.
+	LoginPageRoutes []edgestate.RoutePlace
 }
 
 // Status returns the current status. The caller must not modify it.
@@ -30,12 +32,13 @@ func (s *Server) Changed() <-chan struct{} { return s.statusChanged.Changed() }
 
 // setStatus records the result of one attempt to apply the plan.
 func (s *Server) setStatus(problem error) {
-	ports, passwords := s.sockets.ports(), s.basic.files.problems()
+	ports, passwords, pages := s.sockets.ports(), s.basic.files.problems(), s.table.Load().loginPageRoutes()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.status
-	s.status = Status{Ports: ports, Problem: problem, PasswordProblems: passwords}
-	if slices.Equal(before.Ports, ports) && errorText(before.Problem) == errorText(problem) && slices.Equal(before.PasswordProblems, passwords) {
+	s.status = Status{Ports: ports, Problem: problem, PasswordProblems: passwords, LoginPageRoutes: pages}
+	if slices.Equal(before.Ports, ports) && errorText(before.Problem) == errorText(problem) && slices.Equal(before.PasswordProblems, passwords) &&
+		slices.Equal(before.LoginPageRoutes, pages) {
 		return
 	}
 	s.statusChanged.Broadcast()

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // table is an immutable routing table for HTTP requests and TCP connections.
@@ -41,6 +42,8 @@ type route struct {
 	pool   *pool
 	// authPool holds the replicas of the auth service. It is nil unless the route has forward auth.
 	authPool *pool
+	// gotLoginPage is true if the auth service's last 2xx response was a login page.
+	gotLoginPage atomic.Bool
 	// identityHeaders are removed from requests. It is nil unless the service has a protected route.
 	identityHeaders []string
 	// generation identifies the newest table that has the route. It is guarded by Server.mu.

@@ -90,6 +90,8 @@ type IngressStatus struct {
 	Ports []uint16 `json:"ports"`
 	// PasswordProblems lists up to MaxPasswordProblems htpasswd files that the ingress cannot use.
 	PasswordProblems []PasswordProblem `json:"password_problems,omitempty"`
+	// LoginPageRoutes lists up to MaxLoginPageRoutes routes whose auth service responds with a login page.
+	LoginPageRoutes []RoutePlace `json:"login_page_routes,omitempty"`
 	// OIDCProblem is why users cannot log in by OIDC on this node, or "".
 	OIDCProblem string `json:"oidc_problem,omitempty"`
 }

@@ -45,6 +45,15 @@ type PasswordProblem struct {
 	Reason     string `json:"reason"` // never quotes the file
 }
 
+// MaxLoginPageRoutes limits the length of IngressStatus.LoginPageRoutes.
+const MaxLoginPageRoutes = 64
+
+// RoutePlace identifies an HTTP route.
+type RoutePlace struct {
+	Domain string `json:"domain"`
+	Path   string `json:"path"`
+}
+
 // AuthService is a port of a service that checks requests for routes with forward auth.
 type AuthService struct {
 	Deployment string `json:"deployment"`

@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 )
 
-// addLoginFailures marks the routes whose password file or auth service is unavailable as not ready.
+// addLoginFailures marks the routes whose password file or auth service is unusable as not ready.
 // It also adds one warning for each cause.
 func addLoginFailures(in Input, status *Status) {
 	if in.View == nil || len(protectedRoutes(in)) == 0 {
@@ -20,13 +20,17 @@ func addLoginFailures(in Input, status *Status) {
 	routes := edgestate.Routes(in.Snapshot, in.View, in.Soft.Node)
 	forward := forwardAuthReasons(in, routes)
 	reasons, affected := map[routePlace]string{}, map[string][]string{}
+	codes := map[string]int{} // the HTTP status, by reason
 	for i := range routes {
 		r := &routes[i]
-		reason := passwordFileReason(r, status.Nodes)
+		reason, code := passwordFileReason(r, status.Nodes), 503
 		if service, found := r.AuthService(); found {
-			reason = forward[service]
+			if reason = forward[service]; reason == "" {
+				reason, code = loginPageReason(r, status.Nodes), 502
+			}
 		}
 		if reason != "" {
+			codes[reason] = code
 			reasons[routePlace{r.Route.Domain, r.Route.Path}] = reason
 			affected[reason] = append(affected[reason], r.Route.Key())
 		}
@@ -41,7 +45,7 @@ func addLoginFailures(in Input, status *Status) {
 		if more := len(affected[reason]) - 1; more > 0 {
 			subject = fmt.Sprintf("route %s and %d more respond", affected[reason][0], more)
 		}
-		status.Cluster.Warnings = append(status.Cluster.Warnings, subject+" with 503: "+reason)
+		status.Cluster.Warnings = append(status.Cluster.Warnings, fmt.Sprintf("%s with %d: %s", subject, codes[reason], reason))
 	}
 }
 
@@ -66,6 +70,19 @@ func forwardAuthReasons(in Input, routes []edgestate.Route) map[edgestate.AuthSe
 		}
 	}
 	return reasons
+}
+
+// loginPageReason returns an explanation if a node reports that the auth service of a route with
+// forward auth responds with a login page, and "" otherwise.
+func loginPageReason(r *edgestate.Route, nodes []Node) string {
+	place := edgestate.RoutePlace{Domain: r.Route.Domain, Path: r.Route.Path}
+	for i := range nodes {
+		if n := &nodes[i]; n.State.Alive() && n.Ingress != nil && slices.Contains(n.Ingress.LoginPageRoutes, place) {
+			return fmt.Sprintf("the auth service %s responds to %s with a web page, even without a login: "+
+				"set auth.forward.path to the path that checks requests, such as /api/authz/forward-auth for Authelia", r.Route.Auth.Forward.Service, r.Route.Auth.Forward.Path)
+		}
+	}
+	return ""
 }
 
 // passwordFileReason explains why ingress nodes cannot use a route's htpasswd file. It returns "" if

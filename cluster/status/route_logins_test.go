@@ -33,6 +33,16 @@ func TestLoginFailures(t *testing.T) {
 	}
 }
 
+func TestAuthServiceRespondsWithLoginPage(t *testing.T) {
+	route := &edgestate.Route{Route: desired.Route{Domain: "shop.example.com", Path: "/", Auth: &desired.RouteAuth{Forward: &desired.ForwardAuth{Service: "sso", Path: "/"}}}}
+	for path, want := range map[string]bool{"/": true, "/other": false} {
+		nodes := []Node{{State: cluster.NodeReady, Ingress: &edgestate.IngressStatus{LoginPageRoutes: []edgestate.RoutePlace{{Domain: "shop.example.com", Path: path}}}}}
+		if got := loginPageReason(route, nodes); strings.Contains(got, "set auth.forward.path") != want {
+			t.Errorf("after a report for %s, the reason is %q", path, got)
+		}
+	}
+}
+
 // After the rollback of a commit that adds a login and its auth service, the route is closed.
 func TestLoginAfterRollback(t *testing.T) {
 	r := clustertest.Initialized(t)

@@ -133,7 +133,7 @@ func (e *nodeIngress) status() *edgestate.IngressStatus {
 	}
 	now := e.server.Status()
 	problem := errors.Join(now.Problem, e.own.Problem())
-	status := &edgestate.IngressStatus{Ready: problem == nil, Ports: now.Ports, PasswordProblems: now.PasswordProblems}
+	status := &edgestate.IngressStatus{Ready: problem == nil, Ports: now.Ports, PasswordProblems: now.PasswordProblems, LoginPageRoutes: now.LoginPageRoutes}
 	if problem != nil {
 		status.Reason = strings.ReplaceAll(problem.Error(), "\n", "; ")
 	}
