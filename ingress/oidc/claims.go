@@ -16,6 +16,8 @@ type User struct {
 	Email   string   `json:"e,omitempty"` // empty unless the issuer has verified the address
 	Name    string   `json:"n,omitempty"`
 	Groups  []string `json:"g,omitempty"`
+	// HostedDomain is Google's claim hd: the domain of the organization that manages the account.
+	HostedDomain string `json:"h,omitempty"`
 }
 
 // claims is a user as one response of the issuer describes it.
@@ -29,7 +31,7 @@ type claimFields map[string]json.RawMessage
 
 // claims extracts the user. It ignores claims of an unexpected type.
 func (f claimFields) claims(subject, groupsClaim string) claims {
-	c := claims{User: User{Subject: subject}}
+	c := claims{User: User{Subject: subject, HostedDomain: f.text("hd")}}
 	if string(f["email_verified"]) == "true" || f.text("email_verified") == "true" { // Amazon Cognito sends a string
 		c.Email = f.text("email")
 	}
@@ -58,6 +60,7 @@ func (c claims) complete() bool { return c.Email != "" && c.hasGroups }
 // merge fills in the missing claims from other.
 func (c claims) merge(other claims) claims {
 	c.Email, c.Name = cmp.Or(c.Email, other.Email), cmp.Or(c.Name, other.Name)
+	c.HostedDomain = cmp.Or(c.HostedDomain, other.HostedDomain)
 	if !c.hasGroups {
 		c.Groups, c.hasGroups = other.Groups, other.hasGroups
 	}

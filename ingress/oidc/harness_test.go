@@ -112,7 +112,7 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	if IsReserved(r.URL.Path) {
 		n.ServeReserved(w, request, netip.MustParseAddr("192.0.2.1"))
 	} else if user, ok := n.Authenticate(w, request, &n.cluster.rule); ok {
-		fmt.Fprintf(w, "%s %v", r.URL, user)
+		fmt.Fprintf(w, "%s {%s %s %s %v}", r.URL, user.Subject, user.Email, user.Name, user.Groups)
 	}
 	return w.Result(), nil
 }
