@@ -24,7 +24,7 @@ import (
 // the log format, compresses an audit segment and retires the release's claims. After a restart, the
 // whole history must still verify.
 func TestHistoryOfReleases(t *testing.T) {
-	for release, packedAt := range map[string]time.Time{"813dd17": compatTime(), "5095a4cb": time.Date(2026, 12, 26, 23, 23, 0, 0, time.UTC)} {
+	for release, packedAt := range packingTimes {
 		t.Run(release, func(t *testing.T) {
 			dir := unpackRelease(t, release)
 			released := verifyBundle(t, dir, bytes.NewReader(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(dir, "audit.bundle")))))
@@ -38,7 +38,7 @@ func TestHistoryOfReleases(t *testing.T) {
 					return nil, errors.New("the archive's addresses are not this machine's")
 				}
 			}
-			plain := sealReleasedAudit(t, n)
+			sealReleasedAudit(t, n)
 
 			n.start(t)
 			head := pushToRelease(t, n, dir)
@@ -46,9 +46,9 @@ func TestHistoryOfReleases(t *testing.T) {
 			check(t, err)
 			n.eventually(t, "compression and retirement", func() bool {
 				m := n.daemon.member.Load()
-				_, err := os.Stat(plain)
+				plain := plainSegments(t, n)
 				stored := rig.Must[bool](t)(m.objects.Has(oldest.Tree))
-				return errors.Is(err, os.ErrNotExist) && !stored && m.state.Read().RetiredClaim() >= uint64(len(released.Claims))
+				return len(plain) == 0 && !stored && m.state.Read().RetiredClaim() >= uint64(len(released.Claims))
 			})
 			checkUpgradedHistory(t, n, dir, released, head)
 			check(t, n.daemon.member.Load().consensus.Snapshot(t.Context()))
@@ -62,9 +62,9 @@ func TestHistoryOfReleases(t *testing.T) {
 }
 
 // sealReleasedAudit adds entries under the release's log format until the release's entries are in
-// an audit segment. It returns the path of that segment's uncompressed file. It then points the
-// cluster at the unpacked repository, because the archive names a path on another machine.
-func sealReleasedAudit(t *testing.T, n *testNode) string {
+// an audit segment. It then points the cluster at the unpacked repository, because the archive names a
+// path on another machine.
+func sealReleasedAudit(t *testing.T, n *testNode) {
 	t.Helper()
 	m, stop := openStoresAt(t, n.config.DataDir, n.clock)
 	defer stop()
@@ -82,11 +82,14 @@ func sealReleasedAudit(t *testing.T, n *testNode) string {
 		check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatMoves}))
 	}
 	check(t, m.proposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
-	files := rig.Must[[]string](t)(filepath.Glob(filepath.Join(n.config.DataDir, "audit", "*.audit")))
-	if len(files) != 1 {
+	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatDelivery && len(files) != 1 {
 		t.Fatalf("uncompressed segments: %q", files)
 	}
-	return files[0]
+}
+
+// plainSegments returns the uncompressed audit segments, which formats before FormatDelivery write.
+func plainSegments(t *testing.T, n *testNode) []string {
+	return rig.Must[[]string](t)(filepath.Glob(filepath.Join(n.config.DataDir, "audit", "*.audit")))
 }
 
 // pushToRelease pushes commits that are signed with the archive's key, each for its own claim. It

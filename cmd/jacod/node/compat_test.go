@@ -58,8 +58,15 @@ func unpackRelease(t *testing.T, commit string) (dir string) {
 	}
 }
 
+// packingTimes holds the time at which each release's archive was made.
+var packingTimes = map[string]time.Time{
+	"813dd17":  time.Date(2026, 12, 20, 8, 30, 0, 0, time.UTC),
+	"5095a4cb": time.Date(2026, 12, 26, 23, 23, 0, 0, time.UTC),
+	"2cc158a1": time.Date(2026, 12, 29, 8, 22, 0, 0, time.UTC),
+}
+
 // compatTime returns the time at which the archive of 813dd17 was made.
-func compatTime() time.Time { return time.Date(2026, 12, 20, 8, 30, 0, 0, time.UTC) }
+func compatTime() time.Time { return packingTimes["813dd17"] }
 
 // openStores calls openStoresAt with compatTime.
 func openStores(t *testing.T, dataDir string) (m *member, stop func()) {
@@ -197,12 +204,16 @@ func verifyBundle(t *testing.T, dir string, bundle io.Reader) *cluster.BundleRep
 	return report
 }
 
-// TestDataOf5095a4cb opens the data directory of log format 8, raises the format and opens it
+func TestDataOf5095a4cb(t *testing.T) { checkDataOfRelease(t, "5095a4cb", 8) }
+
+func TestDataOf2cc158a1(t *testing.T) { checkDataOfRelease(t, "2cc158a1", 13) }
+
+// checkDataOfRelease opens the data directory of a release, raises the log format and opens it
 // again. Status, volumes, backup records and the audit log must be the same at every step.
-func TestDataOf5095a4cb(t *testing.T) {
-	dir := unpackRelease(t, "5095a4cb")
+func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
+	dir := unpackRelease(t, release)
 	checkBundle(t, dir)
-	clock := func() time.Time { return time.Date(2026, 12, 26, 23, 23, 0, 0, time.UTC) }
+	clock := func() time.Time { return packingTimes[release] }
 	open := func() (*member, func()) { return openStoresAt(t, filepath.Join(dir, "data"), clock) }
 	var backups []cluster.Backup
 	verify := func(m *member, format uint32) {
@@ -232,7 +243,6 @@ func TestDataOf5095a4cb(t *testing.T) {
 		}
 	}
 
-	const releasedFormat = 8
 	m, stop := open()
 	verify(m, releasedFormat)
 	// The archive has no backups. Add a record with the fields that the release writes.
@@ -242,6 +252,9 @@ func TestDataOf5095a4cb(t *testing.T) {
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
 	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", Engine: "jaco_store_data", Backup: backups[0]}))
+	if releasedFormat >= cluster.FormatLineage {
+		backups[0].Engine = "jaco_store_data"
+	}
 	stop()
 
 	m, stop = open()
