@@ -197,7 +197,9 @@ func (v *bundleVerifier) verifyClaim(claim bundledClaim) (BundleClaim, error) {
 func (c *BundleClaim) setVerdict(from signing.Position, verdict *signing.Verdict) {
 	var signers set
 	for _, commit := range verdict.Commits {
-		signers.add(commit.Signer)
+		if commit.Signer != "" {
+			signers.add(commit.Signer)
+		}
 	}
 	signers.join() // called only to sort signers
 	c.Commits, c.Signers, c.Reapproved = len(verdict.Commits), signers, verdict.Reapproved

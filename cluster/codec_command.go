@@ -34,6 +34,7 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 	case *SetSync:
 		m.Command = &jacov1.Entry_SetSync{SetSync: &jacov1.SetSync{
 			State: string(c.State), Reason: w.text(c.Reason), Head: w.hash(c.Head), Awaits: w.pending(c.WaitsFor),
+			Unsigned: w.pendingList(c.Unsigned),
 		}}
 	case *ApplyPlan:
 		m.Command = &jacov1.Entry_ApplyPlan{ApplyPlan: w.plan(c)}
@@ -140,7 +141,10 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 }
 
 func (r *decoder) setSync(m *jacov1.SetSync) *SetSync {
-	return &SetSync{State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), WaitsFor: r.pending(m.GetAwaits())}
+	return &SetSync{
+		State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), WaitsFor: r.pending(m.GetAwaits()),
+		Unsigned: r.pendingList(m.GetUnsigned()),
+	}
 }
 
 func (w *encoder) plan(p *ApplyPlan) *jacov1.ApplyPlan {

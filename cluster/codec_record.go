@@ -81,14 +81,14 @@ func (r *decoder) refusal(m *jacov1.Refusal) Refusal {
 func (w *encoder) sync(v Sync) *jacov1.Sync {
 	return &jacov1.Sync{
 		State: string(v.State), Reason: w.text(v.Reason), Head: w.hash(v.Head), Since: w.time(v.Since),
-		ModifyIndex: v.ModifyIndex, Awaits: w.pending(v.WaitsFor),
+		ModifyIndex: v.ModifyIndex, Awaits: w.pending(v.WaitsFor), Unsigned: w.pendingList(v.Unsigned),
 	}
 }
 
 func (r *decoder) sync(m *jacov1.Sync) Sync {
 	return Sync{
 		State: SyncState(m.GetState()), Reason: m.GetReason(), Head: r.hash(m.GetHead()), Since: r.time(m.GetSince()),
-		ModifyIndex: m.GetModifyIndex(), WaitsFor: r.pending(m.GetAwaits()),
+		ModifyIndex: m.GetModifyIndex(), WaitsFor: r.pending(m.GetAwaits()), Unsigned: r.pendingList(m.GetUnsigned()),
 	}
 }
 
@@ -99,7 +99,16 @@ func (w *encoder) pending(v *signing.Pending) *jacov1.Pending {
 	return &jacov1.Pending{
 		Unit: w.text(v.Unit), Revision: w.hash(v.Revision), Have: each(v.Have, w.text), Need: int64(v.Need),
 		Eligible: each(v.Eligible, w.text), Paths: each(v.Paths, w.text), Reason: w.text(v.Reason), Command: w.text(v.Command),
+		Unsigned: each(v.Unsigned, w.hash), Invalid: v.Invalid,
 	}
+}
+
+func (w *encoder) pendingList(list []signing.Pending) []*jacov1.Pending {
+	return each(list, func(p signing.Pending) *jacov1.Pending { return w.pending(&p) })
+}
+
+func (r *decoder) pendingList(list []*jacov1.Pending) []signing.Pending {
+	return each(list, func(m *jacov1.Pending) signing.Pending { return *r.pending(m) })
 }
 
 func (r *decoder) pending(m *jacov1.Pending) *signing.Pending {
@@ -109,6 +118,7 @@ func (r *decoder) pending(m *jacov1.Pending) *signing.Pending {
 	return &signing.Pending{
 		Unit: m.GetUnit(), Revision: r.hash(m.GetRevision()), Have: m.GetHave(), Need: int(m.GetNeed()),
 		Eligible: m.GetEligible(), Paths: m.GetPaths(), Reason: m.GetReason(), Command: m.GetCommand(),
+		Unsigned: each(m.GetUnsigned(), r.hash), Invalid: m.GetInvalid(),
 	}
 }
 

@@ -70,7 +70,7 @@ func (f *filler) fill(v reflect.Value) {
 			f.fill(v.Field(i))
 		}
 		if p, ok := v.Addr().Interface().(*signing.Pending); ok {
-			p.ProposedBy = "" // the log stores only pending trust changes and reanchors, which no forge can propose
+			p.ProposedBy = "" // the log does not store it; the reason names the forge
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))

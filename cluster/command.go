@@ -168,6 +168,7 @@ type SetSync struct {
 	Reason   string
 	Head     signing.Hash
 	WaitsFor *signing.Pending
+	Unsigned []signing.Pending
 }
 
 // ApplyPlan atomically applies the decisions of one scheduling pass. Services are written first.

@@ -55,7 +55,7 @@ type unitContent struct {
 //
 // The digest covers these fields, each prefixed with its length as 8 bytes big-endian:
 //   - a domain separator and the commit id;
-//   - trust.yaml and every file in keys/;
+//   - trust.yaml and every file in keys/, of the policy in force;
 //   - the name, revision and files of every unit, sorted by name.
 //
 // If the cluster has environments, the domain separator lists them, and each unit's revision is
@@ -176,12 +176,12 @@ type contentWriter struct {
 	bytes int
 }
 
-// prefix writes the fields before the units: the domain separator, the commit id, trust.yaml and
-// the files in keys/.
+// prefix writes the fields before the units: the domain separator, the commit id, and trust.yaml and
+// the files in keys/ that are in force.
 func (w *contentWriter) prefix(p signing.Position) error {
 	w.field([]byte(strings.Join(append([]string{"jaco-content-v1"}, p.Environments...), " ")))
 	w.field(p.Commit[:])
-	commit, err := signing.ReadCommit(w.src, p.Commit)
+	commit, err := signing.ReadCommit(w.src, p.PolicyCommit())
 	if err != nil {
 		return err
 	}

@@ -120,6 +120,8 @@ func FormatOf(c Command) uint32 {
 		return c.format()
 	case *PutObjects:
 		return c.format()
+	case *SetSync:
+		return c.format()
 	case *objectDigests:
 		return c.format()
 	case *RecordEvents:

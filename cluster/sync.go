@@ -1,6 +1,11 @@
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/signing"
+)
 
 func syncs() table[Sync] {
 	return table[Sync]{
@@ -18,13 +23,27 @@ func (t *tx) setSync(c *SetSync) error {
 	default:
 		return fmt.Errorf("%w: state %q of the repository is not recorded", ErrInvalid, c.State)
 	}
-	s := Sync{State: c.State, Reason: c.Reason, Head: c.Head, WaitsFor: c.WaitsFor, Since: t.now, ModifyIndex: t.index}
+	s := Sync{State: c.State, Reason: c.Reason, Head: c.Head, WaitsFor: c.WaitsFor, Unsigned: c.Unsigned, Since: t.now, ModifyIndex: t.index}
 	if old := syncs().get(t.txn, single); old != nil && old.State == s.State {
 		s.Since = old.Since
-		if old.Reason == s.Reason && old.Head == s.Head {
+		if c.Repeats(*old) {
 			return nil
 		}
 	}
 	t.changed = true
 	return syncs().put(t.txn, s)
+}
+
+// Repeats reports whether the command would leave the stored sync state as it is.
+func (c *SetSync) Repeats(stored Sync) bool {
+	return stored.State == c.State && stored.Reason == c.Reason && stored.Head == c.Head &&
+		slices.EqualFunc(stored.Unsigned, c.Unsigned, func(a, b signing.Pending) bool { return a.Reason == b.Reason && a.Command == b.Command })
+}
+
+// format returns the lowest format that can store c.
+func (c *SetSync) format() uint32 {
+	if len(c.Unsigned) > 0 || c.WaitsFor != nil && (len(c.WaitsFor.Unsigned) > 0 || c.WaitsFor.Invalid) {
+		return FormatChanges
+	}
+	return FormatFirst
 }

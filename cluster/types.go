@@ -161,6 +161,9 @@ type Sync struct {
 	// The node that polls the repository records them here, because no other node has the commits
 	// that are not accepted yet.
 	WaitsFor *signing.Pending
+	// Unsigned describes the changes of the unsigned commits at the head, which are not accepted yet
+	// although the state is Synced; see signing.Unsigned.
+	Unsigned []signing.Pending
 	Since    time.Time
 
 	ModifyIndex uint64

@@ -41,6 +41,8 @@ type Evaluation struct {
 	Refusal *signing.Refusal
 	// WaitsFor is set if more signatures would resolve the Refusal.
 	WaitsFor *signing.Pending
+	// Unsigned is set if the commits after To wait for a signed commit or an approval tag.
+	Unsigned *signing.Unsigned
 	// Evidence lists the objects that verification read, in order of first access. Other nodes need
 	// them to repeat the verification.
 	Evidence []signing.Hash
@@ -78,7 +80,8 @@ type State string
 // The sync states that are recorded in the log. A fetch in progress is not one of them; see
 // Soft.Fetching.
 const (
-	// Synced means that the head was verified and accepted.
+	// Synced means that the head was verified. It was accepted, unless it is an unsigned commit that
+	// waits for a signature.
 	Synced State = "Synced"
 	// Stalled means that an operator must act. The reason gives the details.
 	Stalled State = "Stalled"
@@ -94,6 +97,8 @@ type Transition struct {
 	Head signing.Hash
 	// WaitsFor is set if the repository is Stalled only because signatures are missing.
 	WaitsFor *signing.Pending
+	// Unsigned lists the changes of the unsigned commits at the head, which are not accepted yet.
+	Unsigned []signing.Pending
 }
 
 // Log records the results of a Syncer. It is called from one goroutine at a time. An implementation

@@ -41,6 +41,8 @@ type announcement struct {
 	// awaits describes the missing approvals. Comparisons ignore it, because the field reason
 	// contains the same information.
 	awaits *signing.Pending
+	// unsigned is set if the head waits for a signature. Each verification has its own value.
+	unsigned *signing.Unsigned
 }
 
 func (a announcement) same(b announcement) bool {
@@ -82,7 +84,14 @@ func (s *Syncer) announce(ctx context.Context, state *runState, a announcement) 
 	if state.lastReported.same(a) {
 		return nil
 	}
-	if err := s.log.Transition(ctx, Transition{State: a.state, Reason: a.reason, Head: a.head, WaitsFor: a.awaits}); err != nil {
+	transition := Transition{State: a.state, Reason: a.reason, Head: a.head, WaitsFor: a.awaits}
+	if a.unsigned != nil {
+		for _, p := range a.unsigned.Pending[:min(len(a.unsigned.Pending), maxUnsignedChanges)] {
+			p.Paths = nil
+			transition.Unsigned = append(transition.Unsigned, p)
+		}
+	}
+	if err := s.log.Transition(ctx, transition); err != nil {
 		return fmt.Errorf("record %s: %w", a.state, err)
 	}
 	state.lastReported = a
@@ -127,6 +136,9 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		if e.Refusal != nil {
 			return s.refuse(ctx, state, Refusal{Head: head, Refusal: *e.Refusal}, e.WaitsFor)
 		}
+		if e.Unsigned != nil {
+			return s.finishHead(ctx, state, announcement{state: Synced, reason: describeUnsigned(e), head: head, unsigned: e.Unsigned})
+		}
 		if e.To == head {
 			return s.finishHead(ctx, state, announcement{state: Synced, head: head})
 		}
@@ -136,6 +148,23 @@ func (s *Syncer) syncHead(ctx context.Context, state *runState, head signing.Has
 		}
 		reached = e.To
 	}
+}
+
+// maxUnsignedChanges limits the changes of unsigned commits that are recorded in the log, because
+// people without a key can push such commits.
+const maxUnsignedChanges = 20
+
+// describeUnsigned explains why the newest commits are not accepted yet.
+func describeUnsigned(e *Evaluation) string {
+	text := fmt.Sprintf("the %d commits after %s have no valid signature, and are", e.Unsigned.Commits, e.To.Short())
+	if e.Unsigned.Commits == 1 {
+		text = fmt.Sprintf("the commit after %s has no valid signature, and is", e.To.Short())
+	}
+	text += " accepted with the next signed commit or approval tag"
+	if more := len(e.Unsigned.Pending) - maxUnsignedChanges; more > 0 {
+		text += fmt.Sprintf("; %d more changed deployments are not listed until then", more)
+	}
+	return text
 }
 
 // fetchWatcher is a Source that remembers a temporary failure to fetch an old object. The Judge

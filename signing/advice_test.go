@@ -130,137 +130,185 @@ func commandLines(advice string) []string {
 	return lines
 }
 
-// adviceCase builds a refused branch. Want is the expected content of shop after each suggested
-// command.
-type adviceCase struct {
-	name   string
-	policy []string // extra lines for trust.yaml
-	by     string
-	build  func(r *testRepo, base Hash) (tip Hash)
-	want   []string
-}
-
-// nothing is the expected content of a deployment that does not exist.
-const nothing = "-"
-
-func adviceCases() []adviceCase {
-	return []adviceCase{
-		{"unsigned tip", nil, "alice", func(r *testRepo, base Hash) Hash {
-			return r.commit("", "Bad", shop("2"), base)
-		}, []string{"shop 1", "2", "2"}},
-		{"unsigned below others", nil, "alice", func(r *testRepo, base Hash) Hash {
-			bad := r.commit("", "Bad", edits{"deployments/shop/.env": "1"}, base)
-			return r.commit("bob", "After", shop("3"), bad)
-		}, []string{"3", "3", "3"}},
-		{"unsigned side", nil, "alice", func(r *testRepo, base Hash) Hash {
-			side := r.commit("", "Bad", shop("2"), base)
-			merge := r.merge("bob", "Merge", nil, base, base, side)
-			return r.commit("bob", "After", edits{"README.md": "2"}, merge)
-		}, []string{"shop 1", "2", "2"}},
-		{"several by strangers", nil, "alice", func(r *testRepo, base Hash) Hash {
-			bad := r.commit("", "Bad", shop("2"), base)
-			good := r.commit("bob", "Good", edits{"README.md": "2"}, bad)
-			return r.commit("mallory", "Bad too", shop("3"), r.merge("dave", "Merge", nil, base, good, r.commit("", "Side", edits{"deployments/blog/.env": "1"}, base)))
-		}, []string{"shop 1", "3", "3"}},
-		{"unsigned where merges vouch", []string{"history: first-parent"}, "carol", func(r *testRepo, base Hash) Hash {
-			return r.commit("", "Bad", shop("2"), base)
-		}, []string{"shop 1", "2", "2"}},
-		{"trust change", nil, "alice", func(r *testRepo, base Hash) Hash {
-			bad := r.commit("bob", "Bad", edits{"trust.yaml": r.trustText(2), "keys/new.pub": "1"}, base)
-			return r.commit("bob", "After", shop("2"), bad)
-		}, []string{"2"}},
-		{"a merge of too much", nil, "alice", func(r *testRepo, base Hash) Hash {
-			side := base
+// repairCases returns histories that make "jaco status sync" print a repair. Each gets a branch
+// whose tip has someone else's unapproved change of vault.
+func repairCases() map[string]func(b *branch) {
+	rewrite := func(b *branch) {
+		b.tip = b.commit("bob", "Rewritten", edits{shopFile: "1", blogFile: "1", vaultFile: "evil"}, b.parent(b.at.Commit))
+	}
+	return map[string]func(b *branch){
+		"unsigned":         func(b *branch) { b.add("", edits{vaultEnv: "evil"}) },
+		"unknown signer":   func(b *branch) { b.add("mallory", edits{vaultEnv: "evil"}); b.add("bob", edits{blogFile: "2"}) },
+		"unsigned, merged": func(b *branch) { b.mergeIn("hub", b.tip, b.commit("", "Side", edits{vaultEnv: "evil"}, b.tip), nil) },
+		"unsigned policy":  func(b *branch) { b.add("", edits{trustFile: b.policy(2), "keys/new.pub": "1"}) },
+		"forgotten version": func(b *branch) {
+			b.add("alice", edits{trustFile: b.policy(1) + "# note\n"})
+			b.add("", edits{vaultEnv: "evil"})
+		},
+		"invalid policy":   func(b *branch) { b.add("alice", edits{trustFile: b.policy(2) + "[", "keys/new.pub": "1"}) },
+		"missing policy":   func(b *branch) { b.add("carol", edits{trustFile: gone}) },
+		"no target":        func(b *branch) { b.add("bob", edits{blogFile: "2"}, "Deploy-Target: other") },
+		"rewritten":        rewrite,
+		"rewritten policy": func(b *branch) { rewrite(b); b.add("bob", edits{trustFile: b.policy(2)}) },
+		"unrelated":        func(b *branch) { b.tip = b.commit("", "Other", edits{trustFile: b.policy(2), vaultFile: "evil"}) },
+		"too large": func(b *branch) {
+			side := b.tip
 			for i := range 12 {
-				side = r.commit("bob", "Side", shop(strings.Repeat("2", i+1)), side)
+				side = b.commit("hub", "Side", edits{vaultEnv: fmt.Sprint("evil", i)}, side)
 			}
-			return r.merge("bob", "Merge", nil, base, base, side)
-		}, []string{"222222222222"}},
-		{"amended", nil, "bob", func(r *testRepo, base Hash) Hash {
-			c, _ := ReadCommit(r, base)
-			return r.commit("bob", "Start", edits{"deployments/shop/compose.yaml": "shop 2"}, c.Parents[0])
-		}, []string{"shop 2", "shop 1", "shop 2"}},
-		{"reset to an older commit", nil, "bob", func(r *testRepo, base Hash) Hash {
-			c, _ := ReadCommit(r, base)
-			return c.Parents[0]
-		}, []string{nothing, "shop 1", nothing}},
-		{"another root", nil, "alice", func(r *testRepo, base Hash) Hash {
-			return r.commit("bob", "Other", edits{"trust.yaml": r.trustText(1), "keys/bob.pub": r.public("bob") + "\n", "deployments/shop/compose.yaml": "shop 2"})
-		}, []string{"shop 2"}},
+			b.mergeIn("hub", b.tip, side, nil)
+		},
 	}
 }
 
-// undoCases returns histories in which reverting the bad commit is not trivial.
-func undoCases() []adviceCase {
-	return []adviceCase{
-		{"changed again since", nil, "alice", func(r *testRepo, base Hash) Hash {
-			return r.commit("bob", "After", shop("3"), r.commit("", "Bad", shop("2"), base))
-		}, []string{"3", "shop 1"}},
-		{"changed elsewhere in the file", nil, "alice", func(r *testRepo, base Hash) Hash {
-			start := r.commit("bob", "Lines", shop("a\nb\nc"), base)
-			return r.commit("bob", "After", shop("2\nb\n3"), r.commit("", "Bad", shop("2\nb\nc"), start))
-		}, []string{"a\nb\n3", "2\nb\n3", "2\nb\n3"}},
-		{"gone since", nil, "alice", func(r *testRepo, base Hash) Hash {
-			bad := r.commit("", "Bad", edits{"deployments/wiki/compose.yaml": "2"}, base)
-			return r.commit("bob", "Moved", edits{"deployments/wiki/compose.yaml": gone, "deployments/docs/compose.yaml": "2"}, bad)
-		}, []string{"shop 1", "shop 1"}},
-		{"an unsigned merge with a solved conflict", nil, "alice", func(r *testRepo, base Hash) Hash {
-			ours, theirs := r.commit("bob", "Ours", shop("2"), base), r.commit("bob", "Theirs", shop("3"), base)
-			return r.merge("", "Merge", shop("4"), ours, ours, theirs)
-		}, []string{"4", "2"}},
-		{"a name that a shell would run", nil, "alice", func(r *testRepo, base Hash) Hash {
-			bad := r.commit("", "Bad", edits{"deployments/shop/$(touch x)": "2", "deployments/shop/compose.yaml": "2"}, base)
-			return r.commit("bob", "After", shop("3"), bad)
-		}, []string{"3", "shop 1"}},
-		{"an unsigned change of the policy", nil, "alice", func(r *testRepo, base Hash) Hash {
-			return r.commit("bob", "After", shop("2"), r.commit("", "Bad", edits{"trust.yaml": r.trustText(2)}, base))
-		}, []string{"2", "shop 1"}},
+func (r *testRepo) parent(id Hash) Hash {
+	c, err := ReadCommit(r, id)
+	if err != nil {
+		r.tb.Fatal(err)
+	}
+	return c.Parents[0]
+}
+
+// repairs returns the commands that status prints for a verdict, except those that offer to approve
+// a change.
+func repairs(v *Verdict) []string {
+	for _, p := range v.Pending {
+		if p.Unit == ReanchorUnit || p.Invalid && v.Refusal == nil {
+			return []string{p.Command}
+		}
+	}
+	if v.Refusal == nil {
+		return nil
+	}
+	return commandLines(v.Refusal.Advice)
+}
+
+// TestRepairsApproveNothing runs each printed repair with the real git on a protected branch, and
+// the repairs that are printed after it, until the tip is accepted. Someone else's change of vault
+// or of the policy must never take effect.
+func TestRepairsApproveNothing(t *testing.T) {
+	for _, setting := range []string{"", waitLine, "history: first-parent", "merges_approve: true", "require_target: true"} {
+		for name, build := range repairCases() {
+			t.Run(name+"/"+setting, func(t *testing.T) {
+				t.Parallel()
+				for choice, choices := 0, 1; choice < choices; choice++ {
+					b := newBranch(t, setting)
+					clone := b.tip
+					b.add("bob", edits{vaultFile: "evil"})
+					b.want("vault=1 vault?")
+					build(b)
+					commands := repairs(b.sync())
+					if choices = len(commands); choices > 0 {
+						b.repair(clone, commands[choice])
+					}
+					b.want("vault=1 v1 " + b.waiting())
+				}
+			})
+		}
 	}
 }
 
-// TestAdviceWorks runs each suggested command with the real git on a protected branch. Afterwards
-// the branch must be accepted up to its tip, with the expected content.
-func TestAdviceWorks(t *testing.T) {
-	for _, c := range slices.Concat(adviceCases(), undoCases()) {
-		t.Run(c.name, func(t *testing.T) {
-			r, from := started(t, c.policy...)
-			tip := c.build(r, from.Commit)
-			v := r.verify(from, tip)
-			if v.Refusal == nil {
-				t.Fatal("accepted")
+// waiting returns the argument of want that allows the pending units of the last verdict.
+func (b *branch) waiting() string {
+	var words []string
+	for _, p := range b.last.Pending {
+		words = append(words, p.Unit+"?")
+	}
+	return strings.Join(words, " ")
+}
+
+// repair runs a command, and then the first repair that is printed, until none is left. The root
+// signers take turns. Their clone starts at the given commit, with a staged change of vault.
+func (b *branch) repair(clone Hash, command string) {
+	g := newGitClone(b.t, b.testRepo, clone)
+	g.move(b.at.Commit)
+	g.run(g.dir, nil, "git", "pull", "-q")
+	g.move(b.tip)
+	g.run(g.dir, nil, "sh", "-c", "echo evil > deployments/vault/staged && git add -A")
+	for _, signer := range []string{"alice", "bob", "alice", "bob"} {
+		g.signAs(signer)
+		b.tip = g.shell(command)
+		b.tags = append(b.tags, g.tags()...)
+		g.load()
+		commands := repairs(b.sync())
+		if len(commands) == 0 {
+			if b.at.Commit != b.tip && b.last.Unsigned == nil {
+				b.t.Fatalf("after %q:\n%s", command, b.show(b.last))
 			}
-			lines := commandLines(v.Refusal.Advice)
-			if len(lines) != len(c.want) {
-				t.Fatalf("%d commands in\n%s\nwant %d", len(lines), v.Refusal.Advice, len(c.want))
+			if g.run(g.origin, nil, "git", "ls-tree", "main", "deployments/vault/staged") != "" {
+				b.t.Fatalf("%q committed a staged file", command)
 			}
-			for i, line := range lines {
-				// Clone at the accepted commit, before the bad push.
-				g := newGitClone(t, r, from.Commit)
-				g.move(tip)
-				g.signAs(c.by)
-				switch {
-				case strings.Contains(line, "approve/reanchor"):
-					g.signAs("alice")
-				case strings.Contains(line, "--force-with-lease"): // this advice is for branches that can be rewritten
-					g.run(g.origin, nil, "git", "config", "receive.denyNonFastForwards", "false")
-				}
-				next := g.shell(line)
-				after, err := Verify(g, from, next, Options{Now: testNow, MaxStep: 8, Tags: g.tags()})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if after.Refusal != nil || after.Position.Commit != next {
-					t.Errorf("after %q: %+v", line, after.Refusal)
-				}
-				got := nothing
-				if g.run(g.origin, nil, "git", "ls-tree", "main", "deployments/shop/") != "" {
-					got = g.run(g.origin, nil, "git", "show", "main:deployments/shop/compose.yaml")
-				}
-				if got != c.want[i] {
-					t.Errorf("after %q shop is %q, want %q", line, got, c.want[i])
-				}
-			}
-		})
+			return
+		}
+		command = commands[0]
+	}
+	b.t.Fatalf("the repairs do not end; the next is %q", command)
+}
+
+// load copies the origin's objects into the test repository.
+func (g *gitClone) load() {
+	for text := range strings.FieldsSeq(g.run(g.origin, nil, "git", "cat-file", "--batch-all-objects", "--batch-check=%(objectname)")) {
+		id, err := ParseHash(text)
+		if err == nil {
+			g.repo.objects[id], err = g.Object(id)
+		}
+		if err != nil {
+			g.tb.Fatal(err)
+		}
+	}
+}
+
+func TestReanchorListsWhatWillWait(t *testing.T) {
+	b := newBranch(t)
+	b.tip = b.commit("bob", "Rewritten", edits{shopFile: "1", blogFile: "1", vaultFile: "2", trustFile: b.policy(2)}, b.parent(b.tip))
+	const want = "this approves nothing, and these will wait for approval: trust, vault"
+	if r := b.sync().Refusal; r == nil || !strings.Contains(r.Advice, want) {
+		t.Fatalf("refusal %+v", r)
+	}
+	order := func(by string) {
+		b.tags = append(b.tags, b.tag(by, "approve/reanchor/"+by, b.tip, "Reanchor: "+b.at.Commit.String()))
+	}
+	order("alice")
+	b.sync()
+	b.wantReason(want)
+	order("bob")
+	b.want("vault=1 v1 trust? vault?")
+	b.approve("alice", "vault", b.tip)
+	b.approve("alice", "trust", b.tip)
+	b.approve("bob", "trust", b.tip)
+	b.want("vault=2 v2")
+}
+
+func TestAdmittedCommitsWait(t *testing.T) {
+	b := newBranch(t)
+	b.add("", edits{vaultFile: "2"})
+	b.add("bob", edits{blogFile: "2"})
+	b.add("carol", nil, admitTrailer+": true")
+	if r := b.sync().Refusal; r == nil || r.Reason != ReasonUnsigned {
+		t.Fatalf("the trailer counts without a root signer: %+v", r)
+	}
+	b.add("alice", nil, admitTrailer+": true")
+	b.want("blog=2 vault=1 vault?")
+	vouched := b.add("", edits{blogFile: "3"})
+	b.add("alice", nil, vouchTrailer+": "+vouched.String())
+	b.want("blog=3 vault=1 vault?")
+}
+
+// TestAdviceDuringUpgrade runs the commands that the rules before RulesChanges print.
+func TestAdviceDuringUpgrade(t *testing.T) {
+	for by, message := range map[string]string{"": "Deploy-Target: main", "bob": "Deploy-Target: other"} {
+		r, from := started(t)
+		anchor := r.commit("alice", "Policy", edits{trustFile: r.trustText(2, "require_target: "+fmt.Sprint(by != ""))}, from.Commit)
+		from = r.verify(from, anchor).Position
+		tip := r.commit(by, "Two\n\n"+message, edits{blogFile: "2"}, anchor)
+		lines := commandLines(r.verify(from, tip).Refusal.Advice)
+		g := newGitClone(t, r, tip)
+		g.signAs("alice")
+		tip = g.shell(lines[0])
+		v, err := Verify(g, from, tip, Options{Now: testNow, Tags: g.tags()})
+		if err != nil || len(lines) != 1 || v.Position.Commit != tip || !slices.Equal(v.Approved, []string{"blog"}) {
+			t.Errorf("after %q: %+v, %v", lines, v, err)
+		}
 	}
 }
 
@@ -301,29 +349,6 @@ func TestTrustCommandWorks(t *testing.T) {
 	}
 	if v.Refusal != nil || v.Position.Commit != tip || !cmp.Equal(v.Tags, g.tags()) {
 		t.Errorf("after the command: %+v", v)
-	}
-}
-
-// TestTargetCommandWorks runs the advice for ReasonNoTarget with the real git.
-func TestTargetCommandWorks(t *testing.T) {
-	r, from := rooted(t, "require_target: true")
-	tip := r.commit("alice", "Two", edits{"deployments/blog/compose.yaml": "2"}, from.Commit)
-	refused := r.verify(from, tip)
-	if refused.Refusal == nil || refused.Refusal.Reason != ReasonNoTarget {
-		t.Fatalf("verdict %s", r.show(refused))
-	}
-	lines := commandLines(refused.Refusal.Advice)
-	if len(lines) != 1 {
-		t.Fatalf("commands %q", lines)
-	}
-	g := newGitClone(t, r, tip)
-	g.shell(lines[0])
-	v, err := Verify(g, from, tip, Options{Now: testNow, Tags: g.tags()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v.Refusal != nil || v.Position.Commit != tip || len(v.Approved) != 1 {
-		t.Errorf("after %q: %+v", lines[0], v)
 	}
 }
 

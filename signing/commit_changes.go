@@ -11,44 +11,52 @@ type change struct {
 	area area
 	unit string // "" if the path belongs to no unit
 	now  version
+	// added is set if the first of the compared commits lacks the path.
+	added bool
 }
 
 // ownChanges returns the changes that a commit itself made. For an ordinary commit, that is the
 // difference from its parent. For a merge, it is the difference from the result of threeWay. For a
 // root commit, it is every path.
 func (h *history) ownChanges(c *Commit) ([]change, error) {
-	own, err := h.surface(c.ID)
+	surfaces, settled, err := h.comparedWith(c.ID, c.Parents)
 	if err != nil {
 		return nil, err
 	}
-	surfaces := []surface{own}
-	for _, parent := range c.Parents {
+	return h.changes(surfaces, settled)
+}
+
+// comparedWith returns the surface of a commit, followed by the surfaces that determine the commit's
+// own changes. The function "settled" reports whether the commit has left a path alone.
+func (h *history) comparedWith(commit Hash, parents []Hash) (surfaces []surface, settled func([]version) bool, err error) {
+	own, err := h.surface(commit)
+	if err != nil {
+		return nil, nil, err
+	}
+	surfaces = []surface{own}
+	for _, parent := range parents {
 		s, err := h.surface(parent)
 		if err != nil {
-			return nil, fmt.Errorf("parent %s: %w", parent.Short(), err)
+			return nil, nil, fmt.Errorf("parent %s: %w", parent.Short(), err)
 		}
 		surfaces = append(surfaces, s)
 	}
-	if len(c.Parents) == 0 {
+	if len(parents) == 0 {
 		surfaces = append(surfaces, surface{})
 	}
-	if !slices.ContainsFunc(surfaces, func(s surface) bool { return s != own }) {
-		return nil, nil
+	if len(parents) < 2 || !slices.ContainsFunc(surfaces, func(s surface) bool { return s != own }) {
+		return surfaces, same, nil
 	}
-	settled := same
-	if len(c.Parents) > 1 {
-		shape := mergeShape{parents: len(c.Parents)}
-		for i := 1; i < len(c.Parents); i++ {
-			bases, err := h.baseSurfaces(c.Parents[:i], c.Parents[i])
-			if err != nil {
-				return nil, err
-			}
-			shape.bases = append(shape.bases, len(bases))
-			surfaces = append(surfaces, bases...)
+	shape := mergeShape{parents: len(parents)}
+	for i := 1; i < len(parents); i++ {
+		bases, err := h.baseSurfaces(parents[:i], parents[i])
+		if err != nil {
+			return nil, nil, err
 		}
-		settled = shape.isAutomatic
+		shape.bases = append(shape.bases, len(bases))
+		surfaces = append(surfaces, bases...)
 	}
-	return h.changes(surfaces, settled)
+	return surfaces, shape.isAutomatic, nil
 }
 
 // baseSurfaces returns the top-level entries (the surface) of each merge base that mergeBases
@@ -78,7 +86,7 @@ func (h *history) changes(surfaces []surface, settled func([]version) bool) ([]c
 	c := comparison{read: h.tree, settled: settled}
 	err := c.walk(surfacePaths(withoutSettledClusterFile(surfaces, settled), settled), func(path string, versions []version) error {
 		in, unit := areaOf(path)
-		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0]})
+		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0], added: versions[1] == version{}})
 		return nil
 	})
 	return changes, err

@@ -12,7 +12,10 @@
 //
 // [Verify] walks the branch's mainline, which is the path of commits from the accepted commit to
 // the tip. It handles one step at a time: a mainline commit and, for a merge, the side branch
-// commits that it brings in. It requires a valid signature on each commit, then counts the
-// approvals of each unit (a deployment, or cluster.yaml). A bad commit stops the walk. A unit with
-// too few approvals is pending, and does not block other units.
+// commits that it brings in. It checks the signature of each commit, then counts the approvals of
+// each unit (a deployment, or cluster.yaml) and of the trust policy; see [Change] and
+// [WaitingPolicy]. A bad commit stops the walk. A unit with too few approvals is pending, and does
+// not block other units.
+//
+// The files named legacy_*.go hold the rules before [RulesChanges], for verifying old claims.
 package signing

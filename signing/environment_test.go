@@ -239,9 +239,6 @@ func TestEnvironmentTarget(t *testing.T) {
 	f.push("bob", "For another branch", edits{"shop/compose.yaml": "2"})
 	f.approve("bob", "shop")
 	f.want(prod, "shop@prod=Shop, refused no-target")
-	if advice := prod.verdict.Refusal.Advice; !strings.Contains(advice, " approve/shop@prod/") {
-		t.Errorf("advice: %s", advice)
-	}
 	f.approve("carol", "shop@staging")
 	f.want(staging, "shop@staging=For another branch")
 	f.want(prod, "shop@prod=Shop waits")

@@ -37,6 +37,7 @@ type history struct {
 	templates map[int]treeTemplate // by size of the tree in bytes
 
 	sections map[Hash]*clusterSections // parsed versions of cluster.yaml, by blob
+	policy   *parsedPolicy             // the last result of policyOf, or nil
 
 	environment string  // the cluster's first environment, which selects the cluster file
 	computed    Objects // the trees of units in environments
@@ -248,7 +249,6 @@ type refusalError struct {
 	commit Hash // the refused commit; zero until the function blame sets it
 	reason Reason
 	detail string
-	unit   string // the affected unit, if known
 }
 
 func (r *refusalError) Error() string { return string(r.reason) + ": " + r.detail }
@@ -278,7 +278,7 @@ func blame(commit Hash, err error) error {
 		return err
 	case errors.As(err, &r):
 		if r.commit.IsZero() {
-			return &refusalError{commit: commit, reason: r.reason, detail: r.detail, unit: r.unit}
+			return &refusalError{commit: commit, reason: r.reason, detail: r.detail}
 		}
 		return r
 	case errors.Is(err, ErrTampered):

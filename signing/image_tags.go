@@ -91,19 +91,18 @@ func (t *Trust) satisfied(path string, approvals []Approval) bool {
 
 // addImageTagApprovals adds the forge's approval to each differing path, if all of the unit's
 // differences from its approved content are image tags that a forge may change and has changed.
-func (s *step) addImageTagApprovals(at site, trust *Trust, state unitState, differing []difference) error {
+// The function forgeOf returns the signature of the forge that alone changed a path, or zero.
+func (s *step) addImageTagApprovals(at site, trust *Trust, state unitState, differing []difference, forgeOf func(path string) Approval) error {
 	_, environment := at.origin()
-	if len(state.proposed) == 0 || at.unit == ClusterUnit || state.blocked != nil || state.tree.IsZero() ||
+	if at.unit == ClusterUnit || state.blocked != nil || state.tree.IsZero() ||
 		environment != state.environment || len(differing) > maxImageFiles {
 		return nil
 	}
 	signatures := make([]Approval, len(differing))
 	for i, d := range differing {
-		n := slices.IndexFunc(state.proposed, func(p Proposal) bool { return p.Path == d.path && !p.Edited })
-		if n < 0 || !trust.mayChangeImageTags(d.path, state.proposed[n].By) {
+		if signatures[i] = forgeOf(d.path); !trust.mayChangeImageTags(d.path, signatures[i]) {
 			return nil
 		}
-		signatures[i] = state.proposed[n].By
 		signatures[i].ImageTags = true
 	}
 	approved := approvedFiles{history: s.verifier.history, versions: map[string]version{}}

@@ -1,9 +1,6 @@
 package signing
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // This file decides in which environments the signatures on a step's commits do not count.
 
@@ -117,20 +114,4 @@ func (s *step) isWithheld(at site, path string) bool {
 		path = clusterFile // also for its guarded sections
 	}
 	return s.withheld[environmentPath{at.environment, path}]
-}
-
-// targetScope returns the name of an approval tag that would cover a change.
-func (rv *rangeVerifier) targetScope(c change) string {
-	if c.area == areaTrust {
-		return TrustUnit
-	}
-	if c.unit == "" || len(rv.trust.Environments) == 0 {
-		return c.unit
-	}
-	for _, environment := range []string{environmentOfPath(c.path), firstEnvironment(rv.environments)} {
-		if rv.trust.Declares(environment) {
-			return QualifiedName(c.unit, environment)
-		}
-	}
-	return QualifiedName(c.unit, cmp.Or(rv.trust.Environments...))
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// evaluateUnit returns the state of a unit at the mainline commit, and whether that commit becomes
-// its approved revision.
-func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) {
+// evaluateUnitLegacy corresponds to evaluateUnit.
+func (s *step) evaluateUnitLegacy(name string, trust *Trust) (unitState, bool, error) {
 	state := s.verifier.units[name]
 	at, here, err := s.layout.locate(s.surface, name)
 	if err != nil {
@@ -19,9 +18,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	if err != nil {
 		return state, false, err
 	}
-	// A unit with an invalid name is never approved. If a new environment has reserved the name of a
-	// running deployment, the deployment stays until its removal is approved.
-	if at.nameProblem != notBlocked && (at.nameProblem != blockEnvironmentName || !at.running) {
+	if at.isInvalid() {
 		invalid := unitState{blocked: s.block(at, state, here, cause), proposed: state.proposed}
 		invalid.proposed = s.applyProposals(at, invalid, nil)
 		return invalid, false, nil
@@ -33,7 +30,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	if since.IsZero() || state.waits != here.id {
 		since = s.commit.ID
 	}
-	differing, fault, err := s.differences(at, trust, state, here)
+	differing, fault, err := s.vouchedDifferences(at, trust, state, here)
 	if err != nil {
 		return state, false, err
 	}
@@ -46,73 +43,43 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		state.vouched, state.since, state.waits, state.promoting = nil, Hash{}, Hash{}, nil
 		return state, false, nil
 	}
-	if err := s.addImageTagApprovals(at, trust, state, differing); err != nil {
+	forgeOf := func(path string) Approval {
+		if n := slices.IndexFunc(state.proposed, func(p Proposal) bool { return p.Path == path && !p.Edited }); n >= 0 {
+			return state.proposed[n].By
+		}
+		return Approval{}
+	}
+	if err := s.addImageTagApprovals(at, trust, state, differing, forgeOf); err != nil {
 		return state, false, err
 	}
 	if err := s.addUnitApprovals(at, trust, here, since, differing, len(state.proposed) > 0); err != nil {
 		return state, false, err
 	}
-	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
-	approved.folder, approved.environment = at.origin()
-	if approved.promotion, err = s.checkPromotion(at, trust, &state, here, since, differing); err != nil {
-		return state, false, err
-	}
-	waiting := state.blocked != nil || !state.promoting.met(trust)
-	var grounded []difference
-	previous := state
-	for _, d := range differing {
-		good := trust.countingApprovals(d.path, d.signers)
-		waiting = waiting || !trust.satisfied(d.path, good)
-		approved.signers = append(approved.signers, good...)
-		if byForge(good) {
-			approved.addImageTagGround(&previous, d.path, good)
-		} else if !trust.needsReapproval(state, d) {
-			approved.addGround(d.path, signerNames(good))
-			grounded = append(grounded, d)
-		}
-	}
-	if !waiting {
-		approved.signers = distinct(approved.signers)
-		approved.keepGrounds(previous, grounded)
-		return approved, true, nil
-	}
-	state.vouched = make(map[string]vouch, len(differing))
-	for _, d := range differing {
-		state.vouched[d.path] = vouch{content: d.now, signers: oneOfEach(d.signers)}
-	}
-	state.since, state.waits = since, here.id
-	return state, false, nil
+	return s.conclude(at, trust, state, here, since, differing)
 }
 
-// differences lists the paths of a unit that differ from the approved content, with their approvals
-// so far. If the result "fault" is not zero, the unit cannot be read completely and must not be
-// approved.
-func (s *step) differences(at site, trust *Trust, state unitState, here version) (all []difference, fault blockCause, err error) {
-	visit := func(path string, now version) error {
-		d := difference{path: path, now: now}
-		if before := state.vouched[path]; before.content == now {
+// vouchedDifferences is like history.differences, and adds the approvals so far.
+func (s *step) vouchedDifferences(at site, trust *Trust, state unitState, here version) ([]difference, blockCause, error) {
+	rv := s.verifier
+	var sections SectionReader
+	if rv.opts.Guards(trust) {
+		sections = rv.opts.Sections
+	}
+	all, fault, err := rv.history.differences(at, sections, state, here)
+	for i := range all {
+		d := &all[i]
+		if before := state.vouched[d.path]; before.content == d.now {
 			for _, a := range before.signers {
 				if a.Tree.IsZero() || a.Tree == wholeUnit(here) {
 					d.signers = append(d.signers, a)
 				}
 			}
 		}
-		if !s.isWithheld(at, path) {
-			d.signers = append(d.signers, s.vouches[s.commit.ID].of(path, now)...)
+		if !s.isWithheld(at, d.path) {
+			d.signers = append(d.signers, s.vouches[s.commit.ID].of(d.path, d.now)...)
 			d.signers = append(d.signers, s.anchorSigners...)
 		}
 		d.signers = oneOfEach(d.signers)
-		all = append(all, d)
-		return nil
-	}
-	rv := s.verifier
-	if at.unit == ClusterUnit && rv.opts.Guards(trust) {
-		fault, err = rv.history.eachClusterDifference(rv.opts.Sections, state.tree, here, visit)
-	} else {
-		fault, err = rv.history.eachDifference(at, state.tree, here, visit)
-	}
-	if err == nil && at.switchesClusterFile(state.environment, here) && !slices.ContainsFunc(all, func(d difference) bool { return d.path == clusterFile }) {
-		err = visit(clusterFile, here)
 	}
 	return all, fault, err
 }

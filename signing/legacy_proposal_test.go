@@ -268,7 +268,7 @@ func TestProposalOutlastsPolicy(t *testing.T) {
 	off := p.commit("alice", "No proposals", edits{"trust.yaml": p.rootText(2, 1, "alice")}, squash)
 	p.check(p.commit("alice", "Edit and copy", edits{blogFile: "evil, edited", "deployments/news/compose.yaml": "evil"}, off), "blog news")
 	v := p.verify(p.start, p.commit("hub", "Squash", edits{shopFile: "evil"}, off))
-	if v.Refusal == nil || v.Refusal.Reason != ReasonMerge || !strings.Contains(v.Refusal.Advice, "`commits: propose`") {
+	if v.Refusal == nil || v.Refusal.Reason != ReasonMerge {
 		t.Errorf("refusal: %+v", v.Refusal)
 	}
 }

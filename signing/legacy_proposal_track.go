@@ -3,7 +3,6 @@ package signing
 import (
 	"maps"
 	"slices"
-	"strings"
 )
 
 // proposalTracker finds the paths that become proposed in one step: the paths that a forge changes,
@@ -57,14 +56,6 @@ func (t *proposalTracker) add(c change, by Approval, edited bool) {
 	p := Proposal{Path: c.path, Content: c.now.id, By: by, Edited: edited}
 	t.added[p.Path] = p
 	t.index(p)
-}
-
-// topFolder returns the entry of deployments/ that contains the path, or the path itself.
-func topFolder(path string) string {
-	if below, found := strings.CutPrefix(path, deployDir+"/"); found {
-		return deployDir + "/" + firstSegment(below)
-	}
-	return path
 }
 
 // follow handles the changes of a commit that no forge signed. A file with the content of a

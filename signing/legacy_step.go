@@ -11,7 +11,6 @@ import (
 
 // legacyStep holds the part of a step that only the rules before RulesChanges use.
 type legacyStep struct {
-	root         []TreeEntry
 	vouches      map[Hash]vouches // per-path approvals by member; an entry is deleted once the member's last child has inherited it
 	children     map[Hash]int     // for each commit, the number of its children in the step that are not verified yet
 	vouchedPaths int              // total number of paths in the map vouches
@@ -25,12 +24,19 @@ type legacyStep struct {
 	ancestors     map[Hash]map[Hash]bool   // cache for ancestorsInStep
 }
 
-// advance verifies the next mainline commit and makes it the accepted commit. If the commit is bad,
-// the accepted commit is unchanged.
-func (rv *rangeVerifier) advance(id Hash) error {
+// advanceLegacy implements advance.
+func (rv *rangeVerifier) advanceLegacy(id Hash) error {
 	s := &step{verifier: rv, legacyStep: legacyStep{vouches: make(map[Hash]vouches), children: make(map[Hash]int)}}
+	if _, _, err := s.signer(id); err != nil { // first, so that an unsigned commit cannot trigger an expensive walk
+		return blame(id, err)
+	}
 	if err := s.load(id); err != nil {
 		return blame(id, err)
+	}
+	for _, member := range s.members {
+		for _, parent := range distinctParents(rv.history.nodes[member].parents) {
+			s.children[parent]++
+		}
 	}
 	for _, member := range s.members {
 		if err := s.verifyMember(member); err != nil {
@@ -111,7 +117,16 @@ func (s *step) verifyMember(id Hash) error {
 	}
 	s.vouches[id] = held
 	s.vouchedPaths += len(held)
-	s.recordCommit(c, changes, who, by)
+	switch {
+	case rv.trust.proposes(who.Signer): // a proposal needs an explicit approval in any case
+	case by != nil:
+		s.recordTarget(c, by.in, changes)
+	case rv.trust.isForge(who.Signer):
+		s.recordTarget(c, nil, changes)
+	default:
+		s.recordTarget(c, c, changes)
+	}
+	s.recordCommit(c, changes, who, by == nil)
 	if s.vouchedPaths+len(s.untargeted)+s.proposals.size() > maxStepPaths {
 		return refuse(ReasonTooLarge, "the merged commits change more than %d paths, summed over all merged branches", maxStepPaths)
 	}
@@ -305,4 +320,45 @@ func (v vouches) clone() vouches {
 		}
 	}
 	return c
+}
+
+// signer returns the signer of a commit in the step. If the commit's own signature does not count,
+// a root signer may have vouched for the commit. In that case the results are that root signer and
+// the voucher.
+func (s *step) signer(id Hash) (Approval, *voucher, error) {
+	who, err := s.verifier.signer(id)
+	if _, refused := asRefusal(err); !refused {
+		return who, nil, err
+	}
+	by, failed := s.voucherOf(id)
+	switch {
+	case failed != nil:
+		return Approval{}, nil, failed
+	case by == nil:
+		return Approval{}, nil, err
+	}
+	return by.who, by, nil
+}
+
+// recordVoucher records that commit c is valid only because of a Vouch-For trailer. A change of the
+// trust policy cannot be vouched for: if c makes such a change, recordVoucher returns the original
+// refusal of c.
+func (s *step) recordVoucher(c *Commit, by *voucher, changes []change) error {
+	refusal := s.refusalOf(c.ID)
+	if slices.ContainsFunc(changes, func(change change) bool { return change.area == areaTrust }) {
+		return refusal
+	}
+	s.awaitVoucher(by, refusal)
+	return nil
+}
+
+// refusalOf returns the refusal that would apply to the commit if no root signer had vouched for
+// it.
+func (s *step) refusalOf(id Hash) *refusalError {
+	_, err := s.verifier.signer(id)
+	if err == nil {
+		err = refuse(ReasonMerge, "the commit is signed by a forge, but is not a clean merge")
+	}
+	r, _ := asRefusal(blame(id, err))
+	return r
 }

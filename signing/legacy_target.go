@@ -47,7 +47,7 @@ func (s *step) checkTarget() error {
 			return err
 		}
 		if !tagged {
-			return &refusalError{commit: n.commit, reason: ReasonNoTarget, unit: s.verifier.targetScope(n.change), detail: fmt.Sprintf(
+			return &refusalError{commit: n.commit, reason: ReasonNoTarget, detail: fmt.Sprintf(
 				"the commit changes %s, but has neither a signed `Deploy-Target: %s` trailer nor an approval tag (require_target in trust.yaml)", showPath(n.change.path), s.verifier.opts.Branch)}
 		}
 	}

@@ -21,7 +21,11 @@ func (s *step) changeTrust(who Approval) error {
 	if err != nil {
 		return err
 	}
-	if name := otherChange(before, s.root); name != "" {
+	after, err := rv.history.tree(s.commit.Tree)
+	if err != nil {
+		return err
+	}
+	if name := otherChange(before, after); name != "" {
 		return refuse(ReasonTrust, "the commit changes both the trust policy and %q: change trust.yaml and keys/ in a separate commit", name)
 	}
 	if !rv.trust.isRoot(who.Signer) {

@@ -53,6 +53,19 @@ func (s *step) checkPromotion(at site, trust *Trust, state *unitState, here vers
 	for _, d := range differing {
 		c.paths = append(c.paths, d.path)
 	}
+	unsigned := func(d difference) bool { return len(trust.countingApprovals(d.path, d.signers)) == 0 }
+	if s.verifier.opts.Rules >= RulesChanges && slices.ContainsFunc(differing, unsigned) {
+		// Anyone may have written the files, so do not read them yet.
+		for _, path := range c.paths {
+			if c.isShared(path) {
+				c.state.Needs = trust.addRequirement(c.state.Needs, path)
+			}
+		}
+		if len(c.state.Needs) > 0 {
+			state.promoting = &c.state
+		}
+		return nil, nil
+	}
 	if c.state.Needs = c.receiptsNeeded(trust); len(c.state.Needs) == 0 {
 		if state.promotion == nil || slices.ContainsFunc(c.paths, c.isShared) || c.bringsNewImages() {
 			return nil, c.source.err

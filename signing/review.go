@@ -90,7 +90,7 @@ func (t *Trust) ReviewAt(src Source, base, tree Hash, at Position, opts Options)
 		if r.before, err = r.surface(base); err != nil {
 			return nil, err
 		}
-		if err := r.trustFiles(src, tree); err != nil {
+		if err := r.trustFiles(src, tree, at.Policy); err != nil {
 			return nil, err
 		}
 	}
@@ -113,6 +113,7 @@ type reviewer struct {
 	history       *history
 	layout        layout
 	now           time.Time
+	rules         Rules
 	sections      SectionReader // nil under RulesWholeFile
 	images        ImageReader
 	before, after surface
@@ -120,7 +121,7 @@ type reviewer struct {
 }
 
 func (t *Trust) newReviewer(src Source, at Position, opts Options) *reviewer {
-	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, images: opts.Images, review: &Review{}}
+	r := &reviewer{trust: t, history: newHistory(src), now: opts.Now, rules: opts.Rules, images: opts.Images, review: &Review{}}
 	r.history.environment = firstEnvironment(at.Environments)
 	r.layout = layout{history: r.history, pinned: at.Environments, declared: t.Environments, units: unitStates(at)}
 	if opts.Guards(t) {
@@ -197,7 +198,9 @@ func (r *reviewer) unit(name string, approved Unit) error {
 	u.Folder, u.Environment = at.origin()
 	vouched := map[string]Vouch{}
 	for _, v := range approved.Vouched {
-		vouched[v.Path] = v
+		if r.rules < RulesChanges || approved.Waits == here.id { // a further change starts without approvals
+			vouched[v.Path] = v
+		}
 	}
 	byRule := map[*rule]*Requirement{}
 	visit := func(path string, now version) error {
@@ -270,17 +273,18 @@ func (r *reviewer) require(trust *Trust, byRule map[*rule]*Requirement, path str
 
 // trustFiles reviews a change of trust.yaml and keys/, which needs the root threshold of both the
 // current and the new policy.
-func (r *reviewer) trustFiles(src Source, tree Hash) error {
-	changes, err := r.history.changes([]surface{r.after, r.before}, same)
+func (r *reviewer) trustFiles(src Source, tree Hash, waiting *WaitingPolicy) (err error) {
+	inForce := r.before
+	if waiting != nil {
+		if inForce, err = r.history.surface(waiting.InForce); err != nil {
+			return err
+		}
+	}
+	changes, err := r.history.changes([]surface{r.after.trustFiles(), inForce.trustFiles()}, same)
 	if err != nil {
 		return err
 	}
-	u := UnitReview{Unit: TrustUnit, Scope: TrustUnit, Known: true}
-	for _, c := range changes {
-		if c.area == areaTrust {
-			u.Paths = append(u.Paths, c.path)
-		}
-	}
+	u := UnitReview{Unit: TrustUnit, Scope: TrustUnit, Known: true, Paths: pathsOf(changes)}
 	if len(u.Paths) == 0 {
 		return nil
 	}
@@ -290,6 +294,10 @@ func (r *reviewer) trustFiles(src Source, tree Hash) error {
 		return err
 	case err != nil:
 		r.refuseTrust("%v", err)
+	case r.rules >= RulesChanges:
+		if problem := r.trust.successorProblem(next, r.now); problem != "" {
+			r.refuseTrust("%s", problem)
+		}
 	case next.Version != r.trust.Version+1:
 		r.refuseTrust("trust.yaml: version is %d, expected %d: every change must increase the version by one", next.Version, r.trust.Version+1)
 	}

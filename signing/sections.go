@@ -248,3 +248,38 @@ func (u *unitState) approvalsOf(g Ground) ([]Approval, time.Time) {
 	}
 	return approvalsOf(u.signers, g.Signers), u.at
 }
+
+// sectionChanges compares versions of cluster.yaml. It returns the guarded sections of the first
+// version for which "settled" returns false. It also returns the path cluster.yaml, without a
+// version, except when the changes are confined to guarded sections.
+func (h *history) sectionChanges(read SectionReader, blobs []version, settled func([]version) bool) ([]change, error) {
+	if settled(blobs) {
+		return nil, nil
+	}
+	files := make([]*clusterSections, len(blobs))
+	var paths []string
+	other := false
+	for i, blob := range blobs {
+		var err error
+		if files[i], err = h.sectionsOf(blob.id, read); err != nil {
+			return nil, err
+		}
+		paths = append(paths, files[0].changedFrom(files[i])...)
+		other = other || files[i].problem != "" || !maps.Equal(files[0].others, files[i].others)
+	}
+	slices.Sort(paths)
+	var changes []change
+	for _, path := range slices.Compact(paths) {
+		versions := make([]version, len(files))
+		for i, file := range files {
+			versions[i] = file.at(path)
+		}
+		if !settled(versions) {
+			changes = append(changes, change{path: path, now: versions[0]})
+		}
+	}
+	if other || len(changes) == 0 {
+		changes = append(changes, change{path: clusterFile})
+	}
+	return changes, nil
+}

@@ -93,6 +93,9 @@ type Trust struct {
 	MergesApprove bool
 	// RequireTarget is set if every change needs a signed Deploy-Target trailer or an approval tag.
 	RequireTarget bool
+	// UnsignedWait is set if a commit without a valid signature is a change with no approvals.
+	// Otherwise such a commit is refused.
+	UnsignedWait bool
 	// ImagesPinned is set if every image reference must have a digest.
 	ImagesPinned bool
 	// MaxAge is the time without a new commit after which an alert is raised. Zero disables the
@@ -112,6 +115,7 @@ type Trust struct {
 	owners      map[string]int     // fingerprint to index in Signers
 	revoked     map[string]int     // fingerprint of a signer's key to index in Revoked
 	selfRevoked map[string]bool    // fingerprints of keys that are revoked by their own key blocks
+	suspended   map[string]bool    // fingerprints; see WaitingPolicy.Suspended
 	keyring     *Keyring
 	nearLimits  limit.Warnings
 	newField    string // a field of the file that needs RulesChanges, or ""
@@ -172,7 +176,7 @@ func (t *Trust) SignerOf(c *Commit, now time.Time) (Approval, error) {
 }
 
 // signature verifies a signature under the policy and returns its signer. The error is a
-// *refusalError.
+// *refusalError. For a suspended key, both results are set.
 func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, error) {
 	key, forgeFormat, err := t.keyring.verify(payload, signature, now)
 	if errors.Is(err, ErrUnsigned) && t.hasForge() && isMerge(payload) {
@@ -202,7 +206,11 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 		return Approval{}, refuse(ReasonExpired, "signer %s expired at %s (valid_until in trust.yaml)",
 			signer.Name, signer.ValidUntil.Format(time.RFC3339))
 	}
-	return Approval{Signer: signer.Name, Key: key.Fingerprint}, nil
+	who := Approval{Signer: signer.Name, Key: key.Fingerprint}
+	if t.suspended[who.Key] {
+		return who, refuse(ReasonRevoked, "key %s of %s is suspended, because a waiting change of trust.yaml revokes it", who.Key, who.Signer)
+	}
+	return who, nil
 }
 
 // hasForge reports whether the policy has a signer of class Forge.
@@ -232,11 +240,12 @@ func signatureRefusal(err error) error {
 }
 
 // stillValid reports whether an earlier approval still counts. Its key must still belong to the
-// same signer. The key must not be revoked, either in trust.yaml or by its own OpenPGP key block.
+// same signer. The key must not be suspended, or be revoked in trust.yaml or by its own OpenPGP key
+// block.
 func (t *Trust) stillValid(a Approval) bool {
 	at, listed := t.owners[a.Key]
 	_, revoked := t.revoked[a.Key]
-	return listed && !revoked && !t.selfRevoked[a.Key] && t.Signers[at].Name == a.Signer
+	return listed && !revoked && !t.selfRevoked[a.Key] && !t.suspended[a.Key] && t.Signers[at].Name == a.Signer
 }
 
 // rule returns the last rule that matches the path, or nil. For a guarded section of cluster.yaml
@@ -294,14 +303,19 @@ func (t *Trust) approvers(path string, now time.Time) []string {
 	return names
 }
 
-// usable reports whether the signer can sign at the given time. The signer must not have expired,
-// and needs at least one valid key. A key is valid if it is not revoked and is within its validity
-// period.
+// usable reports whether the signer has a key that can sign at the given time.
 func (t *Trust) usable(s *Signer, now time.Time) bool {
-	return s.validAt(now) && slices.ContainsFunc(s.Keys, func(k Key) bool {
-		_, revoked := t.revoked[k.Fingerprint]
-		return !revoked && !t.selfRevoked[k.Fingerprint] && k.checkTime(now) == nil && !k.openPGPExpired(now)
-	})
+	return slices.ContainsFunc(s.Keys, func(k Key) bool { return t.usableKey(s, k.Fingerprint, now) })
+}
+
+// usableKey reports whether a key of the signer can sign at the given time. The signer must not have
+// expired, and the key must be neither revoked nor suspended, and be within its validity period.
+func (t *Trust) usableKey(s *Signer, fingerprint string, now time.Time) bool {
+	_, revoked := t.revoked[fingerprint]
+	return s.validAt(now) && !revoked && !t.selfRevoked[fingerprint] && !t.suspended[fingerprint] &&
+		slices.ContainsFunc(s.Keys, func(k Key) bool {
+			return k.Fingerprint == fingerprint && k.checkTime(now) == nil && !k.openPGPExpired(now)
+		})
 }
 
 // usableRoot returns the root signers who can sign now, sorted.

@@ -17,13 +17,14 @@ var (
 )
 
 var trustSchema = yamlschema.Mapping(yamlschema.Fields{
-	"version":          numberSchema.About("The version of this file. Increase it by one with every change."),
+	"version":          numberSchema.About("The version of this file. Increase it with every change."),
 	"root":             rootSchema.About("The persons who may change trust.yaml and keys/."),
 	"signers":          yamlschema.Map(signerSchema).About("The signers and their keys, by name."),
 	"rules":            yamlschema.List(ruleSchema).About("Who approves which paths. For each changed path, only the last matching rule applies."),
 	"revoked":          yamlschema.List(revocationSchema).About("Keys that cannot sign anything new."),
 	"allow":            yamlschema.List(allowSchema).About("The privileges of deployments. The default is none."),
 	"history":          yamlschema.Words("every-commit", "first-parent").About("With first-parent, commits on merged side branches need no signature. The default is every-commit."),
+	"unsigned_commits": yamlschema.Words("refuse", "wait").About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
 	"merges_approve":   flagSchema.About("If true, signing a merge on the branch approves all the merged changes."),
 	"require_target":   flagSchema.About("If true, changes must be signed for this branch."),
 	"images":           yamlschema.Words("any", "pinned").About("With pinned, every image reference needs a digest. The default is any."),

@@ -33,6 +33,10 @@ func (r *trustReader) settings(top map[string]*yaml.Node) error {
 	}{
 		{"history", "first-parent", &r.trust.FirstParent},
 		{"images", "pinned", &r.trust.ImagesPinned},
+		{"unsigned_commits", "wait", &r.trust.UnsignedWait},
+	}
+	if top["unsigned_commits"] != nil {
+		r.trust.newField = "unsigned_commits"
 	}
 	for _, c := range choices {
 		if n := top[c.name]; n != nil {

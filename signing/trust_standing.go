@@ -32,6 +32,7 @@ func (t *Trust) Judge(name string, u Unit) Standing {
 	if u.Revision.IsZero() {
 		return s
 	}
+	t = t.suspending(nil) // a suspension only prevents new approvals
 	suspect := func(approvals []Approval, at time.Time) {
 		for _, a := range approvals {
 			if r := t.compromised(a.Key, at); r != nil && !s.Suspect {

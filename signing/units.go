@@ -149,6 +149,9 @@ type unitState struct {
 	blocked             *Blocked         // why the unit cannot be approved, or nil
 	proposed            []Proposal
 
+	changes        []Change
+	changed, clean Hash // Unit.Changed and Unit.CleanSince
+
 	promotion *Promotion
 	promoting *PendingPromotion
 
@@ -166,7 +169,7 @@ func unitStates(p Position) map[string]unitState {
 		s := unitState{
 			revision: u.Revision, tree: u.Tree, folder: u.Folder, environment: u.Environment, at: u.At, signers: u.Signers, grounds: u.Grounds,
 			since: u.Since, waits: u.Waits, blocked: u.Blocked, reapprovals: u.Reapprovals, proposed: u.Proposed,
-			promotion: u.Promotion, promoting: u.Promoting,
+			promotion: u.Promotion, promoting: u.Promoting, changes: u.Changes, changed: u.Changed, clean: u.CleanSince,
 		}
 		if len(u.Vouched) > 0 {
 			s.vouched = make(map[string]vouch, len(u.Vouched))
@@ -189,7 +192,7 @@ func exportUnits(units map[string]unitState) map[string]Unit {
 		u := Unit{
 			Revision: s.revision, Tree: s.tree, Folder: s.folder, Environment: s.environment, At: s.at, Signers: s.signers, Grounds: s.grounds,
 			Since: s.since, Waits: s.waits, Blocked: s.blocked, Reapprovals: s.reapprovals, Proposed: s.proposed,
-			Promotion: s.promotion, Promoting: s.promoting,
+			Promotion: s.promotion, Promoting: s.promoting, Changes: s.changes, Changed: s.changed, CleanSince: s.clean,
 		}
 		for _, path := range slices.Sorted(maps.Keys(s.vouched)) {
 			v := s.vouched[path]

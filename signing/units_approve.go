@@ -25,8 +25,12 @@ func (s *step) evaluateUnits() error {
 	}
 	results := make(map[string]unitState, len(names))
 	var approved []string
+	evaluate := s.evaluateUnit
+	if rv.opts.Rules < RulesChanges {
+		evaluate = s.evaluateUnitLegacy
+	}
 	for _, name := range names {
-		state, moved, err := s.evaluateUnit(name, trust)
+		state, moved, err := evaluate(name, trust)
 		if err != nil {
 			return err
 		}
@@ -82,7 +86,10 @@ func (rv *rangeVerifier) revisit() error {
 		return err
 	}
 	s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
-	return s.evaluateUnits()
+	if rv.opts.Rules < RulesChanges {
+		return s.evaluateUnits()
+	}
+	return s.evaluateChanges()
 }
 
 // anyWaiting reports whether a unit has a change that awaits approvals.
@@ -117,6 +124,9 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 	for _, name := range approved {
 		rv.approved[name] = true
 	}
+	if trust.Digest != rv.trust.Digest {
+		rv.policies = append(rv.policies, s.commit.ID)
+	}
 	if trust != rv.trust {
 		rv.trust = trust
 		rv.signatures.reset()
@@ -126,7 +136,7 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 	}
 	rv.commits = append(rv.commits, s.commits...)
 	rv.commit, rv.surface, rv.anchor = s.commit.ID, s.surface, false
-	rv.environments = s.layout.pinned
+	rv.environments, rv.policy = s.layout.pinned, s.policy
 }
 
 // affectedUnits returns the units whose content, approvals or rules the step may have changed,
@@ -139,8 +149,19 @@ func (s *step) affectedUnits() ([]string, error) {
 			s.layout.addUnits(names, unit)
 		}
 	}
+	for _, e := range s.edits {
+		for path := range e.changes {
+			if unit := affectedUnit(path); unit != "" {
+				s.layout.addUnits(names, unit)
+			}
+		}
+	}
 	rearranged := !slices.Equal(s.layout.pinned, rv.environments) || !slices.Equal(s.layout.declared, rv.trust.Environments)
-	if rearranged {
+	anchored := rv.anchor && rv.opts.Rules >= RulesChanges
+	if anchored {
+		names[ClusterUnit] = true
+	}
+	if rearranged || anchored {
 		if err := s.layout.addAllUnits(names, s.surface); err != nil {
 			return nil, err
 		}
@@ -181,8 +202,8 @@ func (s *step) mayApprovePending(unit site) (bool, error) {
 
 // differingFolders compares deployments/ in two commits, and adds each unit whose entry differs to
 // the map "names". This comparison is needed for merges, which can take content from already
-// accepted commits. No commit in the step changes such content, so the step's vouches do not list
-// it.
+// accepted commits. No commit in the step changes such content, so the commits' own changes do not
+// list it.
 func (l layout) differingFolders(before, after surface, names map[string]bool) error {
 	h, lists := l.history, make([][]TreeEntry, 2)
 	for i, s := range []surface{before, after} {

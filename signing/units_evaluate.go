@@ -13,6 +13,61 @@ type difference struct {
 	signers []Approval
 }
 
+// differences lists the paths of a unit that differ from the approved content, without approvals.
+// The parameter "sections" is nil if cluster.yaml is one path. If the result "fault" is not zero, the
+// unit cannot be read completely and must not be approved.
+func (h *history) differences(at site, sections SectionReader, state unitState, here version) (all []difference, fault blockCause, err error) {
+	visit := func(path string, now version) error {
+		all = append(all, difference{path: path, now: now})
+		return nil
+	}
+	if at.unit == ClusterUnit && sections != nil {
+		fault, err = h.eachClusterDifference(sections, state.tree, here, visit)
+	} else {
+		fault, err = h.eachDifference(at, state.tree, here, visit)
+	}
+	if err == nil && at.switchesClusterFile(state.environment, here) && !slices.ContainsFunc(all, func(d difference) bool { return d.path == clusterFile }) {
+		err = visit(clusterFile, here)
+	}
+	return all, fault, err
+}
+
+// conclude decides whether a unit's content is approved, given the approvals of its differing paths.
+// It returns the unit's next state. The parameter "since" is the commit that introduced the content.
+func (s *step) conclude(at site, trust *Trust, state unitState, here version, since Hash, differing []difference) (unitState, bool, error) {
+	var err error
+	approved := unitState{revision: s.commit.ID, tree: here.id, at: s.verifier.opts.Now.UTC()}
+	approved.folder, approved.environment = at.origin()
+	if approved.promotion, err = s.checkPromotion(at, trust, &state, here, since, differing); err != nil {
+		return state, false, err
+	}
+	waiting := state.blocked != nil || !state.promoting.met(trust)
+	var grounded []difference
+	previous := state
+	for _, d := range differing {
+		good := trust.countingApprovals(d.path, d.signers)
+		waiting = waiting || !trust.satisfied(d.path, good)
+		approved.signers = append(approved.signers, good...)
+		if byForge(good) {
+			approved.addImageTagGround(&previous, d.path, good)
+		} else if !trust.needsReapproval(state, d) {
+			approved.addGround(d.path, signerNames(good))
+			grounded = append(grounded, d)
+		}
+	}
+	if !waiting {
+		approved.signers = distinct(approved.signers)
+		approved.keepGrounds(previous, grounded)
+		return approved, true, nil
+	}
+	state.vouched = make(map[string]vouch, len(differing))
+	for _, d := range differing {
+		state.vouched[d.path] = vouch{content: d.now, signers: oneOfEach(d.signers)}
+	}
+	state.since, state.waits = since, here.id
+	return state, false, nil
+}
+
 // addsApprover reports whether the approval counts for at least one path that its signer has not
 // approved yet.
 func (t *Trust) addsApprover(who Approval, differing []difference) bool {

@@ -20,6 +20,9 @@ func (rv *rangeVerifier) pending() []Pending {
 			list = append(list, p)
 		}
 	}
+	if rv.policy != nil {
+		list = append(list, rv.pendingPolicy())
+	}
 	slices.SortFunc(list, func(a, b Pending) int { return strings.Compare(a.Unit, b.Unit) })
 	return list
 }
@@ -35,11 +38,21 @@ func (rv *rangeVerifier) pendingUnit(name string, state unitState) (Pending, boo
 	}
 	at := rv.layout().site(name)
 	trust := rv.trust.In(at.environment)
-	if lack := trust.missingApprovals(&p, state.vouched, rv.opts.Now); len(p.Paths) > 0 {
+	var paths []difference
+	for _, path := range slices.Sorted(maps.Keys(state.vouched)) {
+		paths = append(paths, difference{path: path, signers: state.vouched[path].signers})
+	}
+	list := state.changeList()
+	if len(trust.unsatisfied(paths)) > 0 {
+		lack := list.missingApprovals(&p, paths, trust, rv.opts.Now)
 		p.Reason = pendingReason(p, lack.strictest, lack.counted, lack.stuck)
-		explainProposal(&p, state.proposed)
+		number := len(p.Have) + 1
+		if explainProposal(&p, state.proposed); len(list.changes) > 0 {
+			list.explain(&p)
+			number = list.nextTagNumber()
+		}
 		if len(p.Eligible) > 0 {
-			p.Command = tagCommand(at.scope(), p.Revision, len(p.Have)+1, "Approve "+at.scope())
+			p.Command = tagCommand(at.scope(), p.Revision, number, "Approve "+at.scope())
 		}
 	}
 	if !state.promoting.met(trust) {
@@ -57,12 +70,12 @@ type shortfall struct {
 }
 
 // missingApprovals finds the paths with too few approvals, and sets p.Paths, p.Need, p.Have and
-// p.Eligible for them.
-func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.Time) shortfall {
+// p.Eligible for them. A path may be listed once for each change of it.
+func (t *Trust) missingApprovals(p *Pending, paths []difference, now time.Time) shortfall {
 	var lack shortfall
 	have, eligible := make(map[string]bool), make(map[string]bool)
-	for _, path := range slices.Sorted(maps.Keys(vouched)) {
-		signers := vouched[path].signers
+	for _, d := range paths {
+		path, signers := d.path, d.signers
 		counting := signerNames(t.validApprovals(path, signers))
 		need := t.needed(path)
 		if t.satisfied(path, signers) {
@@ -86,7 +99,8 @@ func (t *Trust) missingApprovals(p *Pending, vouched map[string]vouch, now time.
 			lack.strictest, p.Need, lack.counted = path, need, len(counting)
 		}
 	}
-	p.Have, p.Eligible = slices.Sorted(maps.Keys(have)), slices.Sorted(maps.Keys(eligible))
+	slices.Sort(p.Paths)
+	p.Paths, p.Have, p.Eligible = slices.Compact(p.Paths), slices.Sorted(maps.Keys(have)), slices.Sorted(maps.Keys(eligible))
 	return lack
 }
 

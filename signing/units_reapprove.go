@@ -61,11 +61,11 @@ func (t *Trust) Reapprovals(src Source, at Position, opts Options) ([]Reapproval
 
 // describeReapproval fills in the signers and the command of a reapproval, and returns the advice.
 func (t *Trust) describeReapproval(p *Pending, scope string, state unitState, paths []difference, now time.Time) string {
-	vouched := make(map[string]vouch, len(paths))
-	for _, d := range paths {
-		vouched[d.path] = vouch{signers: t.countingApprovals(d.path, d.signers)}
+	for i, d := range paths {
+		paths[i].signers = t.countingApprovals(d.path, d.signers)
 	}
-	lack := t.missingApprovals(p, vouched, now)
+	slices.SortFunc(paths, func(a, b difference) int { return strings.Compare(a.path, b.path) })
+	lack := t.missingApprovals(p, paths, now)
 	if lack.stuck != "" {
 		return lack.stuck
 	}
@@ -240,7 +240,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	}
 	for _, o := range offers {
 		who, valid := o.signer(rv, trust)
-		if !valid {
+		if !valid || rv.opts.Rules >= RulesChanges && approvesOneChange(o, state) {
 			continue
 		}
 		added, err := add(who, o.tag.Object)
@@ -255,7 +255,7 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 		return state, false, nil
 	}
 	renewed := unitState{revision: state.revision, tree: state.tree, folder: state.folder, environment: state.environment, at: rv.opts.Now.UTC()}
-	renewed.promotion = state.promotion
+	renewed.promotion, renewed.changed, renewed.clean = state.promotion, state.changed, state.clean
 	for _, d := range paths {
 		good := trust.countingApprovals(d.path, d.signers)
 		renewed.signers = append(renewed.signers, good...)
@@ -264,6 +264,12 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 	renewed.signers = distinct(renewed.signers)
 	renewed.keepGrounds(state, paths)
 	return renewed, true, nil
+}
+
+// approvesOneChange reports whether a tag is about one change of a unit, and not about all of its
+// content: the tag names a base, or it has approved the unit's revision.
+func approvesOneChange(o *tagOffer, state unitState) bool {
+	return len(namedBases(o.tag)) > 0 || slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
 }
 
 // reapprovalSite returns the site of a unit, given its state after the step.
@@ -288,11 +294,11 @@ func (t *Trust) unsatisfied(paths []difference) []difference {
 // commit must:
 //   - be on the branch, and not older than the unit's revision;
 //   - hold the unit's current content;
-//   - hold the current trust.yaml, if the unit is suspect. That proves that the approval was signed
-//     after the key was revoked.
+//   - be the newest commit or hold the trust.yaml in force, if the unit is suspect. That proves that
+//     the approval was signed after the key was revoked.
 func (s *step) namesCurrentContent(named Hash, unit site, state unitState, standing Standing) (bool, error) {
 	h := s.verifier.history
-	found := slices.Contains(s.members, named)
+	found := s.verifier.opts.Rules < RulesChanges && slices.Contains(s.members, named)
 	for id, n := s.commit.ID, 0; !found && n < approvalReach; n++ {
 		if found = id == named; found || id == state.revision {
 			break
@@ -321,5 +327,12 @@ func (s *step) namesCurrentContent(named Hash, unit site, state unitState, stand
 		return false, nil
 	}
 	at, err := h.surface(named)
-	return !standing.Suspect || at[surfaceTrust] == s.surface[surfaceTrust], err
+	if err != nil || !standing.Suspect || named == s.commit.ID {
+		return err == nil, err
+	}
+	inForce := s.surface
+	if s.policy != nil {
+		inForce, err = h.surface(s.policy.InForce)
+	}
+	return at[surfaceTrust] == inForce[surfaceTrust], err
 }

@@ -257,3 +257,9 @@ func (at site) path() string {
 	}
 	return deployDir + "/" + at.folder
 }
+
+// isInvalid reports whether the unit's name prevents any approval. If a new environment has reserved
+// the name of a running deployment, the deployment stays until its removal is approved.
+func (at site) isInvalid() bool {
+	return at.nameProblem != notBlocked && (at.nameProblem != blockEnvironmentName || !at.running)
+}

@@ -412,6 +412,7 @@ func (r *testRepo) verifyPiecewise(from Position, tip Hash, cut func(i int) bool
 			counted[tag] = true
 		}
 		total.Commits = append(total.Commits, v.Commits...)
+		total.Policies = append(total.Policies, v.Policies...)
 		for _, name := range v.Approved {
 			approved[name] = true
 		}

@@ -4,13 +4,12 @@ import "time"
 
 // Position is the verification state that a node has reached: the last accepted commit and the
 // approval state of each unit. A Position and the git objects are enough to verify the next range
-// of commits. It is a plain value that marshals to JSON. The policy in force at a position is the
-// trust.yaml of its commit (see LoadTrust).
+// of commits. It is a plain value that marshals to JSON. Position.Trust returns the policy in force.
 type Position struct {
 	// Commit is the accepted commit.
 	Commit Hash `json:"commit"`
-	// Anchor is set if Commit is the pinned anchor and no commit has been accepted after it. The
-	// first descendant is then verified as if it had changed every path in its tree.
+	// Anchor is set if Commit is the pinned anchor and no commit has been accepted after it. In a
+	// new cluster, the signer of the first descendant also approves the anchor's files.
 	Anchor bool `json:"anchor,omitempty"`
 	// Units has an entry for each deployment that is approved, pending or blocked, by name. The
 	// entry for cluster.yaml is named ClusterUnit.
@@ -18,20 +17,34 @@ type Position struct {
 	// Environments lists the cluster's pinned environments. The list only grows, by the cluster's
 	// entry in trust.yaml (see Trust.Extend), so the first environment never changes.
 	Environments []string `json:"environments,omitempty"`
+	// Policy is set if the trust files of Commit are not simply in force.
+	Policy *WaitingPolicy `json:"policy,omitempty"`
 }
 
 // PolicyCommit returns the commit whose trust.yaml and keys/ are in force.
-func (p Position) PolicyCommit() Hash { return p.Commit }
+func (p Position) PolicyCommit() Hash {
+	if p.Policy != nil {
+		return p.Policy.InForce
+	}
+	return p.Commit
+}
 
-// Trust reads the policy that is in force at the position. Its errors are those of LoadTrust.
-func (p Position) Trust(src Source) (*Trust, error) { return LoadTrust(src, p.PolicyCommit()) }
+// Trust reads the policy that is in force at the position. The policy refuses the signatures of
+// suspended keys. The errors are those of LoadTrust.
+func (p Position) Trust(src Source) (*Trust, error) {
+	trust, err := LoadTrust(src, p.PolicyCommit())
+	if err != nil || p.Policy == nil {
+		return trust, err
+	}
+	return trust.suspending(p.Policy.Suspended), nil
+}
 
 // Names of the units that are not deployments. They are not valid deployment names.
 const (
 	// ClusterUnit is cluster.yaml.
 	ClusterUnit = "cluster"
-	// TrustUnit is trust.yaml and keys/. It appears in Verdict.Pending but never in Position.Units,
-	// because no commit is accepted from an unapproved trust change onward.
+	// TrustUnit is trust.yaml and keys/. It appears in Verdict.Pending but never in Position.Units;
+	// see Position.Policy.
 	TrustUnit = "trust"
 	// ReanchorUnit names a request to skip a refused commit or to accept a rewritten history (a
 	// reanchor). It appears only in Verdict.Pending.
@@ -71,7 +84,15 @@ type Unit struct {
 	// Vouched lists the paths that differ from the approved content, with the approvals of their
 	// current versions. It is sorted by path.
 	Vouched []Vouch `json:"vouched,omitempty"`
-	// Proposed lists the paths that contain an unapproved change by a forge, sorted.
+	// Changes leads from the approved content to the pending content, oldest first.
+	Changes []Change `json:"changes,omitempty"`
+	// Changed is the mainline commit that last changed the unit on the branch. Zero means Revision.
+	Changed Hash `json:"changed,omitzero"`
+	// CleanSince is a mainline commit after which no unapproved content of the unit has been replaced
+	// or merged. Zero means Revision.
+	CleanSince Hash `json:"clean_since,omitzero"`
+	// Proposed lists the paths that contain an unapproved change by a forge, sorted. Only the rules
+	// before RulesChanges set it.
 	Proposed []Proposal `json:"proposed,omitempty"`
 	// Blocked is set if a problem prevents any new approval of the unit.
 	Blocked *Blocked `json:"blocked,omitempty"`
@@ -178,8 +199,22 @@ type Verdict struct {
 	GiveUpProblems []GiveUpProblem
 	// Reanchored is set if the root signers ordered a reanchor.
 	Reanchored *Reanchored
-	// Refusal explains why verification stopped before the tip. It is nil if the tip was accepted.
+	// Policies lists the commits whose trust policies took effect in the range, oldest first.
+	Policies []Hash `json:",omitempty"`
+	// Refusal is set if verification stopped before the tip because of a bad commit.
 	Refusal *Refusal
+	// Unsigned is set if verification stopped before the tip only because the newest commits are
+	// unsigned, under "unsigned_commits: wait".
+	Unsigned *Unsigned `json:",omitempty"`
+}
+
+// Unsigned describes the commits without a valid signature at the tip of the branch. They are
+// accepted once a signed commit follows them, or an approval tag covers them.
+type Unsigned struct {
+	// Commits is the number of commits.
+	Commits int
+	// Pending lists the units that the commits change, as Verdict.Pending would.
+	Pending []Pending
 }
 
 // Passed is a revision of a unit that was superseded within the same range. Its fields have the same
@@ -190,7 +225,7 @@ type Passed struct {
 }
 
 // SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer
-// is the root signer who vouched.
+// is the root signer who vouched. Signer is empty for a commit without a valid signature.
 type SignedCommit struct {
 	Commit Hash
 	Signer string
@@ -215,7 +250,7 @@ type SignedCommit struct {
 	// AllowPruneOf lists the deployments in a root signer's "Allow-Prune: NAME, NAME" trailers, in
 	// the form that Position.Resolve accepts.
 	AllowPruneOf []string `json:",omitempty"`
-	// Proposal is set if the signer is a forge that may propose changes.
+	// Proposal is set if the signer is a forge that may propose changes, or if there is no signer.
 	Proposal bool
 }
 
@@ -253,6 +288,11 @@ type Pending struct {
 	Command string
 	// ProposedBy is the forge that proposed the change or a part of it, or "".
 	ProposedBy string `json:",omitempty"`
+	// Unsigned lists the first commits without a valid signature that an approval would cover.
+	Unsigned []Hash `json:",omitempty"`
+	// Invalid is set for TrustUnit if no approval would help, and a new commit is needed. Command
+	// then restores the policy in force, or is "".
+	Invalid bool `json:",omitempty"`
 }
 
 // Reason is the machine-readable cause of a refusal. The values appear in JSON and in the audit

@@ -25,8 +25,14 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 		return nil, fmt.Errorf("load accepted commit %s: %w", from.Commit, err)
 	}
 	defer rv.signatures.stop()
+	rv.tip = tip
 	if err := rv.addSectionGrounds(rv.trust); err != nil {
 		return nil, fmt.Errorf("read the accepted %s: %w", clusterFile, err)
+	}
+	if opts.Rules >= RulesChanges {
+		if err := rv.adoptPending(); err != nil {
+			return nil, fmt.Errorf("read the pending changes: %w", err)
+		}
 	}
 	if err := rv.revisit(); err != nil {
 		return nil, fmt.Errorf("verify tags at accepted commit %s: %w", from.Commit, err)
@@ -50,9 +56,9 @@ func Verify(src Source, from Position, tip Hash, opts Options) (*Verdict, error)
 	}
 }
 
-// walk verifies the mainline commits in order. Trust changes and vouched-for commits are accepted
-// provisionally, until later commits confirm them. If such a commit is still unconfirmed when the
-// walk ends, walk rolls the state back and returns a refusal.
+// walk verifies the mainline commits in order. Unsigned and vouched-for commits are accepted
+// provisionally, until later commits confirm them. So are trust changes before RulesChanges. If such
+// a commit is still unconfirmed when the walk ends, walk rolls the state back.
 //
 // The first result is the mainline commit that the error concerns. It is zero for an unapproved
 // trust change, whose refusal already names a mainline commit.
@@ -74,6 +80,11 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 	if rv.vouchHold != nil {
 		at, err = rv.rollBackVouched(err)
 	}
+	if rv.unsigned != nil {
+		if dropped := rv.dropUnsigned(); err == nil {
+			rv.dropped = dropped
+		}
+	}
 	return at, err
 }
 
@@ -81,10 +92,11 @@ func (rv *rangeVerifier) walk(line []Hash) (at Hash, err error) {
 type rangeVerifier struct {
 	history    *history
 	opts       Options
+	tip        Hash
 	ahead      []Hash // the current mainline commit and those after it
 	signatures signatures
 
-	// The next six fields hold the verification state reached so far (see Position),
+	// The next fields hold the verification state reached so far (see Position),
 	// including the trust policy in force.
 	commit       Hash
 	anchor       bool
@@ -92,7 +104,9 @@ type rangeVerifier struct {
 	trust        *Trust
 	units        map[string]unitState
 	environments []string
+	policy       *WaitingPolicy
 
+	policies []Hash
 	commits  []SignedCommit
 	giveUps  giveUps // Give-Up trailers of all visited commits, even commits that were rolled back
 	approved map[string]bool
@@ -106,7 +120,11 @@ type rangeVerifier struct {
 	trustHold *trustHold      // the trust change that awaits approval, or nil
 
 	vouched   map[Hash][]*Commit // for each vouched commit, the commits that vouch for it; nil until needed
+	admitting []*Commit          // the commits with admitTrailer; set together with vouched
 	vouchHold *vouchHold         // the vouching commits that still have to be accepted, or nil
+
+	unsigned *rangeVerifier // the state before the unsigned commits that nothing has admitted yet, or nil
+	dropped  *Unsigned
 
 	reanchored *Reanchored
 	awaits     *Pending // the approvals that would resolve the refusal, or nil
@@ -135,23 +153,26 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		anchor:       from.Anchor,
 		units:        unitStates(from),
 		environments: from.Environments,
+		policy:       from.Policy,
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
 		counted:      make(map[Hash]bool),
 		tags:         newTagOffers(opts.Tags),
 		sides:        make(map[Hash][]Hash),
 	}
-	c, err := rv.history.commit(from.Commit)
-	if err != nil {
-		return nil, err
-	}
+	var err error
 	if rv.surface, err = rv.history.surface(from.Commit); err != nil {
 		return nil, err
 	}
-	if rv.trust, err = loadTrust(rv.history.src, c.Tree); err != nil {
+	if rv.trust, err = from.Trust(rv.history.src); err != nil {
 		return nil, err
 	}
 	return rv, nil
+}
+
+// position returns the Position that has been reached.
+func (rv *rangeVerifier) position() Position {
+	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Policy: rv.policy}
 }
 
 // layout returns the layout at the accepted commit.
@@ -173,7 +194,7 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	}
 	maps.DeleteFunc(rv.counted, func(id Hash, _ bool) bool { return rv.tags.unreadable[id] })
 	v := &Verdict{
-		Position:   Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments},
+		Position:   rv.position(),
 		Commits:    rv.commits,
 		Approved:   slices.Sorted(maps.Keys(rv.approved)),
 		Reapproved: slices.Sorted(maps.Keys(rv.reapproved)),
@@ -181,6 +202,8 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 		Pending:    rv.pending(),
 		Tags:       sortedHashes(rv.counted),
 		Reanchored: rv.reanchored,
+		Policies:   rv.policies,
+		Unsigned:   rv.dropped,
 	}
 	for _, name := range v.Approved {
 		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)
@@ -197,7 +220,7 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	if chain.IsZero() {
 		v.Refusal.Chain = r.commit
 	}
-	v.Refusal.Advice = adviceFor(v.Refusal, r.unit, rv)
+	v.Refusal.Advice = rv.adviceFor(v.Refusal)
 	if rv.awaits != nil {
 		v.Pending = append(v.Pending, *rv.awaits)
 		slices.SortFunc(v.Pending, func(a, b Pending) int { return cmp.Compare(a.Unit, b.Unit) })

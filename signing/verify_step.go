@@ -21,6 +21,11 @@ type step struct {
 	trust     *Trust // the new policy, if the step changes it
 	layout    layout // the layout after the step; set by evaluateUnits
 
+	edits   []*edit                // the commits whose changes count, with the mainline commit last
+	policy  *WaitingPolicy         // the next value of Position.Policy
+	forks   *forks                 // nil until needed
+	sources map[sourceKey][]string // cache for unapprovedSources
+
 	counted         []Hash        // the tags of Options.Tags that counted as approvals
 	revisit         bool          // the commit is already accepted, and the step only applies new tags or completes a reanchor
 	awaitedVouchers map[Hash]bool // later mainline commits that vouch for members
@@ -29,26 +34,18 @@ type step struct {
 	legacyStep
 }
 
-// maxStepPaths limits the total number of paths in step.vouches and step.untargeted. Each parallel
-// line of history tracks its own copy of the changed paths. Without the limit, a few hundred
-// branches that fork from one large change would exhaust the memory of every node.
+// maxStepPaths limits the total number of changed paths that one step tracks. Without the limit, a
+// merge of a few hundred large commits would exhaust the memory of every node.
 const maxStepPaths = 25 * maxUnitPaths
 
-// load reads the mainline commit and lists the step's members. It checks the signature first, so
-// that an unsigned commit cannot trigger an expensive walk.
+// load reads the mainline commit and lists the step's members.
 func (s *step) load(id Hash) error {
 	rv := s.verifier
-	if _, _, err := s.signer(id); err != nil {
-		return err
-	}
 	var err error
 	if s.commit, err = rv.history.commit(id); err != nil {
 		return err
 	}
-	if s.root, err = rv.history.tree(s.commit.Tree); err != nil {
-		return err
-	}
-	if s.surface, err = rv.history.surfaceOf(s.root); err != nil {
+	if s.surface, err = rv.history.surface(id); err != nil {
 		return err
 	}
 	if len(s.commit.Parents) > 1 && !rv.trust.FirstParent {
@@ -59,15 +56,20 @@ func (s *step) load(id Hash) error {
 		rv.signatures.check(s.members, rv.trust)
 	}
 	s.members = append(s.members, id)
-	for _, member := range s.members {
-		for _, parent := range distinctParents(rv.history.nodes[member].parents) {
-			s.children[parent]++
-		}
-	}
 	return nil
 }
 
-// signedChanges is changesOf without the restrictions for forges.
+// parentsOf returns the commits that a commit's own changes are relative to. With "history:
+// first-parent", the mainline commit is compared only with the accepted commit.
+func (s *step) parentsOf(c *Commit) []Hash {
+	if s.verifier.trust.FirstParent && c.ID == s.commit.ID {
+		return []Hash{s.verifier.commit}
+	}
+	return c.Parents
+}
+
+// signedChanges returns the changes for which the commit's signer is responsible. With "history:
+// first-parent", that includes everything that a merge brings in.
 func (s *step) signedChanges(c *Commit) ([]change, error) {
 	rv := s.verifier
 	if rv.trust.FirstParent && len(c.Parents) > 1 {
@@ -76,28 +78,19 @@ func (s *step) signedChanges(c *Commit) ([]change, error) {
 	return rv.history.ownChanges(c)
 }
 
-// recordCommit records a verified commit and the effects of its trailers. Trailers do not count if
-// a forge signed the commit, or if a root signer vouched for it with Vouch-For. Vouching covers
-// only the files, not the commit message: after a squash merge, the message combines the messages
-// of many commits.
-func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *voucher) {
+// recordCommit records a verified commit and the effects of its trailers. Trailers count only if
+// the parameter "own" is set, and no forge signed the commit. It is not set if a root signer vouched
+// for the commit: vouching covers only the files, and the message of a squash merge combines the
+// messages of many commits.
+func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool) {
 	trust := s.verifier.trust
-	trailersCount := by == nil && !trust.isForge(who.Signer)
+	trailersCount := own && !trust.isForge(who.Signer)
 	if trailersCount {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
-	proposal := trust.proposes(who.Signer)
+	proposal := trust.proposes(who.Signer) || who.Signer == ""
 	if tags := mergeTags(c); !proposal && len(s.mergeTags)+len(tags) <= maxStepApprovals {
 		s.mergeTags = append(s.mergeTags, tags...)
-	}
-	targetSource := c
-	if by != nil {
-		targetSource = by.in
-	} else if !trailersCount {
-		targetSource = nil
-	}
-	if !proposal { // a proposal needs an explicit approval in any case
-		s.recordTarget(c, targetSource, changes)
 	}
 	made := SignedCommit{
 		Commit: c.ID, Signer: who.Signer, Key: who.Key,
@@ -116,7 +109,7 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, by *vouch
 	if trailersCount && trust.isRoot(who.Signer) {
 		made.AllowPrune, made.AllowPruneOf = allowPrune(c)
 	}
-	if by == nil {
+	if own {
 		s.recordGiveUps(c, who)
 	}
 	s.commits = append(s.commits, made)

@@ -12,28 +12,14 @@ import (
 
 const vouchTrailer = "Vouch-For"
 
+// admitTrailer, with the value "true", lets all earlier commits without a valid signature enter the
+// history. Unlike vouchTrailer, it approves nothing. It needs a root signer and RulesChanges.
+const admitTrailer = "Admit-Unsigned"
+
 // voucher is a root signer who vouches for a commit, and the mainline commit that has the trailer.
 type voucher struct {
-	who Approval
+	who Approval // zero for admitTrailer
 	in  *Commit
-}
-
-// signer returns the signer of a commit in the step. If the commit's own signature does not count,
-// a root signer may have vouched for the commit. In that case the results are that root signer and
-// the voucher.
-func (s *step) signer(id Hash) (Approval, *voucher, error) {
-	who, err := s.verifier.signer(id)
-	if _, refused := asRefusal(err); !refused {
-		return who, nil, err
-	}
-	by, failed := s.voucherOf(id)
-	switch {
-	case failed != nil:
-		return Approval{}, nil, failed
-	case by == nil:
-		return Approval{}, nil, err
-	}
-	return by.who, by, nil
 }
 
 // voucherOf searches for a root signer's Vouch-For trailer that names the given commit. It searches
@@ -42,7 +28,7 @@ func (s *step) signer(id Hash) (Approval, *voucher, error) {
 func (s *step) voucherOf(id Hash) (*voucher, error) {
 	rv := s.verifier
 	if rv.vouched == nil {
-		rv.vouched = make(map[Hash][]*Commit)
+		rv.vouched, rv.admitting = make(map[Hash][]*Commit), nil
 		for _, ahead := range rv.ahead {
 			c, err := rv.history.commit(ahead)
 			if err != nil {
@@ -50,6 +36,9 @@ func (s *step) voucherOf(id Hash) (*voucher, error) {
 					return nil, err
 				}
 				break // verification cannot get past this commit
+			}
+			if slices.Contains(c.Trailers(admitTrailer), "true") {
+				rv.admitting = append(rv.admitting, c)
 			}
 			for _, value := range c.Trailers(vouchTrailer) {
 				if named, err := ParseHash(value); err == nil {
@@ -70,32 +59,29 @@ func (s *step) voucherOf(id Hash) (*voucher, error) {
 	return nil, nil
 }
 
-// recordVoucher records that commit c is valid only because of a Vouch-For trailer. A change of the
-// trust policy cannot be vouched for: if c makes such a change, recordVoucher returns the original
-// refusal of c.
-func (s *step) recordVoucher(c *Commit, by *voucher, changes []change) error {
-	refusal := s.refusalOf(c.ID)
-	if slices.ContainsFunc(changes, func(change change) bool { return change.area == areaTrust }) {
-		return refusal
-	}
-	if by.in.ID != s.commit.ID {
-		if s.awaitedVouchers == nil {
-			s.awaitedVouchers, s.vouchedRefusal = make(map[Hash]bool), refusal
+// admitter searches the step's mainline commit and the later mainline commits for a root signer's
+// admitTrailer. It returns nil if there is none. voucherOf must have been called.
+func (s *step) admitter() *voucher {
+	rv := s.verifier
+	for _, c := range rv.admitting {
+		who, err := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now)
+		if err == nil && rv.trust.isRoot(who.Signer) && slices.Contains(rv.ahead, c.ID) {
+			return &voucher{in: c}
 		}
-		s.awaitedVouchers[by.in.ID] = true
 	}
 	return nil
 }
 
-// refusalOf returns the refusal that would apply to the commit if no root signer had vouched for
-// it.
-func (s *step) refusalOf(id Hash) *refusalError {
-	_, err := s.verifier.signer(id)
-	if err == nil {
-		err = refuse(ReasonMerge, "the commit is signed by a forge, but is not a clean merge")
+// awaitVoucher records that a commit with the given refusal is valid only if the voucher's commit is
+// accepted too.
+func (s *step) awaitVoucher(by *voucher, refusal *refusalError) {
+	if by.in.ID == s.commit.ID {
+		return
 	}
-	r, _ := asRefusal(blame(id, err))
-	return r
+	if s.awaitedVouchers == nil {
+		s.awaitedVouchers, s.vouchedRefusal = make(map[Hash]bool), refusal
+	}
+	s.awaitedVouchers[by.in.ID] = true
 }
 
 // vouchHold tracks commits that were accepted provisionally, because later commits vouch for them.
@@ -162,7 +148,7 @@ func (rv *rangeVerifier) save() *rangeVerifier {
 	saved := *rv
 	saved.units, saved.approved, saved.counted = maps.Clone(rv.units), maps.Clone(rv.approved), maps.Clone(rv.counted)
 	saved.commits, saved.passed = slices.Clip(rv.commits), maps.Clone(rv.passed)
-	saved.reapproved = maps.Clone(rv.reapproved)
+	saved.reapproved, saved.policies = maps.Clone(rv.reapproved), slices.Clip(rv.policies)
 	return &saved
 }
 

@@ -64,6 +64,10 @@ func forgeFacts(in input) []fact {
 	}
 	waiting := map[string]string{}
 	for _, p := range in.status.Sync.Pending {
+		if p.Invalid {
+			add(p.Deployment, p.Revision, stateFailure, "invalid", p.Reason)
+			continue
+		}
 		waiting[p.Deployment] = p.Revision
 		if f := add(p.Deployment, p.Revision, statePending, approvalDetail+in.pendingID(p), "needs approval: "+describeApprovals(p)); f != nil {
 			f.awaitsApproval = true

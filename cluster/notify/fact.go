@@ -105,6 +105,13 @@ func channelFacts(in input) []fact {
 		})
 	}
 	for _, p := range in.status.Sync.Pending {
+		if p.Invalid {
+			add("invalid/"+p.Deployment, "invalid "+p.Revision, notice{
+				Kind: desired.NoticeRefused, Revision: p.Revision, Command: p.Command,
+				Text: fmt.Sprintf("%s at %s is not in force: %s", unitName(p.Deployment), short(p.Revision), p.Reason),
+			})
+			continue
+		}
 		add("pending/"+p.Deployment, "awaiting "+in.pendingID(p), notice{
 			Kind: desired.NoticeAwaiting, Deployment: p.Deployment, Revision: p.Revision, Command: p.Command,
 			Text: fmt.Sprintf("%s at %s needs approval: %s", unitName(p.Deployment), short(p.Revision), describeApprovals(p)),
@@ -310,6 +317,12 @@ func describeApprovals(p status.Pending) string {
 	}
 	if len(p.Eligible) > 0 {
 		text += "; can still sign: " + strings.Join(p.Eligible, ", ")
+	}
+	for i, commit := range p.Unsigned {
+		if i == 0 {
+			text += "; covers unsigned commit"
+		}
+		text += " " + short(commit)
 	}
 	return text
 }

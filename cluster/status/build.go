@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sort"
 	"time"
@@ -169,9 +168,9 @@ func syncStatus(in Input) Sync {
 			s.Invalid = &Invalid{Revision: hashText(v.ClusterInvalid.Revision), Reason: v.ClusterInvalid.Reason}
 		}
 		s.Outdated, s.Tags = outdatedStatuses(v), tagStatuses(in)
-		for _, p := range v.Pending {
-			s.Pending = append(s.Pending, pendingStatus(p))
-		}
+	}
+	for _, p := range pendingChanges(in) {
+		s.Pending = append(s.Pending, pendingStatus(p))
 	}
 	if stored.WaitsFor != nil && stored.State == cluster.SyncStalled {
 		s.Pending = append(s.Pending, pendingStatus(*stored.WaitsFor))
@@ -202,23 +201,17 @@ func refusedHead(snapshot *cluster.Snapshot) signing.Hash {
 	return signing.Hash{}
 }
 
-func pendingStatus(p signing.Pending) Pending {
-	return Pending{
-		Deployment: p.Unit, Revision: hashText(p.Revision), Have: emptyNotNil(p.Have), Need: p.Need,
-		Eligible: emptyNotNil(p.Eligible), Command: p.Command, Reason: p.Reason, ProposedBy: p.ProposedBy,
-	}
-}
-
 func deploymentStatuses(in Input) []Deployment {
 	names := map[string]bool{}
 	if in.View != nil {
 		for name := range in.View.Deployments {
 			names[name] = true
 		}
-		for _, p := range in.View.Pending {
-			if p.Unit != signing.ClusterUnit {
-				names[p.Unit] = true
-			}
+	}
+	pending := map[string]*signing.Pending{}
+	for _, p := range pendingChanges(in) {
+		if p.Unit != signing.ClusterUnit && p.Unit != signing.TrustUnit {
+			names[p.Unit], pending[p.Unit] = true, &p
 		}
 	}
 	replicas := map[string][]cluster.Replica{}
@@ -228,7 +221,7 @@ func deploymentStatuses(in Input) []Deployment {
 	}
 	out := make([]Deployment, 0, len(names))
 	for name := range names {
-		d := deploymentStatus(in, name, replicas[name])
+		d := deploymentStatus(in, name, replicas[name], pending[name])
 		if folder, environment := in.View.Locate(name); environment != "" {
 			d.Folder, d.Environment = folder, environment
 		}
@@ -238,7 +231,7 @@ func deploymentStatuses(in Input) []Deployment {
 	return out
 }
 
-func deploymentStatus(in Input, name string, replicas []cluster.Replica) Deployment {
+func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending *signing.Pending) Deployment {
 	state := Deployment{Name: name, Signers: []string{}, Services: []Service{}, Ignored: []IgnoredField{}, Sync: AxisOutOfSync}
 	health := in.Health[name]
 	state.Health, state.Reason = health.Health, health.Reason
@@ -279,7 +272,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica) Deploym
 			state.Services[i].Note = cluster.SeparateData(accepted.Desired, services[state.Services[i].Name])
 		}
 	}
-	setSyncAxis(&state, in.View, accepted)
+	setSyncAxis(&state, accepted, pending)
 	if state.Sync == AxisOutOfSync && accepted.TakenBack(recorded) && !in.View.RetriesPull(recorded) {
 		state.Sync = AxisHeld
 	}
@@ -288,18 +281,14 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica) Deploym
 
 // setSyncAxis sets a deployment's Sync field. Problems with the repository's content or approvals
 // take precedence over an unfinished rollout.
-func setSyncAxis(state *Deployment, view *cluster.View, accepted *cluster.Accepted) {
+func setSyncAxis(state *Deployment, accepted *cluster.Accepted, pending *signing.Pending) {
 	if accepted != nil && accepted.Invalid != nil {
 		state.Sync, state.Reason = AxisInvalid, accepted.Invalid.Reason
 		return
 	}
-	if view != nil {
-		for _, p := range view.Pending {
-			if p.Unit == state.Name {
-				state.Sync, state.Reason = AxisAwaitingApproval, approvalReason(p)
-				return
-			}
-		}
+	if pending != nil {
+		state.Sync, state.Reason = AxisAwaitingApproval, approvalReason(*pending)
+		return
 	}
 	if accepted != nil && accepted.Outdated != nil {
 		state.Sync, state.Reason = AxisPolicyOutdated, accepted.Outdated.Reason
@@ -311,16 +300,6 @@ func setSyncAxis(state *Deployment, view *cluster.View, accepted *cluster.Accept
 	if accepted != nil && state.Revision == state.Target {
 		state.Sync = AxisSynced
 	}
-}
-
-// approvalReason returns the reason shown for a deployment that is waiting for approval. It names
-// the change and the missing approvals, followed by the approval command on its own line.
-func approvalReason(p signing.Pending) string {
-	text := fmt.Sprintf("commit %s is waiting for approval: %s", p.Revision.Short(), p.Reason)
-	if p.Command != "" {
-		text += "\n" + p.Command
-	}
-	return text
 }
 
 func serviceStatuses(in Input, deployment string, specs map[string]*desired.Service, replicas []cluster.Replica) []Service {

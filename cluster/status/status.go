@@ -96,6 +96,11 @@ type Pending struct {
 	Reason     string   `json:"reason"`
 	// ProposedBy is the forge that proposed the change or a part of it.
 	ProposedBy string `json:"proposed_by,omitempty"`
+	// Unsigned lists the first commits without a valid signature that an approval would cover.
+	Unsigned []string `json:"unsigned,omitempty"`
+	// Invalid is set if the trust policy on the branch needs a new commit, and no approval would help.
+	// Command then restores the policy in force, or is empty.
+	Invalid bool `json:"invalid,omitempty"`
 }
 
 // Refusal describes a branch head that was refused.

@@ -94,7 +94,7 @@ func (v *Verifier) Checkpoint(snapshot *cluster.Snapshot) ([]byte, error) {
 	if c.Record.Digest, c.Pinned.Trust, err = c.Record.digests(v.config.Objects); err != nil {
 		return nil, fmt.Errorf("create checkpoint: %w", err)
 	}
-	digester, err := cluster.NewUnitDigester(v.config.Objects, record.Position.Commit)
+	digester, err := cluster.NewUnitDigester(v.config.Objects, record.Position.PolicyCommit())
 	if err != nil {
 		return nil, fmt.Errorf("create checkpoint: %w", err)
 	}
@@ -122,7 +122,7 @@ func (r *Record) digests(src signing.Source) (position, trust Digest, err error)
 	if err != nil {
 		return Digest{}, Digest{}, fmt.Errorf("accepted position: %w", err)
 	}
-	trust, err = cluster.ContentDigest(src, signing.Position{Commit: r.Position.Commit})
+	trust, err = cluster.ContentDigest(src, signing.Position{Commit: r.Position.PolicyCommit()})
 	if err != nil {
 		return Digest{}, Digest{}, fmt.Errorf("trust files: %w", err)
 	}

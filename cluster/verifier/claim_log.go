@@ -154,7 +154,7 @@ func (v *Verifier) publishFirst(log *claimLog) error {
 		return err
 	}
 	_, _, _ = record.digests(log) // reads the content; publish reports an object that is still missing
-	if digester, err := cluster.NewUnitDigester(log, record.Position.Commit); err == nil {
+	if digester, err := cluster.NewUnitDigester(log, record.Position.PolicyCommit()); err == nil {
 		for name, unit := range record.Units {
 			_, _ = unitDigests(digester, name, unit)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -143,7 +144,7 @@ func (v *Verifier) accept(record Record, claim cluster.Claim, e *Evaluation, at 
 	record.ClusterKeys = e.Trust.ClusterKeys
 	for _, commit := range e.Verdict.Commits {
 		if commit.Commit == claim.Commit {
-			record.Signers = []string{commit.Signer}
+			record.Signers = strings.Fields(commit.Signer) // none for an unsigned commit
 		}
 	}
 	if err := v.activate(&record, e, claim, at, newTrust); err != nil {

@@ -275,14 +275,14 @@ func (m *errorRecordingSource) Object(id signing.Hash) (signing.Object, error) {
 }
 
 // WaitsFor returns the pending change that blocks the tip only because it lacks root signatures.
-// The change is either a new trust policy or a reanchor (an order to accept a rewritten history).
-// WaitsFor returns nil if the tip was accepted, or was refused for another reason.
+// The change is a reanchor (an order to accept a rewritten history) or, before signing.RulesChanges,
+// a new trust policy. WaitsFor returns nil if the tip was accepted, or was refused for another reason.
 func (e *Evaluation) WaitsFor() *signing.Pending {
 	if e.Verdict.Refusal == nil {
 		return nil
 	}
 	for _, p := range e.Verdict.Pending {
-		if p.Unit == signing.TrustUnit || p.Unit == signing.ReanchorUnit {
+		if p.Unit == signing.TrustUnit && e.Verdict.Position.Policy == nil || p.Unit == signing.ReanchorUnit {
 			return &p
 		}
 	}

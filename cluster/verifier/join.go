@@ -106,7 +106,7 @@ func (r *Record) checkContent(src signing.Source) (wrong string, err error) {
 	case trust != r.Checkpoint.Trust:
 		return fmt.Sprintf("the trust files at %s do not match the checkpoint's digest", r.Position.Commit.Short()), nil
 	}
-	digester, err := cluster.NewUnitDigester(src, r.Position.Commit)
+	digester, err := cluster.NewUnitDigester(src, r.Position.PolicyCommit())
 	if err != nil {
 		return "", err
 	}

@@ -102,6 +102,9 @@ func (s *objectSet) addRecord(r *Record) {
 		return
 	}
 	s.addTree(commit.Tree)
+	if r.Position.Policy != nil {
+		s.addPolicy(r.Position.Policy.InForce)
+	}
 	for name, unit := range r.Position.Units {
 		s.addContent(name, unit.Revision, unit.Tree)
 		s.addContent(name, unit.Since, unit.Waits)
@@ -112,6 +115,24 @@ func (s *objectSet) addRecord(r *Record) {
 		}
 		if unit.Invalid != nil {
 			s.addContent(name, unit.Invalid.Revision, unit.Invalid.Tree)
+		}
+	}
+}
+
+// addPolicy adds a commit with its trust.yaml and keys/.
+func (s *objectSet) addPolicy(id signing.Hash) {
+	commit, err := signing.ReadCommit(s, id)
+	if err != nil {
+		s.err = err
+		return
+	}
+	root, _ := signing.ReadTree(s, commit.Tree) // s records a failure of the source
+	for _, entry := range root {
+		switch entry.Name {
+		case "trust.yaml":
+			s.ids[entry.ID] = true
+		case "keys", "clusters": // signing reads the folder clusters/ together with every root tree
+			s.addTree(entry.ID)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package verifier
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -57,33 +56,17 @@ func (v *Verifier) owners(record *Record) map[string]OwnerRecord {
 }
 
 // ownersAfter returns the new value of Record.Owners after the claim at the given raft index is
-// accepted. It applies every version of trust.yaml in the claim's commits, because one push may
+// accepted. It applies every policy that took effect in the claim, because one push may
 // remove a signer and then add the same name again.
 func (v *Verifier) ownersAfter(record *Record, e *Evaluation, index uint64) map[string]OwnerRecord {
 	owners := v.owners(record)
-	if e.Trust.Version > record.TrustVersion+1 || e.Verdict.Reanchored != nil {
-		for _, trust := range v.trustVersions(e.Verdict.Commits) {
-			if trust.Version > record.TrustVersion || e.Verdict.Reanchored != nil {
-				owners = nextOwners(owners, trust, index)
-			}
+	for _, commit := range e.Verdict.Policies {
+		// Verification has just read the same objects.
+		if trust, err := signing.LoadTrust(v.config.Objects, commit); err == nil {
+			owners = nextOwners(owners, trust, index)
 		}
 	}
 	return nextOwners(owners, e.Trust, index)
-}
-
-// trustVersions returns the distinct trust.yaml files of the commits, oldest version first.
-func (v *Verifier) trustVersions(commits []signing.SignedCommit) []*signing.Trust {
-	var versions []*signing.Trust
-	for _, commit := range commits {
-		// The replicated git objects include every trust.yaml that took effect. They may lack the
-		// outdated trust.yaml of a side branch, so a load error is ignored.
-		trust, err := signing.LoadTrust(v.config.Objects, commit.Commit)
-		if err == nil && !slices.ContainsFunc(versions, func(seen *signing.Trust) bool { return seen.Digest == trust.Digest }) {
-			versions = append(versions, trust)
-		}
-	}
-	slices.SortStableFunc(versions, func(a, b *signing.Trust) int { return cmp.Compare(a.Version, b.Version) })
-	return versions
 }
 
 // viewOwners returns View.TokenOwners for a record.

@@ -48,6 +48,10 @@ func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time
 		return nil
 	}
 	message := fmt.Sprintf("commit %s: %s", refusal.Commit.Short(), refusal.Detail)
+	if trust.UnsignedWait && refusal.Reason != signing.ReasonMalformed && refusal.Reason != signing.ReasonTooLarge && refusal.Reason != signing.ReasonTampered {
+		plan.Warnings = append(plan.Warnings, message+"\nThe deployments that this commit changes will wait for an approval tag.")
+		return nil
+	}
 	if trust.FirstParent {
 		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts this commit only as part of a signed merge.")
 		return nil

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -41,7 +42,7 @@ func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 			fmt.Fprintf(out, "Refused  %s  %s\n         Run `jaco status sync` to see how to fix this.\n", shortID(r.Revision), hangingIndent(r.Reason, labelWidth))
 		}
 	}
-	if p := pendingClusterChange(&st.Sync); p != nil {
+	for _, p := range pendingSettings(&st.Sync) {
 		fmt.Fprintf(out, "Waiting  %s  %s\n", shortID(p.Revision), p.Reason)
 		renderCommand(out, p.Command)
 	}
@@ -113,7 +114,9 @@ func renderSync(out io.Writer, st *status.Status, _ bool) error {
 	}
 	for _, p := range s.Pending {
 		fmt.Fprintf(out, "\nWaiting  %s at %s: %s\n", p.Deployment, shortID(p.Revision), p.Reason)
-		fmt.Fprintf(out, "  signed by %s; needs %d of %s\n", orDash(strings.Join(p.Have, ", ")), p.Need, orDash(strings.Join(p.Eligible, ", ")))
+		if !p.Invalid {
+			fmt.Fprintf(out, "  signed by %s; needs %d of %s\n", orDash(strings.Join(p.Have, ", ")), p.Need, orDash(strings.Join(p.Eligible, ", ")))
+		}
 		renderCommand(out, p.Command)
 	}
 	for _, o := range s.Outdated {
@@ -129,14 +132,11 @@ func renderSync(out io.Writer, st *status.Status, _ bool) error {
 	return nil
 }
 
-// pendingClusterChange returns the change of cluster.yaml that waits for approval, or nil.
-func pendingClusterChange(s *status.Sync) *status.Pending {
-	for i := range s.Pending {
-		if s.Pending[i].Deployment == signing.ClusterUnit {
-			return &s.Pending[i]
-		}
-	}
-	return nil
+// pendingSettings returns the waiting changes of cluster.yaml and of the trust policy.
+func pendingSettings(s *status.Sync) []status.Pending {
+	return slices.DeleteFunc(slices.Clone(s.Pending), func(p status.Pending) bool {
+		return p.Deployment != signing.ClusterUnit && p.Deployment != signing.TrustUnit
+	})
 }
 
 // renderOutdated prints why a deployment or cluster.yaml is in the state PolicyOutdated or Suspect,

@@ -176,7 +176,8 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 			return waitOutcome{done: true, message: fmt.Sprintf("commit %s was refused: %s\n%s", shortID(r.Revision), r.Reason, r.Advice)}
 		}
 	}
-	if st.Sync.Accepted != head {
+	// A synced head has a reason only if it is unsigned. Its changes are then listed as pending.
+	if unsigned := st.Sync.Head == head && st.Sync.State == cluster.SyncSynced && st.Sync.Reason != ""; st.Sync.Accepted != head && !unsigned {
 		message := fmt.Sprintf("head %s is not accepted yet", shortID(head))
 		if st.Sync.State == cluster.SyncStalled {
 			message += ": " + st.Sync.Reason
@@ -187,8 +188,14 @@ func checkConvergence(st *status.Status, head string, t target) waitOutcome {
 		return waitOutcome{done: true, message: st.Sync.Invalid.Reason}
 	}
 	var pending []string
-	if p := pendingClusterChange(&st.Sync); p != nil && t.deployment == "" {
-		pending = append(pending, fmt.Sprintf("change %s is pending: %s", shortID(p.Revision), p.Reason))
+	for _, p := range pendingSettings(&st.Sync) {
+		switch {
+		case t.deployment != "":
+		case p.Invalid:
+			return waitOutcome{done: true, message: strings.TrimSpace(p.Reason + "\n" + p.Command)}
+		default:
+			pending = append(pending, fmt.Sprintf("change %s is pending: %s", shortID(p.Revision), p.Reason))
+		}
 	}
 	for i := range st.Deployments {
 		d := &st.Deployments[i]

@@ -22,7 +22,7 @@ const (
 
 // position returns the approved units and the environments of the cluster.
 func (p *planner) position() signing.Position {
-	return signing.Position{Commit: p.Against, Units: p.Units, Environments: p.Environments}
+	return signing.Position{Commit: p.Against, Units: p.Units, Environments: p.Environments, Policy: p.Policy}
 }
 
 // positionAfter returns the position that the cluster has once the change is approved.

@@ -20,6 +20,8 @@ type Input struct {
 	Tree *Tree
 	// Trust is the policy in force.
 	Trust *signing.Trust
+	// Policy is set if the accepted commit has other trust files; see signing.Position.
+	Policy *signing.WaitingPolicy
 	// Accepted provides the git objects of the accepted commit. It is nil if there is none.
 	Accepted signing.Source
 	// Against is the commit that the cluster has accepted. It may be zero.
@@ -116,10 +118,12 @@ func (p *planner) review() error {
 	if err != nil {
 		return fmt.Errorf("compare the working tree with the accepted commit: %w", err)
 	}
+	invalidTrust := false
 	for _, r := range review.Refused {
 		p.plan.Refused = append(p.plan.Refused, Refusal{Unit: r.Unit, File: r.Path, Reason: string(r.Reason), Message: r.Detail})
-		p.plan.RefusedWhole = p.plan.RefusedWhole || r.Unit == signing.TrustUnit
+		invalidTrust = invalidTrust || r.Unit == signing.TrustUnit
 	}
+	p.plan.RefusedWhole = p.plan.RefusedWhole || invalidTrust && p.verifyOptions().Rules < signing.RulesChanges
 	p.source = layers{review.Computed.Over(p.source)}
 	p.changed = map[string]signing.UnitReview{}
 	for _, u := range review.Units {
@@ -129,7 +133,7 @@ func (p *planner) review() error {
 	for _, u := range review.Units {
 		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
-		p.warnOfProposals(u)
+		p.warnOfMissingApprovals(u)
 	}
 	if err := p.checkMassDeletion(); err != nil {
 		return err
@@ -139,7 +143,7 @@ func (p *planner) review() error {
 		p.plan.Warnings = append(p.plan.Warnings,
 			"trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
 	}
-	if _, trust := p.changed[signing.TrustUnit]; !trust || p.plan.RefusedWhole {
+	if _, trust := p.changed[signing.TrustUnit]; !trust || invalidTrust || p.plan.RefusedWhole {
 		return nil
 	}
 	if len(p.changed) > 1 {

@@ -80,10 +80,18 @@ func (j syncEvaluator) Evaluate(ctx context.Context, src signing.Source, tip sig
 	if e.Verdict.Refusal == nil || awaits == nil {
 		awaits = e.WaitsFor() // tags on a pending change do not count yet, but show who has signed
 	}
+	refusal, unsigned := e.Verdict.Refusal, e.Verdict.Unsigned
+	if reached := e.Verdict.Position.Commit; reached != tip && e.Moved() {
+		// Verify only the accepted commits again, so that the later commits do not become evidence.
+		recorder = signing.NewRecorder(src)
+		if e, err = j.verifier.Evaluate(recorder, reached, e.Tags()); err != nil {
+			return nil, err
+		}
+	}
 	computed := slices.SortedFunc(maps.Keys(e.Verdict.Computed), func(a, b signing.Hash) int { return bytes.Compare(a[:], b[:]) })
 	return &gitsync.Evaluation{
 		From: e.From.Commit, To: e.Verdict.Position.Commit, Moved: e.Moved() || j.needsNewClaim != nil && j.needsNewClaim(),
-		Refusal: e.Verdict.Refusal, WaitsFor: awaits, Token: e,
+		Refusal: refusal, Unsigned: unsigned, WaitsFor: awaits, Token: e,
 		Evidence: slices.Concat(recorder.IDs(), computed), Source: e.Verdict.Computed.Over(src),
 	}, nil
 }
@@ -241,10 +249,11 @@ func (l *syncLog) Refuse(ctx context.Context, r gitsync.Refusal) error {
 // leader's sync does not know the previous sync state.
 func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	recorded := l.member.state.Read().Sync()
-	if recorded.State == cluster.SyncState(t.State) && recorded.Reason == t.Reason && recorded.Head == t.Head {
+	command := &cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor, Unsigned: t.Unsigned}
+	if command.Repeats(recorded) {
 		return nil
 	}
-	err := l.member.propose(ctx, &cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor})
+	err := l.member.propose(ctx, command)
 	if err != nil || t.WaitsFor == nil || recorded.WaitsFor != nil && recorded.WaitsFor.Revision == t.WaitsFor.Revision {
 		return err
 	}

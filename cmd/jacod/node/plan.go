@@ -96,7 +96,7 @@ func (m *member) planInput() (preview.Input, error) {
 	now := scheduler.TimeOf(snapshot, m.clock())
 	state := scheduler.InputOf(snapshot, view, now)
 	return preview.Input{
-		Trust: trust, Accepted: m.objects, Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: now,
+		Trust: trust, Policy: record.Position.Policy, Accepted: m.objects, Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: now,
 		Environments: record.Position.Environments, ClusterName: meta.Name, Branch: meta.Repo.Branch, Stalled: stalled,
 		State: &state,
 	}, nil

@@ -2362,7 +2362,9 @@ type SetSync struct {
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Head   []byte                 `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`
 	// The missing approvals, if they are the only reason why the sync is stalled.
-	Awaits        *Pending `protobuf:"bytes,4,opt,name=awaits,proto3" json:"awaits,omitempty"`
+	Awaits *Pending `protobuf:"bytes,4,opt,name=awaits,proto3" json:"awaits,omitempty"`
+	// The changes of the unsigned commits at the head, which are not accepted yet.
+	Unsigned      []*Pending `protobuf:"bytes,5,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2421,6 +2423,13 @@ func (x *SetSync) GetHead() []byte {
 func (x *SetSync) GetAwaits() *Pending {
 	if x != nil {
 		return x.Awaits
+	}
+	return nil
+}
+
+func (x *SetSync) GetUnsigned() []*Pending {
+	if x != nil {
+		return x.Unsigned
 	}
 	return nil
 }
@@ -4680,6 +4689,8 @@ type Pending struct {
 	Paths         []string               `protobuf:"bytes,6,rep,name=paths,proto3" json:"paths,omitempty"`
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Command       string                 `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`
+	Unsigned      [][]byte               `protobuf:"bytes,9,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
+	Invalid       bool                   `protobuf:"varint,10,opt,name=invalid,proto3" json:"invalid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4768,6 +4779,20 @@ func (x *Pending) GetCommand() string {
 		return x.Command
 	}
 	return ""
+}
+
+func (x *Pending) GetUnsigned() [][]byte {
+	if x != nil {
+		return x.Unsigned
+	}
+	return nil
+}
+
+func (x *Pending) GetInvalid() bool {
+	if x != nil {
+		return x.Invalid
+	}
+	return false
 }
 
 type Refusal struct {
@@ -4870,6 +4895,7 @@ type Sync struct {
 	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	ModifyIndex   uint64                 `protobuf:"varint,5,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
 	Awaits        *Pending               `protobuf:"bytes,6,opt,name=awaits,proto3" json:"awaits,omitempty"`
+	Unsigned      []*Pending             `protobuf:"bytes,7,rep,name=unsigned,proto3" json:"unsigned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4942,6 +4968,13 @@ func (x *Sync) GetModifyIndex() uint64 {
 func (x *Sync) GetAwaits() *Pending {
 	if x != nil {
 		return x.Awaits
+	}
+	return nil
+}
+
+func (x *Sync) GetUnsigned() []*Pending {
+	if x != nil {
+		return x.Unsigned
 	}
 	return nil
 }
@@ -8283,12 +8316,13 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0fAdvanceRevision\x12$\n" +
 	"\x05claim\x18\x01 \x01(\v2\x0e.jaco.v1.ClaimR\x05claim\";\n" +
 	"\rRecordRefusal\x12*\n" +
-	"\arefusal\x18\x01 \x01(\v2\x10.jaco.v1.RefusalR\arefusal\"u\n" +
+	"\arefusal\x18\x01 \x01(\v2\x10.jaco.v1.RefusalR\arefusal\"\xa3\x01\n" +
 	"\aSetSync\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x12(\n" +
-	"\x06awaits\x18\x04 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\x9a\x04\n" +
+	"\x06awaits\x18\x04 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
+	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\x9a\x04\n" +
 	"\tApplyPlan\x12,\n" +
 	"\x06expect\x18\x01 \x03(\v2\x14.jaco.v1.ExpectationR\x06expect\x12(\n" +
 	"\x06create\x18\x02 \x03(\v2\x10.jaco.v1.ReplicaR\x06create\x12\x12\n" +
@@ -8504,7 +8538,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04tags\x18\a \x03(\fR\x04tags\x12\x14\n" +
-	"\x05rules\x18\b \x01(\rR\x05rules\"\xc5\x01\n" +
+	"\x05rules\x18\b \x01(\rR\x05rules\"\xfb\x01\n" +
 	"\aPending\x12\x12\n" +
 	"\x04unit\x18\x01 \x01(\tR\x04unit\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\fR\brevision\x12\x12\n" +
@@ -8513,7 +8547,10 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\beligible\x18\x05 \x03(\tR\beligible\x12\x14\n" +
 	"\x05paths\x18\x06 \x03(\tR\x05paths\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x18\n" +
-	"\acommand\x18\b \x01(\tR\acommand\"\xd0\x01\n" +
+	"\acommand\x18\b \x01(\tR\acommand\x12\x1a\n" +
+	"\bunsigned\x18\t \x03(\fR\bunsigned\x12\x18\n" +
+	"\ainvalid\x18\n" +
+	" \x01(\bR\ainvalid\"\xd0\x01\n" +
 	"\aRefusal\x12\x12\n" +
 	"\x04head\x18\x01 \x01(\fR\x04head\x12\x16\n" +
 	"\x06commit\x18\x02 \x01(\fR\x06commit\x12\x16\n" +
@@ -8521,14 +8558,15 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x16\n" +
 	"\x06advice\x18\x05 \x01(\tR\x06advice\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12!\n" +
-	"\fcreate_index\x18\a \x01(\x04R\vcreateIndex\"\xc7\x01\n" +
+	"\fcreate_index\x18\a \x01(\x04R\vcreateIndex\"\xf5\x01\n" +
 	"\x04Sync\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
 	"\fmodify_index\x18\x05 \x01(\x04R\vmodifyIndex\x12(\n" +
-	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\"\xef\b\n" +
+	"\x06awaits\x18\x06 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
+	"\bunsigned\x18\a \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\xef\b\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -9053,105 +9091,107 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	53,  // 52: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
 	55,  // 53: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
 	54,  // 54: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	76,  // 55: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	57,  // 56: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	68,  // 57: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	73,  // 58: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	74,  // 59: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	30,  // 60: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	50,  // 61: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	31,  // 62: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	51,  // 63: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	77,  // 64: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	78,  // 65: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	81,  // 66: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	36,  // 67: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 68: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 69: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	47,  // 70: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	89,  // 71: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	39,  // 72: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	89,  // 73: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	40,  // 74: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	40,  // 75: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	41,  // 76: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	42,  // 77: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	40,  // 78: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	81,  // 79: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	41,  // 80: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	81,  // 81: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	89,  // 82: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	89,  // 83: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	89,  // 84: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	89,  // 85: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	89,  // 86: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	89,  // 87: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	89,  // 88: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	89,  // 89: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	89,  // 90: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	89,  // 91: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	89,  // 92: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	89,  // 93: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	89,  // 94: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	54,  // 95: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	89,  // 96: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 97: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	89,  // 98: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	89,  // 99: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	89,  // 100: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	89,  // 101: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	59,  // 102: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	58,  // 103: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	89,  // 104: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	89,  // 105: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	89,  // 106: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	89,  // 107: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	89,  // 108: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	89,  // 109: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 110: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	89,  // 111: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	63,  // 112: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	89,  // 113: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	89,  // 114: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	65,  // 115: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	89,  // 116: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	89,  // 117: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	89,  // 118: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	89,  // 119: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	89,  // 120: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	67,  // 121: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	66,  // 122: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	89,  // 123: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	89,  // 124: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	89,  // 125: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	71,  // 126: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	89,  // 127: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	70,  // 128: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	69,  // 129: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	89,  // 130: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	89,  // 131: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	72,  // 132: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	89,  // 133: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	75,  // 134: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 135: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 136: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	89,  // 137: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	58,  // 138: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	79,  // 139: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	80,  // 140: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	89,  // 141: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	83,  // 142: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	89,  // 143: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	89,  // 144: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	89,  // 145: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	89,  // 146: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	89,  // 147: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	89,  // 148: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	149, // [149:149] is the sub-list for method output_type
-	149, // [149:149] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	54,  // 55: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	76,  // 56: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	57,  // 57: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	68,  // 58: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	73,  // 59: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	74,  // 60: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	30,  // 61: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	50,  // 62: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	31,  // 63: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	51,  // 64: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	77,  // 65: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	78,  // 66: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	81,  // 67: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	36,  // 68: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 69: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 70: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	47,  // 71: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	89,  // 72: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	39,  // 73: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	89,  // 74: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	40,  // 75: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	40,  // 76: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	41,  // 77: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	42,  // 78: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	40,  // 79: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	81,  // 80: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	41,  // 81: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	81,  // 82: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	89,  // 83: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	89,  // 84: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	89,  // 85: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	89,  // 86: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	89,  // 87: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	89,  // 88: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	89,  // 89: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	89,  // 90: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	89,  // 91: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	89,  // 92: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	89,  // 93: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	89,  // 94: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	89,  // 95: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	54,  // 96: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	54,  // 97: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	89,  // 98: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 99: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	89,  // 100: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	89,  // 101: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	89,  // 102: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	89,  // 103: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	59,  // 104: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	58,  // 105: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	89,  // 106: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	89,  // 107: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	89,  // 108: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	89,  // 109: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	89,  // 110: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	89,  // 111: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 112: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	89,  // 113: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	63,  // 114: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	89,  // 115: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	89,  // 116: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	65,  // 117: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	89,  // 118: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	89,  // 119: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	89,  // 120: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	89,  // 121: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	89,  // 122: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	67,  // 123: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	66,  // 124: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	89,  // 125: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	89,  // 126: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	89,  // 127: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	71,  // 128: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	89,  // 129: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	70,  // 130: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	69,  // 131: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	89,  // 132: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	89,  // 133: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	72,  // 134: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	89,  // 135: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	75,  // 136: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 137: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 138: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	89,  // 139: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	58,  // 140: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	79,  // 141: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	80,  // 142: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	89,  // 143: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	83,  // 144: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	89,  // 145: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	89,  // 146: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	89,  // 147: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	89,  // 148: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	89,  // 149: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	89,  // 150: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	151, // [151:151] is the sub-list for method output_type
+	151, // [151:151] is the sub-list for method input_type
+	151, // [151:151] is the sub-list for extension type_name
+	151, // [151:151] is the sub-list for extension extendee
+	0,   // [0:151] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }

@@ -1,0 +1,320 @@
+package signing
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// unitReader reads the content of one unit in any commit.
+type unitReader struct {
+	history  *history
+	site     site // as returned by layout.site
+	sections SectionReader
+}
+
+// contentOf returns the content that site.read has found.
+func contentOf(at site, here version) unitContent {
+	_, environment := at.origin()
+	return unitContent{here.deployable(at.unit).id, environment}
+}
+
+// contentAt returns the unit's content in a commit.
+func (r unitReader) contentAt(commit Hash) (unitContent, error) {
+	s, err := r.history.surface(commit)
+	if err != nil {
+		return unitContent{}, err
+	}
+	at := r.site
+	here, err := at.read(r.history, s)
+	return contentOf(at, here), err
+}
+
+// contentsOf returns the unit's content in a commit, followed by its content in each parent. A root
+// commit has one parent without content.
+func (r unitReader) contentsOf(commit Hash) ([]unitContent, error) {
+	n, err := r.history.node(commit)
+	if err != nil {
+		return nil, err
+	}
+	contents := make([]unitContent, 1+max(1, len(n.parents)))
+	for i, id := range append([]Hash{commit}, n.parents...) {
+		if contents[i], err = r.contentAt(id); err != nil {
+			return nil, err
+		}
+	}
+	return contents, nil
+}
+
+// inherited reports whether the first version equals one of the others.
+func inherited(versions []version) bool { return slices.Contains(versions[1:], versions[0]) }
+
+// compare returns the paths of the first content for which "settled" returns false. The result
+// "complete" is false if a folder cannot be compared completely.
+func (r unitReader) compare(contents []unitContent, settled func([]version) bool) (changes []change, complete bool, err error) {
+	versions := make([]version, len(contents))
+	for i, content := range contents {
+		if !content.tree.IsZero() {
+			versions[i] = version{mode: ModeTree, id: content.tree}
+		}
+	}
+	if r.site.unit == ClusterUnit {
+		changes, err = r.history.sectionChanges(r.sections, versions, settled)
+		return changes, true, err
+	}
+	c := comparison{read: r.history.tree, settled: settled}
+	err = c.walk([]pathVersions{{path: r.site.path(), tree: true, versions: versions}}, func(path string, versions []version) error {
+		changes = append(changes, change{path: path, now: versions[0]})
+		return nil
+	})
+	return changes, c.fault.kind == notBlocked, err
+}
+
+// ownChanges returns the changes of the unit that a commit's diff shows. The result "complete" is
+// false if the list may lack some.
+func (r unitReader) ownChanges(e *edit, compared []surface, settled func([]version) bool) (changes []change, complete bool, err error) {
+	if r.site.unit == ClusterUnit {
+		files := make([]version, len(compared))
+		for i, s := range compared {
+			files[i] = s[surfaceCluster].deployable(ClusterUnit)
+		}
+		changes, err = r.history.sectionChanges(r.sections, files, settled)
+		return changes, true, err
+	}
+	for _, c := range e.changes[r.site.path()] {
+		if c.path == r.site.path() {
+			return nil, false, nil
+		}
+		if !r.site.inOtherEnvironment(c.path) {
+			changes = append(changes, c)
+		}
+	}
+	return changes, true, nil
+}
+
+// inOtherEnvironment reports whether a path is in the folder of a declared environment other than
+// the site's.
+func (at site) inOtherEnvironment(path string) bool {
+	environment := environmentOfPath(path)
+	return environment != at.environment && slices.Contains(at.declared, environment)
+}
+
+// switchesFiles reports whether a commit makes files start or stop applying to the unit, although
+// its diff does not show them. For example, it adds env/prod/ to a folder with shared files, or it
+// deletes clusters/prod.yaml so that cluster.yaml applies again.
+func (r unitReader) switchesFiles(commits []Hash, contents []unitContent) (bool, error) {
+	if r.site.unit == ClusterUnit {
+		return contents[0].environment == "" && slices.ContainsFunc(contents[1:], func(c unitContent) bool { return c.environment != "" }), nil
+	}
+	for i, id := range commits {
+		if !contents[i].tree.IsZero() {
+			continue
+		}
+		s, err := r.history.surface(id)
+		if err != nil {
+			return false, err
+		}
+		folder, err := r.history.entryVersion(s, r.site.folder)
+		if err != nil {
+			return false, err
+		}
+		if folder.mode != ModeTree {
+			continue
+		}
+		declared := func(name string) bool { return slices.Contains(r.site.declared, name) }
+		if shared, err := withoutEnvironments(r.history.tree, folder.id, declared, Objects{}); err != nil || shared != emptyTree {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// share is what one commit of a step has changed in a unit.
+type share struct {
+	edit    *edit
+	part    ChangePart
+	changes []change
+}
+
+// shareOf returns a commit's share in the step's change of a unit, or nil if it has none.
+func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
+	if len(e.changes[unit.site.path()]) == 0 {
+		return nil, nil
+	}
+	commits := append([]Hash{e.commit.ID}, s.parentsOf(e.commit)...)
+	contents := make([]unitContent, max(2, len(commits)))
+	for i, id := range commits {
+		var err error
+		if contents[i], err = unit.contentAt(id); err != nil {
+			return nil, err
+		}
+	}
+	if !slices.ContainsFunc(contents, func(c unitContent) bool { return c != contents[0] }) {
+		return nil, nil
+	}
+	compared, settled, err := s.verifier.history.comparedWith(e.commit.ID, commits[1:])
+	if err != nil {
+		return nil, err
+	}
+	changes, complete, err := unit.ownChanges(e, compared, settled)
+	if err != nil {
+		return nil, err
+	}
+	switched, err := unit.switchesFiles(commits, contents)
+	if err != nil || complete && len(changes) == 0 && !switched {
+		return nil, err
+	}
+	made := &share{edit: e, part: e.part(pathsOf(changes)), changes: changes}
+	if len(made.part.Signers) == 0 {
+		return made, nil
+	}
+	if switched {
+		made.part.ignore(IgnoredUnseen)
+		return made, nil
+	}
+	moved, err := s.movesUnapproved(e, unit.site)
+	if moved {
+		made.part.ignore(IgnoredMoved)
+	}
+	return made, err
+}
+
+func (p *ChangePart) ignore(reason Ignored) { p.Signers, p.Forge, p.Ignored = nil, Approval{}, reason }
+
+// pathsOf returns the paths of the changes, sorted.
+func pathsOf(changes []change) []string {
+	var paths []string
+	for _, c := range changes {
+		paths = append(paths, c.path)
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// movesUnapproved reports whether a commit may move unapproved files into a deployment. A diff shows
+// a moved file without its lines. That is assumed if the commit adds a file to the deployment, and
+// removes a file that is not approved in the deployment's environment.
+func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
+	if to.unit == ClusterUnit {
+		return false, nil
+	}
+	adds, takes := false, false
+	for _, c := range e.changes[to.path()] {
+		other := to.inOtherEnvironment(c.path)
+		adds = adds || c.added && !other
+		takes = takes || c.now.id.IsZero() && other
+	}
+	if !adds || takes {
+		return adds, nil
+	}
+	sources, err := s.unapprovedSources(e, to.environment)
+	return slices.ContainsFunc(sources, func(folder string) bool { return folder != to.path() }), err
+}
+
+// sourceKey identifies a result of unapprovedSources.
+type sourceKey struct {
+	commit      Hash
+	environment string
+}
+
+// unapprovedSources returns the folders from which a commit removes files, and whose content in an
+// environment was neither approved nor changed only by the commit's signer.
+func (s *step) unapprovedSources(e *edit, environment string) ([]string, error) {
+	key := sourceKey{e.commit.ID, environment}
+	if sources, known := s.sources[key]; known {
+		return sources, nil
+	}
+	var sources []string
+	for _, path := range slices.Sorted(maps.Keys(e.changes)) {
+		folder, deployed := strings.CutPrefix(path, deployDir+"/")
+		if !deployed {
+			continue
+		}
+		source := s.reader(s.layout.unitIn(unitOf(folder), environment))
+		removes := func(c change) bool {
+			return c.now.id.IsZero() && c.unit != "" && !source.site.inOtherEnvironment(c.path)
+		}
+		if !slices.ContainsFunc(e.changes[path], removes) {
+			continue
+		}
+		approved, err := s.isApprovedSource(source, e)
+		if err != nil {
+			return nil, err
+		}
+		if !approved {
+			sources = append(sources, path)
+		}
+	}
+	if s.sources == nil {
+		s.sources = make(map[sourceKey][]string)
+	}
+	s.sources[key] = sources
+	return sources, nil
+}
+
+// isApprovedSource reports whether a unit's content before a commit was approved, apart from changes
+// by the commit's signer.
+func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
+	before := s.parentsOf(e.commit)
+	byOthers := slices.ContainsFunc(s.edits, func(other *edit) bool {
+		return len(other.changes[source.site.path()]) > 0 && (other.ignored != "" || !other.who.sameKey(e.who))
+	})
+	if e != s.mainline() && !byOthers { // the signer may have edited the files on the same side branch
+		before = s.forkedFrom().pointsOf(e.commit.ID)
+	}
+	list := s.verifier.units[source.site.unit].changeList()
+	for _, commit := range before {
+		content, err := source.contentAt(commit)
+		own := content == list.newest() && slices.ContainsFunc(list.commonSigners(), e.who.sameKey)
+		if err != nil || content.tree.IsZero() || content != list.approved && !own {
+			return false, err
+		}
+	}
+	return len(before) > 0, nil
+}
+
+// unitIn returns the unit of an entry of deployments/ in one of the cluster's environments. The
+// entry is the result of unitOf.
+func (l layout) unitIn(entry, environment string) string {
+	if environment == firstEnvironment(l.pinned) || folderNameProblem(l.pinned, entry) != notBlocked {
+		return l.firstUnit(entry)
+	}
+	return UnitName(l.pinned, entry, environment)
+}
+
+// reader returns the unitReader of a unit, under the layout after the step.
+func (s *step) reader(unit string) unitReader {
+	return unitReader{history: s.verifier.history, site: s.layout.site(unit), sections: s.verifier.opts.Sections}
+}
+
+// unexplained returns the paths of a change whose new version none of the shares has written.
+func unexplained(changes []change, shares []*share) []string {
+	written := make(map[change]bool)
+	for _, made := range shares {
+		for _, c := range made.changes {
+			written[change{path: c.path, now: c.now}] = true
+		}
+	}
+	return pathsOf(slices.DeleteFunc(changes, func(c change) bool { return written[c] }))
+}
+
+// groupParts returns the parts of the shares. It joins the parts of each signer, so that the stored
+// change stays small.
+func groupParts(shares []*share) []ChangePart {
+	var parts []ChangePart
+	for _, made := range shares {
+		p := made.part
+		at := slices.IndexFunc(parts, func(other ChangePart) bool {
+			return p.Ignored == "" && other.Ignored == "" && len(p.Paths) > 0 && len(other.Paths) > 0 &&
+				p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
+		})
+		if at < 0 {
+			parts = append(parts, p)
+			continue
+		}
+		paths := slices.Concat(parts[at].Paths, p.Paths)
+		slices.Sort(paths)
+		parts[at].Paths = slices.Compact(paths)
+	}
+	return parts
+}

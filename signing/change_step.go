@@ -1,0 +1,289 @@
+package signing
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// edit is one commit of a step, with the changes that the commit itself made.
+type edit struct {
+	commit *Commit
+	// who is the commit's signer, or the root signer who vouched for it. It is zero if there is none.
+	who     Approval
+	forge   bool    // who is a forge
+	ignored Ignored // why the signature counts for no unit, or ""
+	// changes is keyed by the path of an entry of deployments/, or by clusterFile, or by trustFile for all
+	// trust files.
+	changes map[string][]change
+}
+
+// part returns the edit's share in a change of the given paths.
+func (e *edit) part(paths []string) ChangePart {
+	p := ChangePart{Commit: e.commit.ID, Paths: paths, Ignored: e.ignored}
+	switch {
+	case e.forge:
+		p.Forge = e.who
+	case e.ignored == "":
+		p.Signers = []Approval{e.who}
+	}
+	return p
+}
+
+// changeKey returns the key of a change in edit.changes.
+func changeKey(c change) string {
+	switch c.area {
+	case areaTrust:
+		return trustFile
+	case areaCluster:
+		return clusterFile
+	case areaDeploy:
+	}
+	return topFolder(c.path)
+}
+
+// setChanges sets e.changes.
+func (e *edit) setChanges(changes []change) {
+	e.changes = make(map[string][]change)
+	for _, c := range changes {
+		e.changes[changeKey(c)] = append(e.changes[changeKey(c)], c)
+	}
+}
+
+// advance verifies the next mainline commit and makes it the accepted commit. If the commit is bad,
+// the accepted commit is unchanged.
+func (rv *rangeVerifier) advance(id Hash) error {
+	if rv.opts.Rules < RulesChanges {
+		return rv.advanceLegacy(id)
+	}
+	s := &step{verifier: rv}
+	if err := s.readEdits(id); err != nil {
+		return blame(id, err)
+	}
+	admitted, err := s.isAdmitted()
+	if err != nil {
+		return err
+	}
+	before := rv.unsigned
+	if !admitted && before == nil {
+		before = rv.save()
+	}
+	previousHold := rv.vouchHold
+	rv.holdForVouchers(s)
+	if err := s.evaluateChanges(); err != nil {
+		rv.vouchHold = previousHold
+		return blame(id, err)
+	}
+	if rv.unsigned = before; admitted || len(s.counted) > 0 {
+		rv.unsigned = nil
+	}
+	rv.confirmVoucher(id)
+	return nil
+}
+
+// readEdits verifies the commits of a step, and sets s.edits.
+func (s *step) readEdits(id Hash) error {
+	c, err := s.verifier.history.commit(id)
+	if err != nil {
+		return err
+	}
+	s.commit = c
+	if _, _, err := s.author(c); err != nil { // first, so that a refused commit cannot trigger an expensive walk
+		return err
+	}
+	if err := s.load(id); err != nil {
+		return err
+	}
+	paths := 0
+	for _, member := range s.members {
+		e, changed, err := s.readEdit(member)
+		if err != nil {
+			return blame(member, err)
+		}
+		if s.edits, paths = append(s.edits, e), paths+changed; paths > maxStepPaths {
+			return refuse(ReasonTooLarge, "the merged commits change more than %d paths", maxStepPaths)
+		}
+	}
+	if s.verifier.trust.FirstParent && len(s.commit.Parents) > 1 {
+		return s.addProposedEdits()
+	}
+	return nil
+}
+
+// mainline returns the edit of the step's mainline commit, or nil if the step verifies no commit.
+func (s *step) mainline() *edit {
+	if len(s.edits) == 0 {
+		return nil
+	}
+	return s.edits[len(s.edits)-1]
+}
+
+// readEdit verifies one commit of the step and records it. It also returns the number of paths that
+// the commit changes.
+func (s *step) readEdit(id Hash) (*edit, int, error) {
+	rv := s.verifier
+	c, err := rv.history.commit(id)
+	if err != nil {
+		return nil, 0, err
+	}
+	who, by, err := s.author(c)
+	if err != nil {
+		return nil, 0, err
+	}
+	changes, err := s.signedChanges(c)
+	if err != nil {
+		return nil, 0, err
+	}
+	e := &edit{commit: c, who: who, forge: rv.trust.isForge(who.Signer)}
+	e.setChanges(changes)
+	switch {
+	case who.Signer == "":
+		e.ignored = IgnoredUnsigned
+	case !e.forge && len(changes) > 0 && !s.isMeantForBranch(c, by):
+		e.ignored = IgnoredNoTarget
+	}
+	s.recordCommit(c, changes, who, by == nil && e.ignored == "" && !rv.trust.suspended[who.Key])
+	return e, len(changes), nil
+}
+
+// author returns the signer of a commit. If the commit has no signature that JACO accepts, the
+// result is the root signer who vouched for it. The signer is zero if the policy or a root signer
+// admits the commit without approving it. Otherwise the error is a refusal.
+func (s *step) author(c *Commit) (Approval, *voucher, error) {
+	rv := s.verifier
+	who, err := rv.signer(c.ID)
+	if rv.trust.suspended[who.Key] {
+		return who, nil, nil // the signature counts again if the suspension ends
+	}
+	if err == nil && rv.trust.isForge(who.Signer) && !rv.trust.proposes(who.Signer) {
+		err = rv.checkForge(c, who)
+	}
+	refusal, refused := asRefusal(blame(c.ID, err))
+	if !refused {
+		return who, nil, err
+	}
+	if rv.trust.UnsignedWait {
+		return Approval{}, nil, nil
+	}
+	by, err := s.voucherOf(c.ID)
+	if err != nil {
+		return Approval{}, nil, err
+	}
+	if by = cmp.Or(by, s.admitter()); by == nil {
+		return Approval{}, nil, refusal
+	}
+	s.awaitVoucher(by, refusal)
+	return by.who, by, nil
+}
+
+// isMeantForBranch reports whether a signed commit meets require_target. The trailer can be on the
+// commit itself, on the commit that vouches for it, or on a person's merge that brings it in.
+func (s *step) isMeantForBranch(c *Commit, by *voucher) bool {
+	rv := s.verifier
+	if by != nil {
+		c = by.in
+	}
+	if !rv.trust.RequireTarget || rv.targetsBranch(c) {
+		return true
+	}
+	merger, err := rv.signer(s.commit.ID)
+	return err == nil && !rv.trust.isForge(merger.Signer) && rv.targetsBranch(s.commit)
+}
+
+// addProposedEdits adds the forge's commits that a merge brings in under "history: first-parent".
+// The merge's signer approves all other merged commits, but "git pull" must not approve a web edit.
+func (s *step) addProposedEdits() error {
+	rv, merge := s.verifier, s.mainline()
+	if merge.forge || len(rv.trust.Proposers()) == 0 {
+		return nil
+	}
+	proposed, err := s.proposedEdits()
+	if _, refused := asRefusal(blame(s.commit.ID, err)); refused {
+		merge.ignored = IgnoredUnknown
+		return nil
+	}
+	s.edits = append(proposed, merge)
+	return err
+}
+
+// proposedEdits returns the edits of the merged commits that a forge with "commits: propose" signed.
+func (s *step) proposedEdits() ([]*edit, error) {
+	rv := s.verifier
+	members, err := rv.history.newCommits(s.commit.ID, rv.opts.MaxStep-1, rv.commit)
+	if err != nil {
+		return nil, err
+	}
+	var edits []*edit
+	paths := 0
+	for _, id := range members {
+		c, err := rv.history.commit(id)
+		if err != nil {
+			return nil, err
+		}
+		who, _ := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now) // a merged commit needs no signature
+		if who.Commit = id; !rv.trust.proposes(who.Signer) {
+			continue
+		}
+		changes, err := rv.history.ownChanges(c)
+		if err != nil {
+			return nil, err
+		}
+		if paths += len(changes); paths > maxStepPaths {
+			return nil, refuse(ReasonTooLarge, "the merged commits change more than %d paths", maxStepPaths)
+		}
+		e := &edit{commit: c, who: who, forge: true}
+		e.setChanges(changes)
+		edits = append(edits, e)
+	}
+	return edits, nil
+}
+
+// isAdmitted reports whether the step's mainline commit may be the accepted commit. An unsigned
+// commit needs a signer's approval tag, so that people without a key cannot fill the cluster's log.
+func (s *step) isAdmitted() (bool, error) {
+	rv := s.verifier
+	if s.mainline().who.Signer != "" || len(s.awaitedVouchers) > 0 {
+		return true, nil
+	}
+	if err := rv.tags.load(rv.history); err != nil {
+		return false, err
+	}
+	for _, o := range rv.tags.objects[s.commit.ID] {
+		if _, valid := o.signer(rv, rv.trust); valid {
+			s.countTag(o)
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// evaluateChanges applies the step to the trust policy and then to the units, and makes the step's
+// mainline commit the accepted commit.
+func (s *step) evaluateChanges() (err error) {
+	if s.policy, err = s.evaluatePolicy(); err != nil {
+		return err
+	}
+	return s.evaluateUnits()
+}
+
+// dropUnsigned returns to the state before the unsigned commits at the tip. It describes them, and
+// the approvals that their changes need.
+func (rv *rangeVerifier) dropUnsigned() *Unsigned {
+	before := rv.unsigned
+	dropped := make(map[Hash]bool)
+	for _, c := range rv.commits[len(before.commits):] {
+		dropped[c.Commit] = true
+	}
+	u := &Unsigned{Commits: len(dropped)}
+	u.Pending = slices.DeleteFunc(rv.pending(), func(p Pending) bool { return !dropped[p.Revision] })
+	rv.restore(before)
+	return u
+}
+
+// topFolder returns the entry of deployments/ that contains the path, or the path itself.
+func topFolder(path string) string {
+	if below, found := strings.CutPrefix(path, deployDir+"/"); found {
+		return deployDir + "/" + firstSegment(below)
+	}
+	return path
+}

@@ -1,0 +1,149 @@
+package signing
+
+import (
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// While a root signer's change of the trust policy waits, the keys that it would revoke are
+// suspended. A suspension ends when a new policy takes effect, or when a root signer's commit lists
+// the key again. A revert by anyone else does not end it.
+
+// suspending returns the policy with exactly the given keys suspended.
+func (t *Trust) suspending(keys []string) *Trust {
+	if len(keys)+len(t.suspended) == 0 {
+		return t
+	}
+	changed := *t
+	changed.suspended = make(map[string]bool, len(keys))
+	for _, key := range keys {
+		changed.suspended[key] = true
+	}
+	return &changed
+}
+
+// forRootSigners returns the policy for approving another policy or a reanchor. Suspended keys count
+// there if the root threshold is above one, so that one root signer cannot lock out the others.
+func (t *Trust) forRootSigners() *Trust {
+	if t.RootThreshold == 1 {
+		return t
+	}
+	return t.suspending(nil)
+}
+
+// suspendedKeys returns the keys that are suspended after the step, sorted.
+func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
+	rv := s.verifier
+	suspended := make(map[string]bool)
+	for _, key := range waiting.Suspended {
+		suspended[key] = true
+	}
+	for _, e := range s.edits {
+		if len(e.changes[trustFile]) == 0 || e.who.Commit != e.commit.ID || !rv.trust.forRootSigners().isRootKey(e.who) {
+			continue
+		}
+		if !suspended[e.who.Key] && e.ignored == "" && len(e.commit.Parents) == 1 {
+			before, err := rv.droppedKeys(waiting.InForce, e.commit.Parents[0])
+			if err != nil {
+				return nil, err
+			}
+			maps.DeleteFunc(suspended, func(key string, _ bool) bool { return slices.Contains(before, key) })
+		}
+		dropped, err := rv.droppedKeys(waiting.InForce, e.commit.ID)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range dropped {
+			if key != e.who.Key { // otherwise a mistake could lock out the only root signer
+				suspended[key] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(suspended)), nil
+}
+
+// droppedKeys returns the valid keys of the policy in force that the trust files of a commit revoke,
+// remove or let expire.
+func (rv *rangeVerifier) droppedKeys(inForce, commit Hash) ([]string, error) {
+	next, err := rv.history.policyOf(commit)
+	if isSourceError(err) {
+		return nil, err
+	}
+	drops := func(s *Signer, key Key) bool {
+		at, listed := next.owners[key.Fingerprint]
+		return !listed || !next.usableKey(&next.Signers[at], key.Fingerprint, rv.opts.Now) || next.Signers[at].Class == Forge && s.Class != Forge
+	}
+	if err != nil {
+		if drops, err = rv.history.guessDropped(inForce, commit); err != nil {
+			return nil, err
+		}
+	}
+	current := rv.trust.suspending(nil)
+	var dropped []string
+	for i := range current.Signers {
+		s := &current.Signers[i]
+		for _, key := range s.Keys {
+			if current.usableKey(s, key.Fingerprint, rv.opts.Now) && drops(s, key) {
+				dropped = append(dropped, key.Fingerprint)
+			}
+		}
+	}
+	return dropped, nil
+}
+
+// guessDropped returns a test for the keys that a trust.yaml that cannot be parsed may be meant to
+// revoke. It compares text: the file mentions the key's fingerprint, or the signer's entry or a key
+// file of that entry has changed.
+func (h *history) guessDropped(inForce, commit Hash) (func(*Signer, Key) bool, error) {
+	var texts [2]string
+	for i, id := range []Hash{inForce, commit} {
+		c, err := h.commit(id)
+		if err != nil {
+			return nil, err
+		}
+		data, err := fs.ReadFile(NewTreeFS(h.src, c.Tree), trustFile) // a missing file lists no key
+		if isSourceError(err) {
+			return nil, err
+		}
+		texts[i] = yamlComment.ReplaceAllString(string(data), "")
+	}
+	changes, err := h.policyChanges(inForce, commit)
+	if err != nil {
+		return nil, err
+	}
+	squeezed := strings.ToUpper(strings.ReplaceAll(texts[1], " ", "")) // gpg prints fingerprints with spaces
+	return func(s *Signer, key Key) bool {
+		entry := entryOf(texts[0], s.Name)
+		return strings.Contains(squeezed, strings.ToUpper(strings.TrimPrefix(key.Fingerprint, "SHA256:"))) ||
+			entry != entryOf(texts[1], s.Name) ||
+			slices.ContainsFunc(changes, func(c change) bool { return c.path != trustFile && strings.Contains(entry, c.path) })
+	}, nil
+}
+
+var yamlComment = regexp.MustCompile(`(?m)(^|[ \t])#.*$`)
+
+// entryOf returns the lines of a YAML text, which may be invalid, that have the name as a mapping key,
+// and the more deeply indented lines after them. It removes the indentation.
+func entryOf(text, name string) string {
+	key := regexp.MustCompile(`(^|[\s{,"'])` + regexp.QuoteMeta(name) + `["']?\s*:`)
+	var entry strings.Builder
+	depth := -1 // the indentation of the key's line, or -1 outside an entry
+	for line := range strings.SplitSeq(text, "\n") {
+		indent := len(line) - len(strings.TrimLeft(line, blanks))
+		switch {
+		case isBlank(line):
+			continue
+		case depth >= 0 && indent > depth:
+		case strings.Contains(line, name) && key.MatchString(line):
+			depth = indent
+		default:
+			depth = -1
+			continue
+		}
+		entry.WriteString(trimBlanks(line) + "\n")
+	}
+	return entry.String()
+}
