@@ -183,6 +183,10 @@ func (t *Trust) signature(payload, signature []byte, now time.Time) (Approval, e
 		return Approval{}, refuse(ReasonUnsigned, "the merge commit is not signed. If the forge's merge button created it, configure the forge to sign merges "+
 			"(Forgejo and Gitea: set MERGES = always under [repository.signing] in app.ini; GitLab: enable signing of web-based commits)")
 	}
+	if errors.Is(err, ErrUnsigned) && len(t.Proposers()) > 0 && bytes.HasPrefix(payload, []byte("tree ")) {
+		return Approval{}, refuse(ReasonUnsigned, "no signature found. If this is an edit in the forge's web interface, configure the forge to sign edits "+
+			"(Forgejo and Gitea: set CRUD_ACTIONS = always under [repository.signing] in app.ini)")
+	}
 	if err != nil {
 		return Approval{}, signatureRefusal(err)
 	}

@@ -41,9 +41,8 @@ type reanchorResult struct {
 }
 
 // Reanchor makes a commit of a rewritten history this node's accepted commit. That commit's
-// trust.yaml and keys/ take effect without being verified against the previous policy. The commit's
-// first descendant is verified as if every path in its tree had changed. Running deployments are
-// not affected.
+// trust.yaml and keys/ take effect without being verified against the previous policy. Running
+// deployments are not affected; see signing.Reanchor.
 //
 // Only the machine's operator may call Reanchor; no raft log entry can trigger it. The call is
 // first written to the journal, with the operator's name from the parameter "by". Reanchor blocks

@@ -20,8 +20,8 @@ signature. Use it if the branch was rewritten and the root keys are lost. If you
 have the root keys, push a signed approve/reanchor/... tag instead.
 
 Run it on each node, starting with the node that polls the repository.
-Containers keep running. The commit itself is not deployed: the next commit is
-verified as if all of its files were new.`,
+Containers keep running. The commit itself is not deployed: from the next commit
+on, deployments that differ from their approved content wait for approval tags.`,
 		Example: "  jaco bootstrap reanchor --commit 3f786850e387550fdab836ed7e6dc881de23001b",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

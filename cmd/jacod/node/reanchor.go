@@ -28,7 +28,7 @@ func (a *controlService) Reanchor(ctx context.Context, operator string, commit s
 	result := &rpc.ReanchorResult{TrustVersion: trust.Version, Root: trust.Root, Lines: []string{
 		fmt.Sprintf("This node now trusts version %d of trust.yaml from commit %s. Root signers: %s.", trust.Version, commit, strings.Join(trust.Root, ", ")),
 		"Run the same command on every other node. Each node refuses this history until you do.",
-		"The next commit is verified as if all of its files were new. Until then, containers keep running unchanged.",
+		"Containers keep running unchanged. After the next commit, `jaco status sync` lists the deployments that differ and need approval.",
 	}}
 	if syncer := m.syncer.Load(); syncer != nil {
 		if err := m.shareAnchor(ctx, source.IDs()); err != nil {
