@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // edit collects the changes to one target's file.
@@ -83,7 +84,7 @@ func (u *Updater) commit(builder *commitBuilder, head *snapshot, edits []*edit, 
 	files := map[string]string{}
 	for _, e := range edits {
 		files[e.target.file()] = e.text()
-		needs := approvalChecker{u, head}.requirement(e.target, e.target.Environment)
+		needs := head.trust.In(e.target.Environment).AlsoApproves(e.target.file(), e.target.file(), signing.Unit{}, u.Now())
 		others := slices.DeleteFunc(slices.Clone(needs.Eligible), func(name string) bool { return name == signer })
 		if missing := needs.Need - (len(needs.Eligible) - len(others)); missing > 0 {
 			report.Waiting = append(report.Waiting, fmt.Sprintf("%s waits for approval by %d of: %s", e.target, missing, strings.Join(others, ", ")))

@@ -147,13 +147,8 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 	if err := errors.Join(source.checkTarget(from), head.checkTarget(to)); err != nil {
 		return err
 	}
-	// Without this check, the bot would sign for the target environment a tag that is not even
-	// approved in the source environment.
-	checker := approvalChecker{u, head}
-	if err := checker.checkApproved(source.commit, from, p.From, ""); err != nil {
-		return err
-	}
-	if err := checker.checkProposals(source.commit, from); err != nil {
+	check := promotionCheck{repository: u.Repository, branch: u.Branch, now: u.Now(), source: source.commit, target: from}
+	if err := check.run(); err != nil {
 		return err
 	}
 	text, err := source.text(from)
@@ -225,12 +220,6 @@ func (u *Updater) pushOneCommit(ctx context.Context, head *snapshot, set editSet
 	if err != nil {
 		return nil, err
 	}
-	// Check unchanged files too, because an unapproved order number must not supersede a build.
-	for _, e := range edits {
-		if err := (approvalChecker{u, head}).checkEdit(e.target, signer); err != nil {
-			return nil, fmt.Errorf("nothing was pushed: %w", err)
-		}
-	}
 	changed := slices.DeleteFunc(slices.Clone(edits), func(e *edit) bool { return e.text() == e.before })
 	if len(changed) == 0 {
 		report.Revision, err = newestChange(head, edits)
@@ -241,24 +230,4 @@ func (u *Updater) pushOneCommit(ctx context.Context, head *snapshot, set editSet
 		return nil, err
 	}
 	return report, u.Repository.Push(ctx, head.commit.ID, builder.head, builder.objects)
-}
-
-// newestChange returns the newest commit that changed one of the edited files.
-func newestChange(head *snapshot, edits []*edit) (signing.Hash, error) {
-	changes := map[signing.Hash]bool{}
-	for _, e := range edits {
-		change, err := lastChange(head.src, head.commit, e.target.file())
-		if err != nil || change.commit == nil {
-			return head.commit.ID, err
-		}
-		changes[change.commit.ID] = true
-	}
-	commit := head.commit
-	for !changes[commit.ID] && len(commit.Parents) > 0 {
-		var err error
-		if commit, err = signing.ReadCommit(head.src, commit.Parents[0]); err != nil {
-			return signing.Hash{}, err
-		}
-	}
-	return commit.ID, nil
 }

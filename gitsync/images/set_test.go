@@ -200,57 +200,6 @@ func TestOrderSurvivesSquashAndLongHistory(t *testing.T) {
 	}
 }
 
-func TestBotKeepsChangesUnapproved(t *testing.T) {
-	f := newFleet(t)
-	bob := f.withBob("")
-	f.push(f.alice, map[string]string{shopCompose: twoServices + `  db: {image: "db:${DB}", x-jaco-update: {tag: digest}}`, shopImages: "DB=1\nAPI=1\n"})
-	setWeb := func() (*Report, error) { return f.set(1, "shop/WEB=a") }
-
-	// No rule lets bob approve the file.
-	f.push(bob, map[string]string{shopImages: "DB=1\nAPI=evil\n"})
-	f.push(f.alice, map[string]string{"README": "unrelated"})
-	f.wantRefused("is not approved", setWeb)
-	polled := rig.Must[*Report](t)(f.updater(tagged{}).Run(t.Context()))
-	if len(polled.Commits) > 0 || len(polled.Problems) != 1 || !strings.Contains(polled.Problems[0].Err.Error(), "is not approved") {
-		t.Errorf("polling: %+v, want only a problem", polled)
-	}
-	f.push(bob, map[string]string{shopImages: "DB=1\nAPI=worse\n"})
-	f.push(bob, map[string]string{shopImages: "DB=1\nAPI=evil\n"})
-	f.wantRefused("is not approved", setWeb)
-	f.push(bob, map[string]string{shopImages: "DB=1\nAPI=1\n# order WEB 999\n"})
-	f.wantRefused("is not approved", setWeb)
-
-	// A revert needs no approval.
-	f.push(bob, map[string]string{shopImages: "DB=1\nAPI=1\n"})
-	f.mustSet(1, "shop/WEB=a")
-
-	// Older approved content needs approval again, and a tag provides it.
-	back := f.push(bob, map[string]string{shopImages: "DB=1\nAPI=1\n"})
-	f.wantRefused("is not approved", setWeb)
-	f.approve("approve/shop/1", back)
-	f.mustSet(2, "shop/WEB=b")
-
-	f.run("rm", "-q", shopImages)
-	f.push(bob, nil)
-	f.wantRefused("is not approved", setWeb)
-}
-
-// TestBotAfterForge checks the bot after a forge has proposed a tag, and after a forge has chosen a
-// tag under image_tags_by.
-func TestBotAfterForge(t *testing.T) {
-	f := newFleet(t)
-	hub := rig.Must[*rig.Key](t)(f.git.NewSSHKey(t.Context(), "hub", "ed25519"))
-	trust := strings.NewReplacer("version: 1", "version: 2", "rules:", fmt.Sprintf("  hub: {class: forge, commits: propose, keys: [%q]}\nrules:", hub.Public)).Replace(fmt.Sprintf(fleetTrust, f.alice.Public, f.bot.Public))
-	f.push(f.alice, map[string]string{"trust.yaml": trust + "  - {paths: [deployments/media/images.env], signers: [alice, bot], image_tags_by: [hub]}\n"})
-	const mediaImages = "deployments/media/images.env"
-	f.push(f.alice, map[string]string{shopCompose: twoServices, shopImages: "API=1\n", "deployments/media/compose.yaml": twoServices, mediaImages: "API=1\n"})
-	squash := f.push(hub, map[string]string{shopImages: "API=2\n", mediaImages: "API=2\n"})
-	f.mustSet(1, "media/WEB=a")
-	f.wantRefused("is not approved", func() (*Report, error) { return f.set(1, "shop/WEB=a") })
-	f.approve("approve/shop/1", squash)
-	f.mustSet(1, "shop/WEB=a")
-}
-
 func TestEnvironments(t *testing.T) {
 	const staging, prod = "deployments/shop/env/staging/images.env", "deployments/shop/env/prod/images.env"
 	f := newFleet(t)

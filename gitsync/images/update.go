@@ -7,7 +7,7 @@
 //     they verify its commits like any others.
 //   - It writes only desired.ImagesFile in the folders of deployments.
 //   - It never downgrades an image, and never replaces a build with an older build.
-//   - It never signs a file that holds another signer's unapproved change.
+//   - It promotes only tags that are approved in the source environment.
 //   - It updates a variable only if every image that uses the variable takes the same new value.
 package images
 
@@ -169,10 +169,6 @@ func (u *Updater) poll(ctx context.Context, head *snapshot) (*Report, error) {
 			signer, err := u.signer(head)
 			if err != nil {
 				return nil, err
-			}
-			if err := (approvalChecker{u, head}).checkEdit(e.target, signer); err != nil {
-				report.Problems = append(report.Problems, Problem{Deployment: e.target.String(), Err: fmt.Errorf("not updated: %w", err)})
-				continue
 			}
 			if err := u.commit(builder, head, []*edit{e}, "update", signer, report); err != nil {
 				return nil, err

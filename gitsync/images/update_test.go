@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -99,7 +100,7 @@ func (f *fleet) verdict() *signing.Verdict {
 	head := rig.Must[signing.Hash](f.t)(m.Fetch(f.t.Context()))
 	position, _, err := signing.Anchor(m, f.anchor)
 	f.must(err)
-	v := rig.Must[*signing.Verdict](f.t)(signing.Verify(m, position, head, signing.Options{Now: time.Now()}))
+	v := rig.Must[*signing.Verdict](f.t)(signing.Verify(m, position, head, signing.Options{Now: time.Now(), Tags: m.Tags(), Rules: signing.RulesChanges, Sections: desired.ClusterSections}))
 	if v.Refusal != nil {
 		f.t.Fatalf("refused: %+v", v.Refusal)
 	}
