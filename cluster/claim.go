@@ -109,7 +109,11 @@ func RulesOf(format uint32) signing.Rules {
 
 // VerifyOptions returns the options for verifying commits and tags under a version of the rules.
 func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []signing.Hash) signing.Options {
-	return signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections, Images: DeclaredImages}
+	options := signing.Options{Now: now, Branch: branch, Tags: tags, Rules: rules, Sections: desired.ClusterSections, Images: DeclaredImages}
+	if rules >= signing.RulesChanges {
+		options.Sections, options.Images = desired.ClusterSectionsBudgeted, budgetedImages
+	}
+	return options
 }
 
 // checkTags checks that a claim's tags are within the limit, sorted, unique and stored.

@@ -16,9 +16,17 @@ const (
 	EventPromotionOverridden EventType = "promotion-overridden"
 )
 
-// DeclaredImages is the signing.ImageReader that every node and every audit uses.
+// DeclaredImages is the signing.ImageReader of the rules before signing.RulesChanges.
 func DeclaredImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
-	images, err := desired.ServiceImages(files, deployment, "deployments/"+folder, environment)
+	return asDeclared(desired.ServiceImages(files, deployment, "deployments/"+folder, environment))
+}
+
+// budgetedImages is the signing.ImageReader of signing.RulesChanges.
+func budgetedImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
+	return asDeclared(desired.ServiceImagesBudgeted(files, deployment, "deployments/"+folder, environment))
+}
+
+func asDeclared(images []desired.ServiceImage, err error) ([]signing.DeclaredImage, error) {
 	return each(images, func(i desired.ServiceImage) signing.DeclaredImage { return signing.DeclaredImage(i) }), err
 }
 

@@ -15,8 +15,22 @@ import (
 // It fails only if the file is not a valid YAML mapping, and does not validate the sections. The
 // error is of type Problems. Nodes store the digests, so the encoding must not change.
 func ClusterSections(data []byte) (map[string][sha256.Size]byte, error) {
+	return readSections(data, nil)
+}
+
+// ClusterSectionsBudgeted is like ClusterSections, but also fails if aliases expand the file beyond
+// MaxReadBytes.
+func ClusterSectionsBudgeted(data []byte) (map[string][sha256.Size]byte, error) {
+	return readSections(data, &budget{enforced: true})
+}
+
+func readSections(data []byte, b *budget) (map[string][sha256.Size]byte, error) {
 	rep := newReport(ClusterFile)
+	rep.budget = b
 	tree := parseDocument(data, rep)
+	if b.exceeded() {
+		rep.addf(0, "", "reading the file takes more than its budget of %d MiB, counting an alias each time it is used; remove some aliases", MaxReadBytes>>20)
+	}
 	if tree == nil {
 		return nil, rep.err()
 	}

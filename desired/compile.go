@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"path"
@@ -61,13 +62,22 @@ func Compile(fsys fs.FS, name, prefix string) (*Deployment, error) {
 // CompileWith is like Compile, but applies options. Except for Options.Environment, the options
 // affect only whether compilation succeeds, not the resulting Deployment.
 func CompileWith(fsys fs.FS, name, prefix string, options Options) (*Deployment, error) {
-	return newCompilation(fsys, name, prefix).in(options.Environment).compile(options)
+	c := newCompilation(fsys, name, prefix).in(options.Environment)
+	c.budget.enforced = options.Budgeted
+	d, err := c.compile(options)
+	if c.budget.exceeded() {
+		return nil, c.budget.problem(prefix)
+	}
+	return d, err
 }
 
 func newCompilation(fsys fs.FS, name, prefix string) *compilation {
+	rep := newReport(prefix)
+	rep.budget = &budget{}
 	return &compilation{
-		fsys: &layeredFS{folder: fsys}, name: name, folder: name, prefix: prefix, rep: newReport(prefix),
-		expander: &expander{}, envFiles: map[string][]byte{},
+		fsys: &layeredFS{folder: &budgetFS{folder: fsys, budget: rep.budget, seen: map[string]bool{}}},
+		name: name, folder: name, prefix: prefix, rep: rep, budget: rep.budget,
+		expander: &expander{budget: rep.budget}, envFiles: map[string][]byte{},
 	}
 }
 
@@ -88,12 +98,15 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 	rep := c.rep
 	b := &builder{
 		compilation: c, rep: c.fileReport(file), tree: tree, overlay: over,
-		folders: map[string]string{}, folderData: map[string]string{},
+		folders: map[string]string{}, folderData: map[string]string{}, encrypted: map[string]parsedSecret{},
 	}
 	if b.project = load(c.name, tree, b.rep); b.project == nil {
 		return nil, rep.err()
 	}
 	d := b.deployment()
+	if c.budget.exceeded() {
+		return nil, errOverBudget
+	}
 	d.gate(options, rep)
 	if err := rep.err(); err != nil {
 		return nil, err
@@ -128,7 +141,11 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 		return nil, "", nil, c.rep.err()
 	}
 	c.readVariables(over)
-	if tree = c.readCompose(files, over); tree == nil {
+	tree = c.readCompose(files, over)
+	if c.budget.exceeded() {
+		return nil, "", nil, errOverBudget
+	}
+	if tree == nil {
 		return nil, "", nil, c.rep.err()
 	}
 	return over, files[0], tree, nil
@@ -143,6 +160,7 @@ type compilation struct {
 	prefix          string
 	size            Size
 	rep             *report // collects the problems of the whole folder
+	budget          *budget
 	expander        *expander
 	variables       map[string]string // values for ${VAR}; the host's environment is never read
 	variablesFile   string            // the file that jaco.yaml names in place of .env
@@ -265,6 +283,9 @@ func (c *compilation) readEnvLayer(name string, from envSource) (map[string]stri
 		c.envFiles[name] = data
 	}
 	rep := c.layerReport(name)
+	if !c.budget.spend(1+bytes.Count(data, []byte("\n")), variableCost) || !c.budget.spend(len(data), 1) {
+		return nil, errOverBudget
+	}
 	if err := c.expander.spend(len(data)); err != nil {
 		rep.addf(0, "", "%s", err)
 		return map[string]string{}, nil
@@ -289,15 +310,18 @@ type builder struct {
 	folders    map[string]string
 	folderData map[string]string
 	mounted    int
+	encrypted  map[string]parsedSecret // by real path, since many services may use one file
 }
 
 // failf reports a problem at a field of the compose file. The parameter steps is the field's path,
 // such as {"services", "web", "image"}.
 func (b *builder) failf(steps []string, format string, args ...any) {
+	b.budget.spend(1, itemCost)
 	at := locate(b.tree, steps)
 	b.rep.addf(at.line, at.name, format, args...)
 }
 
+// deployment builds the deployment. The result is incomplete if the budget is exceeded.
 func (b *builder) deployment() *Deployment {
 	d := &Deployment{Name: b.name}
 	if b.environmentName != "" {
@@ -307,6 +331,9 @@ func (b *builder) deployment() *Deployment {
 	b.imageUpdates(b.tree, b.rep)
 	for _, name := range sortedKeys(b.project.Services) {
 		d.Services = append(d.Services, b.service(b.project.Services[name]))
+		if b.budget.exceeded() {
+			return d
+		}
 	}
 	b.shareNetworks(d)
 	b.checkJobDependencies(d)

@@ -82,7 +82,7 @@ func (c *compilation) readCompose(names []string, over *overlay) *value {
 	table := newFieldTable()
 	m := &composer{compilation: c, table: table, found: map[*value]*findings{}, check: checker{table: table, casts: casts(), expander: c.expander}}
 	tree := m.project(names, project{directory: ".", variables: c.variables})
-	if tree == nil {
+	if tree == nil || !c.budget.spendTree(tree, textCost) {
 		return nil
 	}
 	rep := c.fileReport(names[0])
@@ -152,6 +152,9 @@ func (m *composer) project(names []string, p project) *value {
 		if all == nil {
 			all = tree
 			continue
+		}
+		if !m.budget.spendTree(all, 1) || !m.budget.spendTree(tree, 1) {
+			return nil
 		}
 		all = m.merge(all, tree, m.fileReport(name))
 	}
@@ -227,7 +230,7 @@ func (m *composer) include(into, items *value, p project) bool {
 	all := true
 	for i, item := range listOf(items).items {
 		tree := m.readInclude(item, fmt.Sprintf("include[%d]", i), p, rep)
-		if tree == nil {
+		if tree == nil || !m.budget.spendTree(into, 1) || !m.budget.spendTree(tree, 1) {
 			all = false
 			continue
 		}
@@ -301,6 +304,9 @@ func (m *composer) includedVariables(item *value, name string, p project, direct
 		}
 	} else if directory == p.directory || !m.exists(files[0]) {
 		return p.variables, true
+	}
+	if !m.budget.spend(len(p.variables), variableCost) {
+		return nil, false
 	}
 	all := map[string]string{}
 	for _, file := range files {
@@ -376,7 +382,7 @@ func (m *composer) mergeEntry(earlier, later *value, section, name string, rep *
 	}
 	both := &findings{}
 	for _, v := range []*value{earlier, later} {
-		if found := m.found[v]; found != nil {
+		if found := m.found[v]; found != nil && !m.skipValidation && m.budget.spend(len(found.problems)+len(found.notes), variableCost) {
 			both.problems = append(both.problems, found.problems...)
 			both.notes = append(both.notes, found.notes...)
 			both.broken = both.broken || found.broken
@@ -401,7 +407,7 @@ func (m *composer) extend(services *value, s serviceName, p project, chain []ser
 	}
 	e := services.get(s.name)
 	extends := e.value.remove("extends")
-	if extends == nil {
+	if extends == nil || !m.budget.spend(len(chain), visitCost) {
 		return e.value
 	}
 	found, at := m.found[e.value], "services."+s.name+".extends"
@@ -415,6 +421,9 @@ func (m *composer) extend(services *value, s serviceName, p project, chain []ser
 	v := m.extend(from, base, p, append(slices.Clone(chain), s))
 	if v == nil {
 		rep.addf(line, at, "services extend each other")
+		return e.value
+	}
+	if !m.budget.spendTree(v, 1) || !m.budget.spendTree(e.value, 1) {
 		return e.value
 	}
 	copied := v.copy(&m.copied)

@@ -263,6 +263,9 @@ func (c *checker) scalar(v *value, path, name string) {
 	if f == nil || f.check == nil || v.scalar == nil {
 		return
 	}
+	if !c.rep.budget.spendParsing(v.text) {
+		return
+	}
 	if err := f.check(v.scalar); err != nil {
 		c.breakf(v, name, "not a valid value: %s", quoted(v.text))
 	}

@@ -105,19 +105,24 @@ func checkVolume(v any) error {
 
 var portRange = regexp.MustCompile(`([0-9]{1,9})-([0-9]{1,9})`)
 
+// portRangeWidth returns the number of ports in the widest range of an entry of ports.
+func portRangeWidth(text string) int {
+	width := 1
+	for _, m := range portRange.FindAllStringSubmatch(text, -1) {
+		from, _ := strconv.Atoi(m[1])
+		to, _ := strconv.Atoi(m[2])
+		width = max(width, to-from+1)
+	}
+	return width
+}
+
 // countPorts counts the ports that one entry of ports will expand to, without expanding it. It
 // reports whether the total is still within MaxPorts.
 func (c *checker) countPorts(v *value, name string) bool {
 	if c.ports > MaxPorts {
 		return false // reported already
 	}
-	width := 1
-	for _, m := range portRange.FindAllStringSubmatch(v.text, -1) {
-		from, _ := strconv.Atoi(m[1])
-		to, _ := strconv.Atoi(m[2])
-		width = max(width, to-from+1)
-	}
-	c.ports += width
+	c.ports += portRangeWidth(v.text)
 	if c.ports > MaxPorts {
 		c.breakf(v, name, "more than the limit of %d published ports in a deployment, counting each port of a range", MaxPorts)
 		return false

@@ -13,7 +13,8 @@ type lookup func(name string) (string, bool)
 // expander takes linear time, and all its calls share one output budget, which bounds the work for
 // a deployment.
 type expander struct {
-	spent int // bytes of output so far, at most MaxExpandedBytes
+	spent  int // bytes of output so far, at most MaxExpandedBytes
+	budget *budget
 }
 
 // expand returns s with all references expanded. It also returns the unset variables that have no
@@ -24,6 +25,9 @@ func (x *expander) expand(s string, find lookup) (out string, unset []string, er
 	}
 	if n := strings.Count(s, "${"); n > MaxReferences {
 		return "", nil, fmt.Errorf("%d ${ references in one value, more than the limit of %d", n, MaxReferences)
+	}
+	if !x.budget.spend(strings.Count(s, "$"), variableCost) {
+		return "", nil, errOverBudget
 	}
 	e := expansion{expander: x, find: find}
 	if err := e.run(s, 0); err != nil {

@@ -61,8 +61,17 @@ func (l *layeredFS) selectEnvironment(environment string) error {
 
 // resolve returns the path in the deployment's folder that supplies the given path.
 func (l *layeredFS) resolve(name string) string {
-	for at := name; at != "." && at != "/" && len(l.own) > 0; at = path.Dir(at) {
-		if entry, found := l.own[at]; found && (at == name || !entry.IsDir()) {
+	if _, found := l.own[name]; found {
+		return l.dir + "/" + name
+	}
+	at := ""
+	for segment := range strings.SplitSeq(path.Dir(name), "/") {
+		at = path.Join(at, segment)
+		entry, found := l.own[at]
+		if !found {
+			break
+		}
+		if !entry.IsDir() {
 			return l.dir + "/" + name
 		}
 	}

@@ -22,6 +22,7 @@ var (
 	folderFilesLimit     = limit.Limit{Of: "files", Max: MaxFiles, Remedy: removeFiles}
 	mountedLimit         = limit.Limit{Of: "mounted files", Max: MaxMountedBytes, Bytes: true, Remedy: removeFiles}
 	expandedLimit        = limit.Limit{Of: "values after expanding variables", Max: MaxExpandedBytes, Bytes: true, Remedy: splitDeployment}
+	readLimit            = limit.Limit{Of: "read budget", Max: MaxReadBytes, Bytes: true, Remedy: splitDeployment}
 	composeLimit         = limit.Limit{Of: "compose files", Max: MaxComposeFiles, Remedy: "Merge some of the files."}
 	servicesLimit        = limit.Limit{Of: "services", Max: MaxServices, Remedy: splitDeployment}
 	portsLimit           = limit.Limit{Of: "published ports", Max: MaxPorts, Remedy: splitDeployment}
@@ -69,6 +70,7 @@ func (b *builder) nearLimits(d *Deployment) limit.Warnings {
 	b.checkDeploymentLimit(mountedLimit, b.mounted)
 	b.checkDeploymentLimit(expandedLimit, b.expander.spent)
 	b.checkDeploymentLimit(composeLimit, len(*b.rep.sources))
+	b.rep.nearLimits.Check(readLimit, "deployment "+b.name, b.budget.spent)
 	return *b.rep.nearLimits
 }
 

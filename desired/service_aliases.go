@@ -21,9 +21,24 @@ func (b *builder) addAliases(d *Deployment) {
 			b.link(d, &d.Services[i], link, b.itemSteps(d.Services[i].Name, "links", n), linked)
 		}
 	}
+	names := 0
 	for i := range d.Services {
-		b.checkHostname(d, &d.Services[i])
+		names += d.Services[i].Container.countNames()
 	}
+	for i := range d.Services {
+		if s := &d.Services[i]; s.Container.Hostname != "" && b.budget.spend(names, int64(1+len(s.Container.Networks))) {
+			b.checkHostname(d, s)
+		}
+	}
+}
+
+// countNames returns the number of the container's names, summed over its networks.
+func (c *Container) countNames() int {
+	names := len(c.Networks)
+	for _, at := range c.Networks {
+		names += len(at.Aliases)
+	}
+	return names
 }
 
 // containerName adds a service's container_name as a network alias. The containers themselves get
@@ -62,7 +77,7 @@ func (b *builder) link(d *Deployment, from *Service, link string, at []string, l
 		b.notef(at, "ignored: %s is the name of another service", quoted(alias))
 	case linked[key] != "" && linked[key] != name:
 		b.notef(at, "ignored: %s is already an alias of service %s", quoted(alias), quoted(linked[key]))
-	default:
+	case b.budget.spend(to.Container.countNames(), int64(visitCost+len(from.Container.Networks))*visitCost):
 		linked[key] = name
 		to.Container.addAlias(alias, from.Container.Networks)
 	}
@@ -133,6 +148,7 @@ func (c *Container) addAlias(name string, among []Attachment) {
 // notef adds a note at a field of the compose file. The parameter steps is the field's path, such
 // as {"services", "web", "hostname"}.
 func (b *builder) notef(steps []string, format string, args ...any) {
+	b.budget.spend(1, itemCost)
 	at := locate(b.tree, steps)
 	b.rep.notef(at.line, at.name, format, args...)
 }

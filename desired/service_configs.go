@@ -61,6 +61,7 @@ func (b *builder) fileReference(config types.FileReferenceConfig, directory stri
 
 // mountFile adds a read-only mount of a single file.
 func (b *builder) mountFile(mounts *[]Mount, source, target string, file File, steps []string) {
+	b.budget.spend(len(file.Data), 1)
 	b.checkTargetUnused(*mounts, target, steps)
 	*mounts = append(*mounts, Mount{Kind: FilesMount, Source: source, Target: target, ReadOnly: true, Files: []File{file}})
 }

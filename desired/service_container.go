@@ -134,6 +134,7 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 		}
 	}
 	for _, name := range sortedKeys(env) {
+		b.budget.spend(len(env[name]), 1)
 		if err := envNameError(name); err != nil {
 			b.failf([]string{"services", svc.Name, "environment"}, "%s: %s", quoted(name), err)
 		}

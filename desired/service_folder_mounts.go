@@ -66,6 +66,9 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 	if wish := b.createHostPath(place); wish != nil && !*wish {
 		return m, fmt.Errorf("%s is not in the deployment's folder; commit it, or remove create_host_path", quoted(v.Source))
 	}
+	if !b.budget.spend(len(b.folders), 2*visitCost+int64(len(name))) {
+		return m, errOverBudget
+	}
 	m.Kind, m.Volume = VolumeMount, folderVolume(name)
 	b.notef(place, "%s is not in the deployment's folder, so the volume %s is mounted instead and starts empty", quoted(v.Source), m.Volume)
 	for _, volume := range sortedKeys(b.folders) {

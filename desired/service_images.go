@@ -23,7 +23,22 @@ type ServiceImage struct {
 // The files may be unapproved, and every file that is read is copied into the raft log.
 // ServiceImages therefore reads only the files that define the services.
 func ServiceImages(fsys fs.FS, name, prefix, environment string) ([]ServiceImage, error) {
+	return newCompilation(fsys, name, prefix).in(environment).readImages()
+}
+
+// ServiceImagesBudgeted is like ServiceImages, but fails if it exceeds the budget of
+// Options.Budgeted. It succeeds for every deployment that compiles within that budget.
+func ServiceImagesBudgeted(fsys fs.FS, name, prefix, environment string) ([]ServiceImage, error) {
 	c := newCompilation(fsys, name, prefix).in(environment)
+	c.budget.enforced = true
+	images, err := c.readImages()
+	if c.budget.exceeded() {
+		return nil, c.budget.problem(prefix)
+	}
+	return images, err
+}
+
+func (c *compilation) readImages() ([]ServiceImage, error) {
 	c.skipValidation = true
 	over, _, tree, err := c.read()
 	if err != nil {

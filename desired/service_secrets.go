@@ -132,7 +132,7 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 		b.fileReport(name).addf(0, "", "%s", err)
 		return none, nil, false
 	}
-	parsed, err := sops.Parse(name, data)
+	parsed, err := b.parseEncrypted(layer, data)
 	switch {
 	case errors.Is(err, sops.ErrNotEncrypted):
 		b.fileReport(name).addf(0, "", "%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
@@ -144,6 +144,25 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	}
 	file.Data = string(data)
 	return file, parsed, true
+}
+
+// parsedSecret is the result of sops.Parse.
+type parsedSecret struct {
+	file *sops.File
+	err  error
+}
+
+// parseEncrypted parses a SOPS file, or returns the result of an earlier call.
+func (b *builder) parseEncrypted(layer string, data []byte) (*sops.File, error) {
+	parsed, known := b.encrypted[layer]
+	if !known {
+		if !b.budget.spend(len(data), parseCost) {
+			return nil, errOverBudget
+		}
+		parsed.file, parsed.err = sops.Parse(layer, data)
+		b.encrypted[layer] = parsed
+	}
+	return parsed.file, parsed.err
 }
 
 // encryptCommand returns the command that encrypts a file for this deployment.
@@ -172,6 +191,9 @@ func (b *builder) envSecret(service string, i int, config types.EnvFile) SecretE
 		return secret
 	}
 	names := parsed.Keys()
+	if !b.budget.spend(len(names), itemCost) {
+		return secret
+	}
 	b.fileReport(name).checkLimit(variablesLimit, 0, len(names))
 	if len(names) > MaxEntries {
 		b.fileReport(name).addf(0, "", "more than the limit of %d variables in one file", MaxEntries)

@@ -105,7 +105,7 @@ func (s *Service) templateData(task Task) *templateData {
 // that looks like a template but cannot be expanded.
 func (b *builder) applyTemplates(s *Service, svc types.ServiceConfig) {
 	check := func(text string, steps ...string) {
-		if !mentionsTemplate(text) {
+		if b.budget.exceeded() || !mentionsTemplate(text) || !b.budget.spend(1, itemCost+parseCost*int64(len(text))) {
 			return
 		}
 		if s.TemplateLabels == nil {

@@ -141,7 +141,7 @@ func (v *value) plain() any {
 }
 
 // parseDocument parses a YAML mapping and enforces the size limits. It returns nil after reporting
-// a problem. An empty document yields an empty mapping.
+// a problem, or if the budget is exceeded. An empty document yields an empty mapping.
 func parseDocument(data []byte, rep *report) *value { return parse(data, rep, false) }
 
 // parseComposeFile is like parseDocument, but also accepts the tags !reset and !override.
@@ -150,6 +150,9 @@ func parseComposeFile(data []byte, rep *report) *value { return parse(data, rep,
 func parse(data []byte, rep *report, overrides bool) *value {
 	if len(data) > MaxFileBytes {
 		rep.addf(0, "", "%d bytes, more than the limit of %d per file", len(data), MaxFileBytes)
+		return nil
+	}
+	if !rep.budget.spend(len(data), parseCost) {
 		return nil
 	}
 	if tooManyItems(data) {
@@ -177,6 +180,9 @@ func parse(data []byte, rep *report, overrides bool) *value {
 	}
 	c := converter{overrides: overrides, building: map[*yaml.Node]bool{}}
 	v, err := c.convert(node, 0)
+	if !rep.budget.spend(c.nodes, itemCost) || err == nil && !rep.budget.spendTree(v, textCost) {
+		return nil
+	}
 	if err != nil {
 		var place *lineError
 		if errors.As(err, &place) {

@@ -17,13 +17,15 @@ import (
 var ErrNotPlain = errors.New("not a regular file or directory")
 
 // treeFS is a file system backed by a git tree. It caches decoded trees, so that walking a large
-// directory takes linear time. Files are read and verified on every call.
+// directory takes linear time. It also caches file sizes, so that Stat reads a file only once. The
+// content of a file is read and verified on every call.
 type treeFS struct {
 	src  Source
 	root Hash
 
-	mu    sync.Mutex // guards trees
+	mu    sync.Mutex // guards the fields below
 	trees generations[[]TreeEntry]
+	sizes map[Hash]int64
 }
 
 var (
@@ -37,7 +39,7 @@ var (
 // use if src is. Errors are of type *fs.PathError and wrap fs.ErrNotExist, ErrNotPlain, or an error
 // of ReadObject or DecodeTree. Files have mode 0444 or 0555 and no modification time.
 func NewTreeFS(src Source, tree Hash) fs.FS {
-	return &treeFS{src: src, root: tree, trees: generations[[]TreeEntry]{limit: treeCacheSize}}
+	return &treeFS{src: src, root: tree, trees: generations[[]TreeEntry]{limit: treeCacheSize}, sizes: map[Hash]int64{}}
 }
 
 // Open opens a file or a directory.
@@ -91,15 +93,28 @@ func (t *treeFS) Stat(name string) (fs.FileInfo, error) {
 	if entry.mode == ModeTree {
 		return entry, nil
 	}
-	data, err := t.readBlob("stat", name, entry)
-	if oversized := (oversizedError{}); errors.As(err, &oversized) {
-		entry.size = oversized.size
-		return entry, nil
-	}
-	if err != nil {
+	if entry.size, err = t.size(name, entry); err != nil {
 		return nil, err
 	}
-	return entry.sized(data), nil
+	return entry, nil
+}
+
+// size returns the size of a file.
+func (t *treeFS) size(name string, entry treeInfo) (int64, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if size, cached := t.sizes[entry.id]; cached {
+		return size, nil
+	}
+	data, err := t.readBlob("stat", name, entry)
+	size := int64(len(data))
+	if oversized := (oversizedError{}); errors.As(err, &oversized) {
+		size = oversized.size
+	} else if err != nil {
+		return 0, err
+	}
+	t.sizes[entry.id] = size
+	return size, nil
 }
 
 // find walks from the root to a path. Symlinks and submodules are refused.

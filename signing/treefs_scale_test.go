@@ -17,7 +17,7 @@ func (c readCounter) Object(id Hash) (Object, error) {
 	return c.Source.Object(id)
 }
 
-func TestTreeFSReadsADirectoryOnce(t *testing.T) {
+func TestTreeFSStatReadsEachObjectOnce(t *testing.T) {
 	src := fixtureSource{}
 	file := src.store(t, BlobObject, []byte("content\n"))
 	var entries []TreeEntry
@@ -31,7 +31,7 @@ func TestTreeFSReadsADirectoryOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if counter.reads[root] != 1 {
-		t.Errorf("the directory was read %d times", counter.reads[root])
+	if counter.reads[root] != 1 || counter.reads[file] != 1 {
+		t.Errorf("the directory was read %d times, and the file %d times", counter.reads[root], counter.reads[file])
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -101,13 +100,6 @@ type compiled struct {
 	invalid    error
 }
 
-// compileTimeout limits the time to compile one unit. A timeout means that this machine is too
-// busy, and is not a verdict on the content.
-const compileTimeout = 5 * time.Second
-
-// errBusy is returned if compiling takes longer than compileTimeout.
-var errBusy = errors.New("compiling timed out after 5 seconds and will be retried")
-
 // evaluate verifies the commits from the record's accepted commit to the tip. An error does not
 // mean that the commits are bad: it is either temporary, or wraps signing.ErrNotFound for a missing
 // git object. The callback "known" returns the compiled content of a revision from a cache, or nil
@@ -166,7 +158,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		e.Units = map[string]UnitRecord{}
 	}
 	e.applyReapprovals()
-	results := map[string]*compiled{}
+	results, refusedUnder := map[string]*compiled{}, map[string]string{}
 	for _, name := range e.candidates() {
 		unit, exists := e.Verdict.Position.Units[name]
 		if !exists || unit.Tree.IsZero() {
@@ -177,7 +169,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if err != nil {
 			return err
 		}
-		results[name] = result
+		if results[name] = result; result.invalid != nil {
+			refusedUnder[name] = e.policyDigest()
+		}
 	}
 	e.takeOvers = e.takeOverApprovers(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
@@ -189,7 +183,10 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 	for name, result := range results {
 		unit, before := e.Verdict.Position.Units[name], e.Units[name]
 		if result.invalid != nil {
-			before.Invalid = &InvalidPin{Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(), Format: cluster.FormatNewest, TakeOvers: e.takeOvers[name]}
+			before.Invalid = &InvalidPin{
+				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
+				Format: cluster.FormatNewest, Policy: refusedUnder[name], TakeOvers: e.takeOvers[name],
+			}
 			e.Units[name] = before
 			continue
 		}
@@ -208,31 +205,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 }
 
 // compileUnit compiles a deployment folder, or parses cluster.yaml. If the content is invalid, the
-// problem is returned in the field compiled.invalid. An error means that compiling could not
-// finish, not that the content is invalid.
+// problem is returned in the field compiled.invalid. An error means that a git object could not
+// be read, not that the content is invalid.
 func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*compiled, error) {
-	type outcome struct {
-		result *compiled
-		err    error
-	}
-	// The compiler cannot be interrupted. Its input is size-limited, so the goroutine always ends.
-	// After a timeout its result is discarded.
-	done := make(chan outcome, 1)
-	go func() {
-		result, err := compileNow(src, key, gate)
-		done <- outcome{result, err}
-	}()
-	timer := time.NewTimer(compileTimeout)
-	defer timer.Stop()
-	select {
-	case o := <-done:
-		return o.result, o.err
-	case <-timer.C:
-		return nil, fmt.Errorf("deployment %s: %w", key.unit, errBusy)
-	}
-}
-
-func compileNow(src signing.Source, key contentKey, gate desired.Options) (*compiled, error) {
 	name, tree := key.unit, key.tree
 	watched := &errorRecordingSource{Source: src}
 	result := &compiled{}

@@ -7,6 +7,9 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// maxHalfwayRevisions limits the earlier revisions of one unit that Halfway compiles.
+const maxHalfwayRevisions = 10
+
 // Halfway returns an intermediate commit that should be claimed in the raft log before the
 // evaluated tip, or the zero hash if no such commit is needed.
 //
@@ -20,7 +23,8 @@ func (e *Evaluation) Halfway(src signing.Source) (signing.Hash, error) {
 		if unit.Invalid == nil || unit.Invalid.Revision != e.Verdict.Position.Units[name].Revision {
 			continue
 		}
-		for _, passed := range slices.Backward(e.Verdict.Passed[name]) {
+		all := e.Verdict.Passed[name]
+		for _, passed := range slices.Backward(all[max(0, len(all)-maxHalfwayRevisions):]) {
 			if passed.Tree.IsZero() {
 				continue
 			}

@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"cmp"
+	"encoding/hex"
 	"maps"
 	"slices"
 
@@ -23,7 +24,23 @@ func privilegesOf(trust *signing.Trust, privileges []string) desired.Options {
 
 // gate returns the result of privilegesOf for a unit, under the policy after the evaluation.
 func (e *Evaluation) gate(name string) desired.Options {
-	return privilegesOf(e.Trust, e.privileges(name))
+	options := privilegesOf(e.Trust, e.privileges(name))
+	options.Budgeted = e.Rules >= signing.RulesChanges
+	return options
+}
+
+// policyDigest returns the value of InvalidPin.Policy for a revision that does not compile now.
+func (e *Evaluation) policyDigest() string {
+	if e.Rules < signing.RulesChanges {
+		return ""
+	}
+	return hex.EncodeToString(e.Trust.Digest[:])
+}
+
+// stillFails reports whether the compiler would refuse an invalid revision again, because neither
+// the trust policy nor the version of JACO has changed.
+func (e *Evaluation) stillFails(invalid *InvalidPin) bool {
+	return invalid.Policy != "" && invalid.Policy == e.policyDigest() && invalid.Format == cluster.FormatNewest
 }
 
 func (e *Evaluation) privileges(name string) []string {
@@ -39,14 +56,15 @@ func Outdated(trust *signing.Trust, d *desired.Deployment) error {
 
 // candidates returns the sorted names of the units to compile. They are the newly approved units,
 // and the units that were approved earlier but are invalid. An invalid unit may have become valid,
-// because a new policy grants a privilege or another deployment has released a name.
+// because a new policy grants a privilege or another deployment has released a name. A unit that
+// would fail again is left out, so that an expensive revision does not delay every later commit.
 func (e *Evaluation) candidates() []string {
 	names := map[string]bool{}
 	for _, name := range e.Verdict.Approved {
 		names[name] = true
 	}
 	for name, unit := range e.Units {
-		if unit.Invalid != nil && e.Verdict.Position.Units[name].Tree == unit.Invalid.Tree {
+		if unit.Invalid != nil && e.Verdict.Position.Units[name].Tree == unit.Invalid.Tree && !e.stillFails(unit.Invalid) {
 			names[name] = true
 		}
 	}

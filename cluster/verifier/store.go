@@ -212,6 +212,9 @@ type InvalidPin struct {
 	// Format is the newest log format of the version that refused the revision, or 0 if that version
 	// did not record it.
 	Format uint32 `json:"format,omitempty"`
+	// Policy is the digest of the trust policy under which the revision did not compile. It is empty
+	// if the revision has another problem, such as a conflict, and before signing.RulesChanges.
+	Policy string `json:"policy,omitempty"`
 	// TakeOvers is nil if the revision was refused under rules before signing.RulesChanges.
 	TakeOvers *cluster.TakeOverApprovers `json:"takeovers,omitempty"`
 }

@@ -275,7 +275,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		case err == nil && len(v.untimely) > 0:
 			retry = time.After(reconsiderInterval)
 		case err == nil, ctx.Err() != nil:
-		case errors.Is(err, errBusy), errors.Is(err, signing.ErrNotFound), errors.Is(err, errUnchecked), errors.Is(err, errNoSegment):
+		case errors.Is(err, signing.ErrNotFound), errors.Is(err, errUnchecked), errors.Is(err, errNoSegment):
 			v.config.Logger.Warn("cannot verify claims yet; retrying", "error", err)
 			retry = time.After(retryDelay)
 		default:

@@ -256,6 +256,7 @@ func (p *planner) compile() error {
 func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Options {
 	return desired.Options{
 		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned,
+		Budgeted: p.verifyOptions().Rules >= signing.RulesChanges,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }

@@ -1,0 +1,60 @@
+package verifier
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/signing"
+	"github.com/jaco-sh/jaco/tests/harness/rig"
+)
+
+// overBudget returns the files of a shop that exceeds the read budget, but compiles quickly without
+// it.
+func overBudget(image string) map[string]string {
+	aliases := "x-t: &t " + strings.Repeat("x", 50<<10) + "\nx-l: [" + strings.Repeat("*t,", 1000) + "]\n"
+	return map[string]string{"deployments/shop/compose.yaml": aliases + composeOf(image)}
+}
+
+func TestBudgetSparesRunningRevisions(t *testing.T) {
+	b := newBench(t).withOldRules()
+	b.claim(b.commit(b.alice, overBudget("web:1")), nil)
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatChanges})
+	b.open()
+	b.claim(b.commit(b.alice, overBudget("web:2")), nil)
+	if shop := b.View().Deployments["shop"]; b.image("shop") != "web:1" || shop.Invalid == nil || !strings.Contains(shop.Invalid.Reason, "budget") {
+		t.Errorf("shop runs %q, and its problem is %+v", b.image("shop"), shop.Invalid)
+	}
+}
+
+func TestLaterCommitsDoNotCompileABrokenRevisionAgain(t *testing.T) {
+	b := newBench(t)
+	b.claim(b.commit(b.alice, overBudget("web:1")), nil)
+	tip := b.deploy(b.alice, "blog", "blog:1")
+	b.load()
+	recorder := signing.NewRecorder(b.objects)
+	e := rig.Must[*Evaluation](t)(b.Evaluate(recorder, tip, nil))
+	if e.Units["shop"].Invalid == nil || e.Units["blog"].Active == nil {
+		t.Fatalf("units %+v", e.Units)
+	}
+	if slices.ContainsFunc(recorder.Reads(), func(r signing.Read) bool { return r.Size > 50<<10 }) {
+		t.Error("the compose file of shop was read again")
+	}
+}
+
+func TestHalfwayTriesOnlyRecentRevisions(t *testing.T) {
+	b := newBench(t)
+	valid := b.deploy(b.alice, "shop", "web:1")
+	for broken := 1; broken <= maxHalfwayRevisions+1; broken++ {
+		tip := b.deploy(b.alice, "shop", strings.Repeat("INVALID", broken))
+		if broken < maxHalfwayRevisions {
+			continue
+		}
+		b.load()
+		half, err := rig.Must[*Evaluation](t)(b.Evaluate(b.objects, tip, nil)).Halfway(b.objects)
+		if err != nil || (half == valid) != (broken == maxHalfwayRevisions) {
+			t.Errorf("after %d broken revisions: commit %s, error %v", broken, half, err)
+		}
+	}
+}
