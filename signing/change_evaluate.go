@@ -51,7 +51,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		return state, false, nil
 	}
 	list := state.changeList()
-	if err := s.matchTags(unit, at, list, differing, trust); err != nil {
+	if err := s.matchTags(unit, at, list, since, differing, trust); err != nil {
 		return state, false, err
 	}
 	state.changes = list.changes
@@ -73,12 +73,12 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 }
 
 // matchTags adds the approvals of tags and trailers to a unit's changes.
-func (s *step) matchTags(unit unitReader, at site, list *changeList, differing []difference, trust *Trust) error {
+func (s *step) matchTags(unit unitReader, at site, list *changeList, since Hash, differing []difference, trust *Trust) error {
 	if len(list.changes) == 0 {
 		return nil
 	}
 	scoped, parts := trust.In(at.environment), list.parts()
-	m := tagMatcher{step: s, list: list, scope: at, contentAt: unit.contentAt, heads: &unit}
+	m := tagMatcher{step: s, list: list, scope: at, since: since, contentAt: unit.contentAt, heads: &unit}
 	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(s.verifier, trust) }
 	m.eligible = func(who Approval) bool {
 		may := func(path string) bool { return scoped.mayApprove(path, who.Signer) }
@@ -165,6 +165,10 @@ func (s *step) partsOf(unit unitReader, state unitState, before, now unitContent
 	if err != nil {
 		return nil, err
 	}
+	var changed []string
+	if complete {
+		changed = pathsOf(changes)
+	}
 	unseen := unexplained(changes, shares)
 	if !complete || slices.ContainsFunc(shares, func(made *share) bool { return len(made.part.Paths) == 0 }) {
 		unseen = nil // the part without paths stands for them
@@ -172,7 +176,7 @@ func (s *step) partsOf(unit unitReader, state unitState, before, now unitContent
 	}
 	parts := groupParts(shares)
 	if merge {
-		if parts, err = s.mergeParts(unit, state, before, shares); err != nil {
+		if parts, err = s.mergeParts(unit, state, before, shares, changed); err != nil {
 			return nil, err
 		}
 	}

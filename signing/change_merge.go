@@ -169,8 +169,9 @@ func (f *forks) contested(unit unitReader, state unitState, shares []*share) ([]
 }
 
 // mergeParts returns the parts of the change that the step's merge makes to a unit. The parameter
-// "before" is the unit's content on the branch before the merge.
-func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, shares []*share) ([]ChangePart, error) {
+// "before" is the unit's content on the branch before the merge, and "changed" lists the paths that
+// the merge changes on the branch, if they are known.
+func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, shares []*share, changed []string) ([]ChangePart, error) {
 	rv, merge := s.verifier, s.mainline()
 	unapproved, err := s.forkedFrom().forkedFromUnapproved(s.commit.ID, unit, state, before)
 	var contested []string
@@ -183,7 +184,7 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 				made.part.Signers = nil
 			}
 		}
-		return append(groupParts(shares), ChangePart{Commit: s.commit.ID, Ignored: IgnoredFork}), nil
+		return append(groupParts(shares), ChangePart{Commit: s.commit.ID, Paths: changed, Ignored: IgnoredFork}), nil
 	}
 	if len(contested) > 0 {
 		part := merge.part(contested)

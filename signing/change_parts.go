@@ -213,14 +213,14 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 
 // sourceKey identifies a result of unapprovedSources.
 type sourceKey struct {
-	commit      Hash
+	edit        *edit
 	environment string
 }
 
 // unapprovedSources returns the folders from which a commit removes files, and whose content in an
 // environment was neither approved nor changed only by the commit's signer.
 func (s *step) unapprovedSources(e *edit, environment string) ([]string, error) {
-	key := sourceKey{e.commit.ID, environment}
+	key := sourceKey{e, environment}
 	if sources, known := s.sources[key]; known {
 		return sources, nil
 	}
@@ -255,11 +255,16 @@ func (s *step) unapprovedSources(e *edit, environment string) ([]string, error) 
 // isApprovedSource reports whether a unit's content before a commit was approved, apart from changes
 // by the commit's signer.
 func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
-	before := s.parentsOf(e.commit)
 	byOthers := slices.ContainsFunc(s.edits, func(other *edit) bool {
 		return len(other.changes[source.site.path()]) > 0 && (other.ignored != "" || !other.who.sameKey(e.who))
 	})
-	if e != s.mainline() && !byOthers { // the signer may have edited the files on the same side branch
+	var before []Hash
+	switch {
+	case e.commit == nil:
+		before = []Hash{e.base}
+	case e == s.mainline() || byOthers:
+		before = s.parentsOf(e.commit)
+	default: // the signer may have edited the files on the same side branch
 		before = s.forkedFrom().pointsOf(e.commit.ID)
 	}
 	list := s.verifier.units[source.site.unit].changeList()

@@ -2,6 +2,8 @@ package signing
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -9,6 +11,8 @@ import (
 // edit is one commit of a step, with the changes that the commit itself made.
 type edit struct {
 	commit *Commit
+	// base is set instead of commit if the changes are the diff from base to a tagged commit.
+	base Hash
 	// who is the commit's signer, or the root signer who vouched for it. It is zero if there is none.
 	who     Approval
 	forge   bool    // who is a forge
@@ -74,7 +78,7 @@ func (rv *rangeVerifier) advance(id Hash) error {
 		rv.vouchHold = previousHold
 		return blame(id, err)
 	}
-	if rv.unsigned = before; admitted || len(s.counted) > 0 {
+	if rv.unsigned = before; admitted || s.covered {
 		rv.unsigned = nil
 	}
 	rv.confirmVoucher(id)
@@ -276,8 +280,35 @@ func (rv *rangeVerifier) dropUnsigned() *Unsigned {
 	}
 	u := &Unsigned{Commits: len(dropped)}
 	u.Pending = slices.DeleteFunc(rv.pending(), func(p Pending) bool { return !dropped[p.Revision] })
+	names := make(map[string]unitState)
+	maps.Copy(names, before.units)
+	maps.Copy(names, rv.units)
+	for name := range names {
+		was, now := before.units[name], rv.units[name]
+		if len(now.changes) == 0 && now.blocked == nil && (now.tree != was.tree || len(was.changes) > 0) {
+			u.Pending = append(u.Pending, rv.pendingAdmission(name, before))
+		}
+	}
+	slices.SortFunc(u.Pending, func(a, b Pending) int { return strings.Compare(a.Unit, b.Unit) })
 	rv.restore(before)
 	return u
+}
+
+// pendingAdmission describes a unit that lacks no approval at the unsigned tip, and waits only until
+// the tip is accepted. An unsigned merge of approved commits and an unsigned revert have that effect.
+func (rv *rangeVerifier) pendingAdmission(name string, before *rangeVerifier) Pending {
+	at := rv.layout().site(name)
+	at.named = at.named || before.units[name].environment != "" || before.units[name].changeList().newest().environment != ""
+	p := Pending{Unit: name, Revision: rv.commit, Need: 1, Paths: []string{at.path()}, Unsigned: []Hash{rv.commit}}
+	for i := range rv.trust.Signers {
+		if s := &rv.trust.Signers[i]; s.Class == Person && rv.trust.usable(s, rv.opts.Now) {
+			p.Eligible = append(p.Eligible, s.Name)
+		}
+	}
+	p.Reason = fmt.Sprintf("the content needs no further approval, but commit %s is %s; needs a signature from %s",
+		rv.commit.Short(), IgnoredUnsigned.describe(), strings.Join(p.Eligible, " or "))
+	p.Command = tagCommand(at.scope(), rv.commit, 1, "Approve "+at.scope())
+	return p
 }
 
 // topFolder returns the entry of deployments/ that contains the path, or the path itself.

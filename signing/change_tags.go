@@ -28,6 +28,8 @@ type tagMatcher struct {
 	step  *step
 	list  *changeList
 	scope site
+	// since is the mainline commit that the printed approval command tags.
+	since Hash
 	// contentAt returns the content in a commit.
 	contentAt func(commit Hash) (unitContent, error)
 	// signer returns the signer of a tag, and whether the signature is valid.
@@ -55,6 +57,7 @@ func (m *tagMatcher) apply() error {
 		from, to := m.list.index(s.from), m.list.index(s.to)
 		if from >= 0 && from < to && m.list.approve(from, to, s.who) && s.tag != nil {
 			m.step.countTag(s.tag)
+			m.step.covered = m.step.covered || !s.tag.mergetag && m.list.changes[from].Commit == m.step.commit.ID
 		}
 	}
 	return nil
@@ -98,18 +101,34 @@ func (m *tagMatcher) statements() ([]statement, error) {
 	return found, nil
 }
 
-// loadLine sets m.line. A change's own commit is included even if it is beyond approvalReach, or if
-// a later merge has put it on a side branch.
+// loadLine sets m.line. The line passes through every commit that is known to be on the mainline,
+// even if a later "git pull" has put that commit on a side branch. These commits are also included
+// beyond approvalReach.
 func (m *tagMatcher) loadLine() error {
-	line, err := m.step.verifier.history.line(m.list.changes[0].Commit, m.step.commit.ID)
+	var known []Hash
+	for _, c := range m.list.changes {
+		known = append(known, c.Parent, c.Commit)
+	}
+	known = append(known[1:], m.since, m.step.commit.ID)
 	m.line = make(map[Hash]int)
+	line := known[:1:1]
+	for _, id := range known {
+		if id.IsZero() || m.line[id] > 0 {
+			continue
+		}
+		segment, err := m.step.verifier.history.line(line[len(line)-1], id)
+		if err != nil {
+			return err
+		}
+		if line = append(line, segment...); line[len(line)-1] != id { // after a reanchor
+			line = append(line, id)
+		}
+		m.line[id] = len(line)
+	}
 	for i := max(0, len(line)-approvalReach); i < len(line); i++ {
 		m.line[line[i]] = i + 1
 	}
-	for _, c := range m.list.changes {
-		m.line[c.Commit] = 1 + slices.Index(line, c.Commit)
-	}
-	return err
+	return nil
 }
 
 // match completes an approval of a commit and appends it to "found", if it covers waiting changes.
@@ -146,19 +165,52 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 		return false, nil
 	}
 	last := m.list.changes[to-1]
-	base, namesBase, err := m.baseOf(s.tag)
+	if onLine && position < m.line[last.Commit] {
+		return false, nil // an earlier commit with the same content belongs to changes that were reverted
+	}
+	var bases []Hash // the commits that the signer has compared with
+	if s.from = m.list.approved; !onLine {
+		if bases, err = m.resolveHead(s, named, last); err != nil || bases == nil {
+			return false, err
+		}
+	}
+	base, err := m.baseOf(s.tag)
 	if err != nil {
 		return false, err
 	}
-	if onLine {
-		if s.from = m.list.approved; namesBase {
-			s.from = base
+	if !base.IsZero() {
+		content, err := m.contentAt(base)
+		if err != nil || !onLine && content != s.from {
+			return false, err
 		}
-		// An earlier commit with the same content belongs to changes that were reverted.
-		return named == last.Commit || position > m.line[last.Commit], nil
+		s.from, bases = content, []Hash{base}
 	}
-	counts, err := m.resolveHead(s, named, last)
-	return counts && (!namesBase || base == s.from), err
+	moves, err := m.movesUnapproved(s.who, bases, named)
+	return !moves, err
+}
+
+// movesUnapproved is like step.movesUnapproved, for the diffs from the bases to a tagged commit.
+func (m *tagMatcher) movesUnapproved(who Approval, bases []Hash, tagged Hash) (bool, error) {
+	if m.heads == nil {
+		return false, nil
+	}
+	h := m.step.verifier.history
+	for _, base := range bases {
+		surfaces, settled, err := h.comparedWith(tagged, []Hash{base})
+		if err != nil {
+			return false, err
+		}
+		changes, err := h.changes(surfaces, settled)
+		if err != nil {
+			return false, err
+		}
+		e := &edit{who: who, base: base}
+		e.setChanges(changes)
+		if moves, err := m.step.movesUnapproved(e, m.heads.site); err != nil || moves {
+			return moves, err
+		}
+	}
+	return false, nil
 }
 
 // isMerged reports whether a commit has entered the history with the waiting changes.
@@ -177,10 +229,10 @@ func (m *tagMatcher) isMerged(id Hash) (bool, error) {
 }
 
 // resolveHead sets s.from for an approval of a pull request's head, whose content the change "last"
-// has brought to the branch. It reports whether the approval counts.
-func (m *tagMatcher) resolveHead(s *statement, head Hash, last Change) (bool, error) {
+// has brought to the branch. It returns the merge bases, or nil if the approval does not count.
+func (m *tagMatcher) resolveHead(s *statement, head Hash, last Change) ([]Hash, error) {
 	if last.Parent.IsZero() {
-		return false, nil
+		return nil, nil
 	}
 	graph := m.limitedHistory()
 	bases, err := graph.mergeBases([]Hash{last.Commit}, head)
@@ -188,26 +240,29 @@ func (m *tagMatcher) resolveHead(s *statement, head Hash, last Change) (bool, er
 		bases, err = graph.mergeBases([]Hash{last.Parent}, head)
 	}
 	if err != nil || len(bases) == 0 {
-		return false, err
+		return nil, err
 	}
 	for i, base := range bases {
 		content, err := m.contentAt(base)
 		if err != nil || i > 0 && content != s.from {
-			return false, err
+			return nil, err
 		}
 		s.from = content
 	}
 	from := m.list.index(s.from)
 	if from < 0 || from >= m.list.index(s.to) || m.list.changes[from].Parent.IsZero() {
-		return false, nil
+		return nil, nil
 	}
 	first := m.list.changes[from]
 	missed, err := graph.commitsMissedBy(head, first.Parent, approvalReach)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	touched, err := m.heads.touchedIn(missed, first.After)
-	return err == nil && len(touched) == 0, err
+	if err != nil || len(touched) > 0 {
+		return nil, err
+	}
+	return bases, nil
 }
 
 // limitedHistory returns a history for the commits that are read for one tag.
@@ -230,25 +285,24 @@ func namedBases(tag *Tag) []string {
 	return values
 }
 
-// baseOf returns the content that a tag names as its base, and whether it names one.
-func (m *tagMatcher) baseOf(o *tagOffer) (content unitContent, named bool, err error) {
+// baseOf returns the commit that a tag names as its base, or zero.
+func (m *tagMatcher) baseOf(o *tagOffer) (Hash, error) {
 	if o == nil {
-		return content, false, nil
+		return Hash{}, nil
 	}
 	values := namedBases(o.tag)
 	if len(values) == 0 {
-		return content, false, nil
+		return Hash{}, nil
 	}
 	base, err := ParseHash(values[0])
-	if err != nil || len(values) > 1 {
-		return content, true, errBadBase
+	if err != nil || len(values) > 1 || base.IsZero() {
+		return Hash{}, errBadBase
 	}
 	// Search the commit first, so that a tag cannot make a node request an object that does not exist.
 	if found, err := m.limitedHistory().descends(o.tag.Object, base); err != nil || !found {
-		return content, true, cmp.Or(err, errBadBase)
+		return Hash{}, cmp.Or(err, errBadBase)
 	}
-	content, err = m.contentAt(base)
-	return content, true, err
+	return base, nil
 }
 
 // descends reports whether a commit is, or descends from, another commit. It reads only ancestors of

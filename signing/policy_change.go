@@ -140,7 +140,7 @@ func (s *step) approvedPolicy(waiting *WaitingPolicy, list *changeList) (*Trust,
 		return nil, err
 	}
 	current := rv.trust.forRootSigners()
-	m := tagMatcher{step: s, list: list, scope: site{unit: TrustUnit}, contentAt: rv.history.policyAt, eligible: current.isRootKey}
+	m := tagMatcher{step: s, list: list, scope: site{unit: TrustUnit}, since: waiting.Since, contentAt: rv.history.policyAt, eligible: current.isRootKey}
 	m.signer = func(o *tagOffer) (Approval, bool) { return o.signer(rv, current) }
 	if err := m.apply(); err != nil {
 		return nil, err

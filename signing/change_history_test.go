@@ -1,0 +1,97 @@
+package signing
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// runCommand adds the tag of a printed approval command.
+func (b *branch) runCommand(by string, p Pending) {
+	b.t.Helper()
+	_, rest, _ := strings.Cut(p.Command, approvePrefix)
+	words := strings.Fields(rest)
+	if len(words) < 2 || !slices.Contains(p.Eligible, by) {
+		b.t.Fatalf("no command for %s: %+v", by, p)
+	}
+	commit, err := ParseHash(words[1])
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.tags = append(b.tags, b.tag(by, approvePrefix+words[0], commit, "Approve"))
+}
+
+func TestTagOfRenameDoesNotApproveWaitingLines(t *testing.T) {
+	for name, land := range map[string]func(b *branch, base, head Hash, rename edits){
+		"squash": func(b *branch, _, head Hash, rename edits) { b.approve("alice", "vault2", head); b.add("hub", rename) },
+		"merge": func(b *branch, base, head Hash, _ edits) {
+			b.approve("alice", "vault2", head)
+			b.mergeIn("hub", base, head, nil)
+		},
+		"fast-forward with Base": func(b *branch, base, head Hash, _ edits) {
+			b.approve("alice", "vault2", head, "Base: "+base.String())
+			b.tip = head
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for content, want := range map[string]string{"1": "vault2=1 vault?", "evil": "vault2= vault? vault2?"} {
+				b := newBranch(t)
+				base := b.add("hub", edits{vaultFile: content})
+				rename := edits{vaultFile: gone, "deployments/vault2/compose.yaml": content}
+				land(b, base, b.commit("bob", "Rename", rename, base), rename)
+				b.want(want)
+			}
+		})
+	}
+}
+
+func TestPrintedCommandCountsAfterPull(t *testing.T) {
+	b := newBranch(t)
+	local := b.commit("bob", "Local", edits{"README": "2"}, b.add("bob", edits{vaultFile: "2"}))
+	b.add("bob", edits{vaultFile: "3"})
+	b.add("bob", edits{vaultFile: "2"})
+	b.want("vault=1 vault?")
+	b.tip = b.commit("bob", "Pull", nil, local, b.tip)
+	b.want("vault=1 vault?")
+	b.runCommand("alice", b.last.Pending[0])
+	b.want("vault=2")
+}
+
+func TestTagCompletesMergeOfIgnoredSignatures(t *testing.T) {
+	b := newBranch(t)
+	base := b.add("hub", edits{blogFile: "reverted"})
+	side := b.commit("bob", "Side", edits{blogEnv: "2"}, base)
+	b.add("hub", edits{blogFile: "1"})
+	merge := b.mergeIn("hub", base, side, nil)
+	b.add("ci", edits{"deployments/blog/images.env": "3"})
+	b.want("blog=1 blog?")
+	b.approve("alice", "blog", merge)
+	b.want("blog=2+1+3")
+}
+
+func TestEarlierTagDoesNotAdmitUnsignedCommit(t *testing.T) {
+	b := newBranch(t, waitLine)
+	signed := b.add("hub", edits{blogFile: "2"})
+	b.approve("ci", "blog", signed)
+	b.add("", edits{"deployments/blog/images.env": "2"})
+	if b.sync(); b.at.Commit != signed {
+		t.Errorf("%s is accepted", b.subject(b.at.Commit))
+	}
+}
+
+func TestUnsignedTipWithApprovedContentHasCommand(t *testing.T) {
+	for want, push := range map[string]func(b *branch){
+		"vault=2": func(b *branch) { b.mergeIn("", b.tip, b.commit("alice", "Side", edits{vaultFile: "2"}, b.tip), nil) },
+		"vault=1": func(b *branch) { b.add("bob", edits{vaultFile: "2"}); b.add("", edits{vaultFile: "1"}) },
+	} {
+		b := newBranch(t, waitLine)
+		push(b)
+		u := b.sync().Unsigned
+		if u == nil || len(u.Pending) != 1 || !slices.Equal(u.Pending[0].Unsigned, []Hash{b.tip}) {
+			t.Errorf("for %s, the unsigned commits are described as %+v", want, u)
+			continue
+		}
+		b.runCommand("bob", u.Pending[0])
+		b.want(want)
+	}
+}
