@@ -100,12 +100,20 @@ func (m *Mirror) receiveWithTags(ctx context.Context, c session, refs *advertise
 		}
 		t.have = slices.Concat(branch, t.have)
 	}
-	return m.receiveTags(ctx, t, tags)
+	return m.receiveTags(ctx, t, tags, len(m.oversizedTags)+maxOversizedPerFetch)
 }
 
+// maxOversizedPerFetch limits the oversized tags that one fetch identifies, because each costs several
+// large downloads. The remaining tags wait for the next fetch, so that they do not delay the branch.
+const maxOversizedPerFetch = 2
+
 // receiveTags fetches tags in a new session. If the pack exceeds a limit, it fetches each half of the
-// list separately, so that a few oversized tags among many cost few sessions.
-func (m *Mirror) receiveTags(ctx context.Context, t transfer, tags []signing.Hash) error {
+// list separately, so that a few oversized tags among many cost few sessions. It stops once
+// m.oversizedTags has stopAt entries.
+func (m *Mirror) receiveTags(ctx context.Context, t transfer, tags []signing.Hash, stopAt int) error {
+	if len(m.oversizedTags) >= stopAt {
+		return nil
+	}
 	t.want = tags
 	switch err := m.receiveAgain(ctx, t); {
 	case !errors.Is(err, ErrTooLarge):
@@ -115,10 +123,10 @@ func (m *Mirror) receiveTags(ctx context.Context, t transfer, tags []signing.Has
 		m.oversizedTags[tags[0]] = true
 		return nil
 	}
-	if err := m.receiveTags(ctx, t, tags[:len(tags)/2]); err != nil {
+	if err := m.receiveTags(ctx, t, tags[:len(tags)/2], stopAt); err != nil {
 		return err
 	}
-	return m.receiveTags(ctx, t, tags[len(tags)/2:])
+	return m.receiveTags(ctx, t, tags[len(tags)/2:], stopAt)
 }
 
 // receiveAgain runs a transfer in a new session.
@@ -172,7 +180,7 @@ func (m *Mirror) checkTag(tag tagRef) (problem string, final bool) {
 	object, err := m.store.Object(tag.id)
 	switch {
 	case err != nil:
-		return "its objects are too large, or the server omitted them", false
+		return "its objects are too large, or are not fetched yet", false
 	case object.Type != signing.TagObject: // in a local repository, the refs do not show which tags are lightweight
 		return lightweight, true
 	case len(object.Data) > signing.MaxApprovalTag:

@@ -122,6 +122,31 @@ func TestTagTooLarge(t *testing.T) {
 	wantTags(t, m, good)
 }
 
+// TestManyTagsTooLarge checks that a fetch returns the branch before it has tried every oversized tag,
+// and that later fetches get the remaining tags.
+func TestManyTagsTooLarge(t *testing.T) {
+	p := newPeer(t)
+	one := p.push("one")
+	c := httpConfig(t, p.serve())
+	c.Limits.Objects = 20
+	m := openTestMirror(t, c)
+	wantFetch(t, m, one)
+	p.must(p.clone.Checkout(t.Context(), "topic", one.String()))
+	for i := range 8 {
+		p.commit(fmt.Sprint("unrelated", i))
+	}
+	for i := range maxOversizedPerFetch + 1 {
+		p.tag(fmt.Sprint("approve/shop/huge", i), "HEAD")
+	}
+	good := p.tag("approve/shop/small", one.String())
+	p.must(p.clone.Checkout(t.Context(), "main", ""))
+	wantFetch(t, m, p.push("two"))
+	if len(m.oversizedTags) != maxOversizedPerFetch {
+		t.Errorf("one fetch tried %d oversized tags", len(m.oversizedTags))
+	}
+	wantTags(t, m, good)
+}
+
 // TestSyncerTagArrivesLater checks that a new tag for an unchanged head causes a claim, and that
 // deleting the tag does not.
 func TestSyncerTagArrivesLater(t *testing.T) {
