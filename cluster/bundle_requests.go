@@ -91,7 +91,7 @@ func (v *bundleVerifier) requestCheck() (*RequestCheck, error) {
 		unit := at.Units[name]
 		if !commit.IsZero() && commit != unit.Revision {
 			folder, _ := at.Locate(name)
-			unit.Tree, _ = signing.ContentAt(v.objects, commit, folder, unit.Environment) // zero stands for an unknown revision
+			unit.Tree, _ = signing.ContentAt(v.objects, commit, folder, unit.Environment) // an unknown revision has zero content
 		}
 		return unit
 	}

@@ -44,6 +44,19 @@ func TestBundleReportShowsRefusedClaims(t *testing.T) {
 	}
 }
 
+func TestBundleReportListsRequests(t *testing.T) {
+	var out strings.Builder
+	check(t, showBundleReport(&out, &cluster.BundleReport{Requests: []cluster.BundleRequest{
+		{Entry: 7, Tag: "exec/shop/web/1", Signer: "alice", Command: "seed", Verified: true, PolicyVersion: 2},
+		{Entry: 9, Tag: "run/shop/bill/1", Signer: "alice", Problem: "no signature found"},
+	}}, listOf(t), "table"))
+	const want = "entry 7: tag exec/shop/web/1 is signed by alice under policy version 2: seed\n" +
+		"entry 9: tag run/shop/bill/1 is NOT verified: no signature found\n"
+	if !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got:\n%s", out.String())
+	}
+}
+
 // TestStreamedReportEqualsWholeReport compares the output of a report that is encoded claim by claim
 // with the output of the same report encoded at once.
 func TestStreamedReportEqualsWholeReport(t *testing.T) {

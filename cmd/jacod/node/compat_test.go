@@ -201,6 +201,11 @@ func verifyBundle(t *testing.T, dir string, bundle io.Reader) *cluster.BundleRep
 	if err != nil {
 		t.Fatalf("the bundle does not verify any more: %v", err)
 	}
+	for _, r := range report.Requests {
+		if !r.Verified {
+			t.Errorf("a request does not verify: %+v", r)
+		}
+	}
 	return report
 }
 
