@@ -1,6 +1,7 @@
 package gitsync
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,5 +93,32 @@ run/shop/report/early: signed, ignored before
 run/shop/report/together: signed`)
 	if text := s.Status().IgnoredTags; text != "" {
 		t.Errorf("the warning remains: %s", text)
+	}
+}
+
+// stalledJudge accepts nothing without a tag, and then waits for approvals of an earlier commit.
+type stalledJudge struct {
+	*fakeJudge
+	change signing.Hash
+}
+
+func (j stalledJudge) Evaluate(ctx context.Context, src signing.Source, tip signing.Hash, tags []signing.Hash) (*Evaluation, error) {
+	if len(tags) > 0 {
+		return j.fakeJudge.Evaluate(ctx, src, tip, tags)
+	}
+	return &Evaluation{Refusal: &signing.Refusal{Reason: signing.ReasonTrustPending}, WaitsFor: &signing.Pending{Revision: j.change}}, nil
+}
+
+func TestTagOfKeyInWaitingChange(t *testing.T) {
+	p := newPeer(t)
+	change, head := p.push("change"), p.push("head")
+	tag := p.tagBy("carol", "approve/trust/1", change.String())
+	j, l := newFakes()
+	j.keys = map[signing.Hash]string{change: "carol"}
+	wantRefresh(t, start(t, testConfig(t, p.bare), stalledJudge{j, change}, l), head)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.objects[tag] {
+		t.Error("the tag did not reach the judge")
 	}
 }

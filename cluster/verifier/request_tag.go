@@ -26,10 +26,15 @@ func (v *Verifier) IsForeign(name string) bool {
 	return signing.UnitName(v.Record().Position.Environments, folder, environment) == "" && environment != ""
 }
 
-// Policies returns the trust policy in force, followed by the different policies of the given commits.
-// It skips a policy that is invalid or cannot be read, which Evaluate reports.
+// Policies returns the trust policy in force, followed by the different policies of the given commits
+// and of a waiting trust change. It skips a policy that is invalid or cannot be read, which Evaluate
+// reports.
 func (v *Verifier) Policies(src signing.Source, commits []signing.Hash) ([]*signing.Trust, error) {
-	inForce, err := v.Record().Position.Trust(src)
+	position := v.Record().Position
+	if position.Policy != nil {
+		commits = append(slices.Clip(commits), position.Commit)
+	}
+	inForce, err := position.Trust(src)
 	if err != nil {
 		return nil, fmt.Errorf("load the accepted trust policy: %w", err)
 	}

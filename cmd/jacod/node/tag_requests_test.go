@@ -120,7 +120,7 @@ func TestApprovalTagOfNewKeyCounts(t *testing.T) {
 	t.Run("root of a waiting change that the head lacks", func(t *testing.T) {
 		f, withCarol := prepare(t)
 		change := f.commit("root", files{"trust.yaml": "version: 2\n" + strings.Replace(withCarol, "[root]", "[carol]", 1) + byCarol})
-		f.commit("bob", files{"trust.yaml": "version: 3\n" + f.header + onlyAlice})
+		f.commit("", files{"trust.yaml": "version: 3\n" + f.header + onlyAlice})
 		if f.push(); f.member().verifier.Record().TrustVersion != 1 {
 			t.Fatal("the change does not wait for the new root signer")
 		}
@@ -129,6 +129,18 @@ func TestApprovalTagOfNewKeyCounts(t *testing.T) {
 			t.Errorf("sync %+v, warnings %q", st.Sync, st.Cluster.Warnings)
 		}
 	})
+}
+
+// TestTagOfSuspendedKeyIsRefused covers a key that a waiting trust change removes.
+func TestTagOfSuspendedKeyIsRefused(t *testing.T) {
+	f, head := shopFleet(t)
+	f.commit("root", files{"trust.yaml": "version: 1\n" + strings.Replace(f.header, "  alice:", "  # alice:", 1) + strings.Replace(onlyAlice, "alice", "bob", 1)})
+	f.push()
+	f.tag("alice", "run/shop/bill/1", head, "Run")
+	f.push()
+	if all := f.requests(); len(all) != 1 || all[0].Refused == "" {
+		t.Errorf("requests %+v", all)
+	}
 }
 
 // TestRefusedTagStaysRefused pushes signed tags for a commit that is accepted only later.
