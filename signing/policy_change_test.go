@@ -149,3 +149,29 @@ func TestSuspendedRootKeyCannotReplacePolicy(t *testing.T) {
 	b.approve("bob", "trust", b.add("bob", edits{trustFile: b.rootText(3, 1, "bob")}))
 	b.want("v2 trust?")
 }
+
+func TestReviewComparesWithPolicyInForce(t *testing.T) {
+	b := newBranch(t)
+	b.add("alice", edits{trustFile: b.policy(1) + "# forgot the version\n"})
+	b.want("trust?")
+	review := func(change edits) *Review {
+		files := b.files[b.commit("", "Draft", change, b.tip)]
+		trust, err := b.at.Trust(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := trust.ReviewAt(b, b.tree(b.files[b.tip]), b.tree(files), b.at, changeOptions(nil))
+		if err != nil || len(r.Refused) > 0 {
+			t.Fatalf("review of %v: %+v, %v", change, r, err)
+		}
+		return r
+	}
+	for unit, change := range map[string]edits{"blog": {blogFile: "2"}, TrustUnit: {trustFile: b.policy(2)}} {
+		if units := review(change).Units; len(units) != 1 || units[0].Unit != unit {
+			t.Errorf("units %+v, want only %s", units, unit)
+		}
+	}
+	if units := review(edits{trustFile: b.policy(1)}).Units; len(units) > 0 {
+		t.Errorf("a revert needs approvals: %+v", units)
+	}
+}

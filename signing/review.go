@@ -274,6 +274,9 @@ func (r *reviewer) require(trust *Trust, byRule map[*rule]*Requirement, path str
 // trustFiles reviews a change of trust.yaml and keys/, which needs the root threshold of both the
 // current and the new policy.
 func (r *reviewer) trustFiles(src Source, tree Hash, waiting *WaitingPolicy) (err error) {
+	if r.after.trustFiles() == r.before.trustFiles() { // someone else's waiting change is not part of the review
+		return nil
+	}
 	inForce := r.before
 	if waiting != nil {
 		if inForce, err = r.history.surface(waiting.InForce); err != nil {

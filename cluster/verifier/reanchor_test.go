@@ -95,15 +95,16 @@ func TestReanchorByTheOperator(t *testing.T) {
 		t.Errorf("refusal %+v", refusal)
 	}
 	next := b.deploy(b.mallory, "shop", "nginx:3")
+	tags := []signing.Hash{b.tag(b.mallory, "approve/all/1", next)} // the reanchor itself approves nothing
 	if err := b.objects.Put(allObjects(t.Context(), t, b.repo.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	e, err := b.Evaluate(b.objects, next, nil)
+	e, err := b.Evaluate(b.objects, next, tags)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.load()
-	b.applyClaim(next, func(c *cluster.Claim) { c.Digest = e.Digest })
+	b.applyClaim(next, func(c *cluster.Claim) { c.Digest, c.Tags = e.Digest, tags })
 	b.verifyAll()
 	other.catchUp(b)
 	if b.Record().Position.Commit != next {

@@ -57,6 +57,10 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 		reason, _, _ := strings.Cut(in.Stalled, "\n")
 		p.plan.Warnings = append(p.plan.Warnings, "the cluster accepts no new commits until this is resolved: "+reason+" (see jaco status sync)")
 	}
+	if in.Policy != nil {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"a change of the trust policy is not in force yet, so this plan uses version %d (see jaco status sync)", in.Trust.Version))
+	}
 	if in.Accepted != nil {
 		p.source = append(p.source, in.Accepted)
 	}
@@ -88,16 +92,17 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 // planner is the working state of one preview.
 type planner struct {
 	Input
-	source    layers
-	plan      *Plan
-	changed   map[string]signing.UnitReview
-	after     signing.Position               // the units once the change is approved
-	policy    *signing.Trust                 // the policy that deployments are checked against
-	old, next map[string]*desired.Deployment // the accepted deployments, and their new revisions
-	refused   map[string]string              // the problems of each refused unit
-	settings  *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
-	renaming  cluster.Renaming
-	left      []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
+	source       layers
+	plan         *Plan
+	changed      map[string]signing.UnitReview
+	after        signing.Position               // the units once the change is approved
+	invalidTrust bool                           // the tree's trust files cannot take effect
+	policy       *signing.Trust                 // the policy that deployments are checked against
+	old, next    map[string]*desired.Deployment // the accepted deployments, and their new revisions
+	refused      map[string]string              // the problems of each refused unit
+	settings     *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
+	renaming     cluster.Renaming
+	left         []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
 
 	neverApproved     map[string]bool          // units that no set of signatures can approve
 	clusterValues     []desired.EncryptedValue // the encrypted values of a changed cluster.yaml
@@ -118,12 +123,11 @@ func (p *planner) review() error {
 	if err != nil {
 		return fmt.Errorf("compare the working tree with the accepted commit: %w", err)
 	}
-	invalidTrust := false
 	for _, r := range review.Refused {
 		p.plan.Refused = append(p.plan.Refused, Refusal{Unit: r.Unit, File: r.Path, Reason: string(r.Reason), Message: r.Detail})
-		invalidTrust = invalidTrust || r.Unit == signing.TrustUnit
+		p.invalidTrust = p.invalidTrust || r.Unit == signing.TrustUnit
 	}
-	p.plan.RefusedWhole = p.plan.RefusedWhole || invalidTrust && p.verifyOptions().Rules < signing.RulesChanges
+	p.plan.RefusedWhole = p.plan.RefusedWhole || p.invalidTrust && p.verifyOptions().Rules < signing.RulesChanges
 	p.source = layers{review.Computed.Over(p.source)}
 	p.changed = map[string]signing.UnitReview{}
 	for _, u := range review.Units {
@@ -143,7 +147,7 @@ func (p *planner) review() error {
 		p.plan.Warnings = append(p.plan.Warnings,
 			"trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
 	}
-	if _, trust := p.changed[signing.TrustUnit]; !trust || invalidTrust || p.plan.RefusedWhole {
+	if _, trust := p.changed[signing.TrustUnit]; !trust || p.invalidTrust || p.plan.RefusedWhole {
 		return nil
 	}
 	if len(p.changed) > 1 {

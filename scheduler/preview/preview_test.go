@@ -134,6 +134,9 @@ func TestSignedAlready(t *testing.T) {
 	}{{content, []string{"alice"}}, {signing.Hash{1}, []string{}}} {
 		p := offline(t, before, after, func(in *Input) {
 			u := in.Units["shop"]
+			if test.content == content {
+				offline(t, after, after, func(waiting *Input) { u.Waits = waiting.Units["shop"].Tree })
+			}
 			u.Vouched = []signing.Vouch{{
 				Path: "deployments/shop/compose.yaml", Content: test.content, Mode: signing.ModeFile,
 				Signers: []signing.Approval{{Signer: "alice", Key: trust.Signers[0].Keys[0].Fingerprint, Commit: signing.Hash{9}}},
@@ -146,8 +149,9 @@ func TestSignedAlready(t *testing.T) {
 	}
 }
 
-// TestRefusedWhole covers changes for which the whole commit is refused, regardless of signatures.
-func TestRefusedWhole(t *testing.T) {
+// TestInvalidPolicy checks that a mistake in the trust files is an error of the plan, but does not
+// stop the other changes.
+func TestInvalidPolicy(t *testing.T) {
 	before := fileTree(t, "trust.yaml", trust1)
 	plain := func(path, text string) File { return File{Path: path, Mode: Plain, Data: []byte(text)} }
 	for _, test := range []struct {
@@ -162,7 +166,7 @@ func TestRefusedWhole(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := offline(t, before, mustTree(t, test.files...), nil)
-			if !p.RefusedWhole || len(p.Refused) != 1 || p.Refused[0].Reason != string(test.reason) || !strings.Contains(p.Refused[0].Message, test.text) {
+			if p.RefusedWhole || len(p.Refused) != 1 || p.Refused[0].Reason != string(test.reason) || !strings.Contains(p.Refused[0].Message, test.text) {
 				t.Errorf("refused entirely: %t, %+v", p.RefusedWhole, p.Refused)
 			}
 		})

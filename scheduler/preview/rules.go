@@ -18,7 +18,7 @@ const reasonNoSigners = "no-signers"
 // plan cannot know which deployments were approved earlier, so it checks all of them.
 func (p *planner) checkRules() error {
 	trust := p.Trust
-	if _, changed := p.changed[signing.TrustUnit]; changed {
+	if _, changed := p.changed[signing.TrustUnit]; changed && !p.invalidTrust {
 		var err error
 		if trust, err = signing.LoadTreeTrust(p.source, p.Tree.Root); err != nil {
 			return fmt.Errorf("read the new trust policy: %w", err)
