@@ -57,14 +57,18 @@ func holdRemovals(src signing.Source, from signing.Position, verdict *signing.Ve
 // keepIfReturned reports whether the folder of a waiting removal is back on the branch. If the
 // folder has the content that still runs, the running revision stays and needs no new approval. If
 // it has other content that is not approved yet, the running revision stays until that approval.
+//
+// The unit counts as changed by the commit that restored it, so that the approval of the removal
+// cannot be used again.
 func keepIfReturned(verdict *signing.Verdict, name string, running signing.Unit) bool {
 	now := verdict.Position.Units[name]
 	switch {
 	case now.Tree == running.Tree && now.Environment == running.Environment:
+		now.Changed, now.CleanSince = cmp.Or(now.Changed, now.Revision), cmp.Or(now.CleanSince, now.Revision)
 		keepUnit(verdict, name, now.WithApprovedOf(running))
 	case !now.Tree.IsZero(): // an ordinary new revision
 	case now.Waits == running.Tree && now.Blocked == nil:
-		keepUnit(verdict, name, signing.Unit{}.WithApprovedOf(running))
+		keepUnit(verdict, name, signing.Unit{Changed: now.Since, CleanSince: now.Since}.WithApprovedOf(running))
 		verdict.Pending = slices.DeleteFunc(verdict.Pending, func(p signing.Pending) bool { return p.Unit == name })
 	case !now.Waits.IsZero():
 		keepWaiting(verdict, name, running)

@@ -97,7 +97,7 @@ func (b *budget) spendParsing(text string) bool {
 //
 // Finding a file's size in git reads the file, and every file that a node reads is copied into the
 // raft log. A file over MaxFileBytes, or files over MaxTotalBytes together, therefore use up the
-// budget. Only ServiceImages can get that far, because Compile first refuses such a folder.
+// budget. Only ServiceImages can get that far, because Compile checks those limits first.
 type budgetFS struct {
 	folder fs.FS
 	budget *budget

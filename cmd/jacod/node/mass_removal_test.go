@@ -135,8 +135,11 @@ func TestRestoredFoldersCancelTheRemoval(t *testing.T) {
 			f.removeFolders("erin", "a", "b")
 			f.wantStaging(f.push(), "a b", "a b")
 			f.git("checkout", "-q", "HEAD~", "--", "deployments")
-			f.commit(by, nil)
+			restored := f.commit(by, nil)
 			f.wantStaging(f.push(), "a b", "")
+			if changed := f.member().verifier.Record().Position.Units["a--staging"].Changed; changed.String() != restored {
+				t.Errorf("the unit last changed at %s, want %s", changed, restored)
+			}
 			view := f.member().verifier.View()
 			if now := view.Deployments["a--staging"]; now.Revision != before.Revision || now.Claim != before.Claim || len(view.LeftVolumes) > 0 {
 				t.Errorf("revision %s of claim %d, want %s of claim %d; left volumes %+v", now.Revision, now.Claim, before.Revision, before.Claim, view.LeftVolumes)
