@@ -2,6 +2,7 @@ package gitsync
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,7 +21,10 @@ type tagFilter struct {
 }
 
 // signatureResult holds either the signer of a tag, or the reason why it has none.
-type signatureResult struct{ signer, problem string }
+type signatureResult struct {
+	signer, problem string
+	early           bool // the key is not valid yet, so the result must not be reused
+}
 
 type signatureKey struct {
 	policy [sha256.Size]byte
@@ -94,13 +98,14 @@ func (f *tagFilter) verify(src signing.Source, tag fetchedTag, policies []TagPol
 	}
 	for i, policy := range policies {
 		key, found := signatureKey{policy.Digest, tag.id}, false
-		if result, found = cached[key]; !found {
+		if result, found = cached[key]; !found || result.early {
 			decoded, err := readTag(src, tag.id)
 			if err != nil {
 				return result, err
 			}
-			if result.signer, err = policy.Signer(decoded); err != nil {
-				result.problem = err.Error()
+			signer, err := policy.Signer(decoded)
+			if result = (signatureResult{signer: signer}); err != nil {
+				result.problem, result.early = err.Error(), errors.Is(err, signing.ErrKeyNotYetValid)
 			}
 		}
 		if f.signatures[key] = result; result.problem == "" {

@@ -249,9 +249,12 @@ type refusalError struct {
 	commit Hash // the refused commit; zero until the function blame sets it
 	reason Reason
 	detail string
+	cause  error // ErrKeyNotYetValid if a later attempt can succeed, and otherwise nil
 }
 
 func (r *refusalError) Error() string { return string(r.reason) + ": " + r.detail }
+
+func (r *refusalError) Unwrap() error { return r.cause }
 
 // asRefusal returns the refusalError that err wraps, if any.
 func asRefusal(err error) (*refusalError, bool) {

@@ -129,12 +129,15 @@ func (r *RequestTag) parse(kind RequestKind) (err error) {
 }
 
 // TagSigner returns the listed signer who signed a tag of any kind. The signature may be valid
-// either now or at the tag's date, and its key may be suspended, so the result gives no rights.
+// either now or at the tag's date, and its key may be suspended, so the result gives no rights. If
+// the same call can succeed later, the error wraps ErrKeyNotYetValid.
 func (t *Trust) TagSigner(tag *Tag, now time.Time) (string, error) {
 	t = t.suspending(nil) // a suspended root key may still approve a policy
 	who, err := t.signature(tag.Payload, tag.Signature, now)
 	if r, refused := asRefusal(err); refused && r.reason == ReasonExpired {
-		who, err = t.signature(tag.Payload, tag.Signature, tag.Tagger.Time)
+		if then, errThen := t.signature(tag.Payload, tag.Signature, tag.Tagger.Time); errThen == nil {
+			return then.Signer, nil
+		}
 	}
 	return who.Signer, err
 }

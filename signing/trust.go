@@ -235,7 +235,9 @@ func signatureRefusal(err error) error {
 		return refuse(ReasonUnsigned, "no signature found")
 	case errors.Is(err, ErrUnknownKey):
 		return refuse(ReasonUnknownSigner, "%v is not listed in trust.yaml", err)
-	case errors.Is(err, ErrKeyExpired), errors.Is(err, ErrKeyNotYetValid):
+	case errors.Is(err, ErrKeyNotYetValid):
+		return &refusalError{reason: ReasonExpired, detail: err.Error(), cause: ErrKeyNotYetValid}
+	case errors.Is(err, ErrKeyExpired):
 		return refuse(ReasonExpired, "%v", err)
 	case errors.Is(err, ErrKeyRevoked):
 		return refuse(ReasonRevoked, "%v", err)
