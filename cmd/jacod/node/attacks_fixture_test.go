@@ -33,6 +33,7 @@ type attackFixture struct {
 	clock  *attackClock
 	log    *attackLog
 	syncer *gitsync.Syncer
+	rules  signing.Rules
 
 	leader, current, behind, joining *attackNode
 }
@@ -134,15 +135,17 @@ func (f *attackFixture) publish(step attackStep) {
 
 // begin brings the cluster to its state before the attack. All nodes pin the anchor, except for the
 // joining node, which pins a join token's checkpoint.
-func (f *attackFixture) begin() {
+func (f *attackFixture) begin(format uint32) {
 	f.t.Helper()
 	anchor := f.id("anchor")
+	f.rules = cluster.RulesOf(format)
 	f.leader = newAttackNode(f, "the leader")
 	f.log = &attackLog{t: f.t, clock: f.clock, leader: f.leader}
 	f.log.apply(&cluster.InitCluster{
 		Meta: cluster.Meta{ID: attackCluster, Name: "test", CA: []byte("pem"), Repo: cluster.Repo{URL: f.bare, Branch: "main"}, Anchor: anchor},
 		Node: cluster.Node{Name: "n1", Address: "127.0.0.1:7000", CertificateKey: [32]byte{1}, SealKey: "age1x", State: cluster.NodeReady},
 	})
+	f.log.apply(&cluster.SetFormat{Format: format})
 	objects := f.allObjects()
 	f.leader.pin(objects, anchor)
 	f.log.apply(&cluster.PutObjects{Objects: anchorObjects(f.t, f.source(objects), anchor)})
@@ -307,9 +310,16 @@ func anchorObjects(t *testing.T, source signing.Source, anchor signing.Hash) []c
 	return objects
 }
 
-// open starts the node's verifier.
+// open starts the node's verifier under the fixture's rules. A new trust store would use the newest
+// rules, whatever the log format.
 func (n *attackNode) open() {
 	n.field.t.Helper()
+	store, err := verifier.OpenStore(n.dir)
+	check(n.field.t, err)
+	record, err := store.Load()
+	check(n.field.t, err)
+	record.Rules = n.field.rules
+	check(n.field.t, store.Save(record))
 	v, err := verifier.Open(verifier.Config{
 		Directory: n.dir, State: n.state, Objects: n.objects, Branch: "main",
 		Now: n.field.clock.read, Uptime: func() time.Duration { return 0 }, Logger: slog.New(slog.DiscardHandler),
@@ -435,5 +445,5 @@ func (l *attackLog) RequestRun(context.Context, gitsync.RunTag) (bool, error) { 
 
 // Transition implements gitsync.Log.
 func (l *attackLog) Transition(_ context.Context, t gitsync.Transition) error {
-	return l.propose(&cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor})
+	return l.propose(&cluster.SetSync{State: cluster.SyncState(t.State), Reason: t.Reason, Head: t.Head, WaitsFor: t.WaitsFor, Unsigned: t.Unsigned})
 }

@@ -2,11 +2,13 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,18 +31,27 @@ type attackCase struct {
 	Steps  []attackStep `yaml:"steps"`
 }
 
-// attackStep is one state of the remote repository and the expected result. Runs, Pending and
-// Refused are exhaustive: for example, a unit that is not in Runs must run nothing.
+// attackStep is one state of the remote repository and the expected result.
 type attackStep struct {
 	// Push is the branch's head, and Tags are the refs below refs/tags/.
 	Push string            `yaml:"push"`
 	Tags map[string]string `yaml:"tags"`
 	// At is the time of the log entries. It defaults to attackTime.
-	At       time.Time         `yaml:"at"`
-	Accepted string            `yaml:"accepted"`
-	Refused  *attackRefusal    `yaml:"refused"`
-	Pending  map[string]string `yaml:"pending"` // pending commit, by unit
-	Runs     map[string]string `yaml:"runs"`    // approved revision, by unit
+	At           time.Time `yaml:"at"`
+	attackResult `yaml:",inline"`
+	// Legacy is the result under the rules before signing.RulesChanges, if it differs.
+	Legacy *attackResult `yaml:"legacy"`
+}
+
+// attackResult is the expected result of a step. Runs, Pending and Refused are exhaustive: for
+// example, a unit that is not in Runs must run nothing.
+type attackResult struct {
+	Accepted string `yaml:"accepted"`
+	// Policy is the commit whose trust files are in force. It defaults to Accepted.
+	Policy  string            `yaml:"policy"`
+	Refused *attackRefusal    `yaml:"refused"`
+	Pending map[string]string `yaml:"pending"` // pending commit, by unit
+	Runs    map[string]string `yaml:"runs"`    // approved revision, by unit
 	// Reasons holds a substring of the reason why a unit is pending, by unit.
 	Reasons map[string]string `yaml:"reasons"`
 	// Invalid lists the units whose approved revision cannot run, so that the previous revision
@@ -90,26 +101,46 @@ func readAttack(t *testing.T, name string) *attackCase {
 
 // TestAttacks sends every case of the corpus through the sync to the verifiers of four nodes: the
 // leader, an up-to-date follower, a node that was offline throughout, and a node that joins with a
-// token from before the attack. Then a dishonest leader claims the attack anyway.
+// token from before the attack. Then a dishonest leader claims the attack anyway. The cases also run
+// under the previous rules, because old history must keep its verdicts.
 func TestAttacks(t *testing.T) {
 	names := attackCases(t)
 	if len(names) < 60 {
 		t.Errorf("%d cases: want 60 at least", len(names))
 	}
 	for _, name := range names {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := readAttack(t, name)
-			field := newAttackFixture(t, name)
-			field.begin()
-			for i, step := range c.Steps {
-				field.play(fmt.Sprintf("step %d", i+1), step)
-			}
-			last := c.Steps[len(c.Steps)-1]
-			field.catchUpLateNodes(last)
-			field.forgeClaim(last)
-		})
+		for _, format := range []uint32{cluster.FormatNewest, cluster.FormatDelivery} {
+			t.Run(fmt.Sprintf("%s/format %d", name, format), func(t *testing.T) {
+				t.Parallel()
+				steps := readAttack(t, name).stepsUnder(cluster.RulesOf(format))
+				field := newAttackFixture(t, name)
+				field.begin(format)
+				for i, step := range steps {
+					field.play(fmt.Sprintf("step %d", i+1), step)
+				}
+				last := steps[len(steps)-1]
+				field.catchUpLateNodes(last)
+				field.forgeClaim(last)
+			})
+		}
 	}
+}
+
+// stepsUnder returns the steps with the results that a version of the rules must give.
+func (c *attackCase) stepsUnder(rules signing.Rules) []attackStep {
+	steps := slices.Clone(c.Steps)
+	for i, step := range steps {
+		if step.Legacy != nil && rules < signing.RulesChanges {
+			steps[i].attackResult = *step.Legacy
+		}
+	}
+	return steps
+}
+
+// blocksSync reports whether a pending unit stalls the sync. A node's record does not list such a
+// unit.
+func (f *attackFixture) blocksSync(unit string) bool {
+	return unit == signing.ReanchorUnit || unit == signing.TrustUnit && f.rules < signing.RulesChanges
 }
 
 // TestAttacksAreReproducible regenerates the cases and compares all IDs, to check that the
@@ -208,7 +239,7 @@ func (f *attackFixture) forgeClaim(last attackStep) {
 		switch {
 		case refusal == nil:
 			f.t.Errorf("%s accepted a claim with a forged digest", n.name)
-		case last.Pending[signing.TrustUnit] != "" && refusal.Reason != signing.ReasonTrustPending:
+		case last.Pending[signing.TrustUnit] != "" && f.blocksSync(signing.TrustUnit) && refusal.Reason != signing.ReasonTrustPending:
 			f.t.Errorf("%s refuses the claim for %s (%s), want %s", n.name, refusal.Reason, refusal.Detail, signing.ReasonTrustPending)
 		case last.Refused != nil && refusal.Reason != last.Refused.Reason:
 			f.t.Errorf("%s refuses the claim for %s (%s), want %s", n.name, refusal.Reason, refusal.Detail, last.Refused.Reason)
@@ -222,6 +253,9 @@ func (f *attackFixture) want(where string, n *attackNode, step attackStep) {
 	record := n.verifier.Record()
 	if got := f.nameOf(record.Position.Commit); got != step.Accepted {
 		f.t.Errorf("%s: accepted is %s, want %s", where, got, step.Accepted)
+	}
+	if got, want := f.nameOf(record.Position.PolicyCommit()), cmp.Or(step.Policy, step.Accepted); got != want {
+		f.t.Errorf("%s: the policy in force is from %s, want %s", where, got, want)
 	}
 	runs := make(map[string]string)
 	for name, unit := range record.Position.Units {
@@ -238,13 +272,12 @@ func (f *attackFixture) want(where string, n *attackNode, step attackStep) {
 		if !strings.Contains(p.Reason, step.Reasons[p.Unit]) {
 			f.t.Errorf("%s: %s is pending with the reason %q, want %q in it", where, p.Unit, p.Reason, step.Reasons[p.Unit])
 		}
-		if len(p.Eligible) > 0 && (p.Command == "" || p.Need == 0) {
+		if len(p.Eligible) > 0 && !p.Invalid && (p.Command == "" || p.Need == 0) {
 			f.t.Errorf("%s: %s is pending without an explanation: %+v", where, p.Unit, p)
 		}
 	}
-	// A pending trust change is not part of a node's record.
 	wanted := maps.Clone(step.Pending)
-	maps.DeleteFunc(wanted, func(unit, _ string) bool { return unit == signing.TrustUnit || unit == signing.ReanchorUnit })
+	maps.DeleteFunc(wanted, func(unit, _ string) bool { return f.blocksSync(unit) })
 	if !maps.Equal(pending, wanted) && len(pending)+len(wanted) > 0 {
 		f.t.Errorf("%s: pending is %v, want %v", where, pending, wanted)
 	}
@@ -323,7 +356,7 @@ func (f *attackFixture) wantRootPending(name string, step attackStep) {
 	f.t.Helper()
 	want := ""
 	for _, unit := range []string{signing.TrustUnit, signing.ReanchorUnit} {
-		if label, waits := step.Pending[unit]; waits {
+		if label, waits := step.Pending[unit]; waits && f.blocksSync(unit) {
 			want = unit + " " + label
 		}
 	}

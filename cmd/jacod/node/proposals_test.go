@@ -14,7 +14,7 @@ import (
 // commit that its approval tags point to is missing.
 func TestUnreadableHeadDoesNotStallSync(t *testing.T) {
 	f := newAttackFixture(t, "200-forge-squash")
-	f.begin()
+	f.begin(cluster.FormatNewest)
 	tags := []signing.Hash{f.id("tag-alice"), f.id("tag-bob")}
 	for _, missing := range []bool{false, true} {
 		objects := slices.DeleteFunc(f.allObjects(), func(o cluster.StoredObject) bool { return missing && o.ID == f.id("head") })
@@ -30,7 +30,7 @@ func TestUnreadableHeadDoesNotStallSync(t *testing.T) {
 // commit resets the age for freshness.max_age.
 func TestProposalsInStatus(t *testing.T) {
 	f := newAttackFixture(t, "207-forge-image-tags")
-	f.begin()
+	f.begin(cluster.FormatNewest)
 	step := readAttack(t, "207-forge-image-tags").Steps[0]
 	step.At = attackTime.Add(time.Hour)
 	f.play("update", step)
@@ -44,7 +44,7 @@ func TestProposalsInStatus(t *testing.T) {
 	}
 
 	f = newAttackFixture(t, "208-forge-deletion")
-	f.begin()
+	f.begin(cluster.FormatNewest)
 	step = readAttack(t, "208-forge-deletion").Steps[1]
 	step.At = attackTime.Add(time.Hour)
 	f.play("add", step)

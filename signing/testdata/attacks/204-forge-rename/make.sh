@@ -2,8 +2,6 @@ source "$here/forge.sh"
 start
 deploy blog evil:1
 commit hub "Update compose.yaml" proposed
-cp -r deployments/blog deployments/copy
-commit alice "Copy blog" copied
 git mv deployments/blog deployments/news
 echo '# The news.' >>deployments/news/compose.yaml
 commit alice "Rename blog" tip

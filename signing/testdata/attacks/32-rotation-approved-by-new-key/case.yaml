@@ -4,6 +4,13 @@ why: The threshold of the version before is counted with the keys of the version
 steps:
   - push: tip
     tags: {approve/trust/1: tag}
-    accepted: base
+    accepted: change
+    policy: base
+    refused: {commit: tip, reason: unknown-signer}
     pending: {trust: change}
+    reasons: {trust: needs more root signatures}
     runs: {blog: first, shop: base}
+    legacy:
+      accepted: base
+      pending: {trust: change}
+      runs: {blog: first, shop: base}
