@@ -93,27 +93,33 @@ func (j *evaluatorRig) evaluate(tip signing.Hash) *gitsync.Evaluation {
 	return rig.Must[*gitsync.Evaluation](j.t)(j.judge.Evaluate(j.t.Context(), j.mirror, tip, j.fetch()))
 }
 
-// TestEvaluateListsPendingSigners checks that tags on a pending trust change show who has signed,
+// TestEvaluateListsPendingSigners checks that tags on a pending reanchor show who has signed,
 // although they are not evidence yet.
 func TestEvaluateListsPendingSigners(t *testing.T) {
 	j := newEvaluatorRig(t)
-	change := j.push("alice", map[string]string{"trust.yaml": rootOfThree(2)})
+	order := "Reanchor: " + j.judge.verifier.Record().Position.Commit.String()
+	change := j.push("", map[string]string{"README": "unsigned"})
+	sign := func(who string) {
+		name := "approve/reanchor/" + who
+		rig.Must[string](t)(j.repo.Tag(t.Context(), name, change.String(), rig.CommitOptions{Message: order, Key: j.keys[who]}))
+		check(t, j.repo.Push(t.Context(), "refs/tags/"+name))
+	}
 	for _, step := range []struct{ who, have, eligible []string }{
-		{nil, []string{"alice"}, []string{"bob", "carol"}},
+		{[]string{"alice"}, []string{"alice"}, []string{"bob", "carol"}},
 		{[]string{"bob"}, []string{"alice", "bob"}, []string{"carol"}},
 	} {
 		for _, who := range step.who {
-			j.tag(who, "approve/trust/"+who, change)
+			sign(who)
 		}
 		e := j.evaluate(change)
-		if e.Moved || e.Refusal == nil || e.Refusal.Reason != signing.ReasonTrustPending || e.WaitsFor == nil {
+		if e.Moved || e.Refusal == nil || e.Refusal.Reason != signing.ReasonUnsigned || e.WaitsFor == nil {
 			t.Fatalf("moved %v, refusal %+v, awaits %+v", e.Moved, e.Refusal, e.WaitsFor)
 		}
 		if !cmp.Equal(e.WaitsFor.Have, step.have) || !cmp.Equal(e.WaitsFor.Eligible, step.eligible) {
 			t.Errorf("have %v, eligible %v, want %v and %v", e.WaitsFor.Have, e.WaitsFor.Eligible, step.have, step.eligible)
 		}
 	}
-	j.tag("carol", "approve/trust/carol", change)
+	sign("carol")
 	if e := j.evaluate(change); !e.Moved || e.Refusal != nil || e.WaitsFor != nil || e.To != change {
 		t.Errorf("moved %v to %s, refusal %+v, awaits %+v", e.Moved, e.To, e.Refusal, e.WaitsFor)
 	}
