@@ -34,6 +34,8 @@ type Options struct {
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,
 	// every such Need is refused. It is also called for each of Deployment.RestoreNeeds.
 	TakeOver func(Need) string
+	// Reserved holds the domains and ports that the deployment may not use. It may be nil.
+	Reserved Reservations
 }
 
 // Privilege names as written under `allow` in trust.yaml. Names that end in a colon are prefixes,
@@ -119,6 +121,7 @@ func (d *Deployment) gate(o Options, rep *report) {
 	if o.Ungated {
 		return
 	}
+	d.gateReservations(o, rep)
 	said := false // only the first problem shows the suggested `allow` entry
 	restored := d.gateRestores(o, rep)
 	for _, n := range d.Needs {

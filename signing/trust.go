@@ -108,7 +108,9 @@ type Trust struct {
 	// Clusters are sorted by name.
 	Clusters []Cluster
 
-	environment string // selects the rules and grants; see In
+	environment string   // selects the rules and grants; see In
+	pinned      []string // the cluster's environments; see For
+	reserved    reservations
 	rules       []rule
 	sections    map[string]*rule   // cluster_sections, by SectionPath; nil if the field is absent
 	grants      map[string][]grant // by folder

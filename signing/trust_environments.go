@@ -41,7 +41,12 @@ func (t *Trust) In(environment string) *Trust {
 // For returns the policy that applies to a unit of the position.
 func (t *Trust) For(p Position, unit string) *Trust {
 	_, environment := p.Locate(unit)
-	return t.In(environment)
+	if t.reserved.count() == 0 {
+		return t.In(environment)
+	}
+	scoped := *t.In(environment)
+	scoped.pinned = p.Environments
+	return &scoped
 }
 
 // Declares reports whether trust.yaml lists the environment.

@@ -27,6 +27,7 @@ func (r *trustReader) checkLimits(size, nodes int) {
 	check(limit.Limit{Of: "revoked keys", Max: maxRevoked, Remedy: "Remove the oldest revocations, after you have removed their keys from all signers."}, len(r.trust.Revoked))
 	check(limit.Limit{Of: "environments", Max: maxEnvironments, Remedy: "Remove unused environments."}, len(r.trust.Environments))
 	check(limit.Limit{Of: "clusters", Max: maxClusters, Remedy: "Remove the clusters that no longer exist."}, len(r.trust.Clusters))
+	check(limit.Limit{Of: "reserved domains and port ranges", Max: maxReserved, Remedy: "Use wildcards and ranges."}, r.trust.reserved.count())
 }
 
 // countNodes returns the number of nodes in a document that checkNodes has accepted.

@@ -101,6 +101,9 @@ func (r *trustReader) document(n *yaml.Node) error {
 	if err := r.clusters(top["clusters"]); err != nil {
 		return err
 	}
+	if err := r.reserved(top["reserved"]); err != nil {
+		return err
+	}
 	if err := r.signers(top["signers"]); err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ var trustSchema = yamlschema.Mapping(yamlschema.Fields{
 	"cluster_sections": sectionsSchema().About("Lets other signers than root approve a guarded section of cluster.yaml."),
 	"environments":     textsSchema.About("The names that env/ folders may use. Without this field, env/ is an ordinary folder."),
 	"clusters":         yamlschema.Map(clusterSchema).About("The clusters that follow this repository, by name."),
+	"reserved":         yamlschema.Map(reservedSchema).About("The domains and host ports that only one environment of a cluster may use, by environment."),
 }, "version", "root", "signers").About("Who may change what in a JACO fleet, and how many approvals each change needs.")
 
 var rootSchema = yamlschema.Mapping(yamlschema.Fields{
@@ -88,6 +89,11 @@ var clusterSchema = yamlschema.Mapping(yamlschema.Fields{
 	"environments": textsSchema.About("The environments that the cluster runs."),
 	"ca":           textsSchema.About("Hashes of the cluster's CA, as sha256:…. Nodes with a certificate of such a CA may sign receipts."),
 }, "id", "environments")
+
+var reservedSchema = yamlschema.Mapping(yamlschema.Fields{
+	"domains": textsSchema.About("Domains such as shop.example.com. *.example.com covers every name below example.com."),
+	"ports":   yamlschema.List(yamlschema.Of(yamlschema.String, yamlschema.Number)).About("Host ports such as 5432, or ranges such as 8000-8099, for both TCP and UDP."),
+})
 
 var sectionSchema = yamlschema.Mapping(yamlschema.Fields{
 	"signers":   textsSchema.About("The signers who may approve a change of the section."),

@@ -14,17 +14,17 @@ import (
 // privilegesOf returns the compiler options that enforce a trust policy's restrictions on a
 // deployment with the given privileges. The options let the deployment take over any volume from another deployment.
 // Takeovers are checked separately by refuseTakeOvers, and only once, because a deployment keeps a
-// volume that it has taken over.
+// volume that it has taken over. The policy must be the result of Trust.For.
 func privilegesOf(trust *signing.Trust, privileges []string) desired.Options {
 	return desired.Options{
-		Privileges: privileges, ImagesPinned: trust.ImagesPinned,
+		Privileges: privileges, ImagesPinned: trust.ImagesPinned, Reserved: trust,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }
 
 // gate returns the result of privilegesOf for a unit, under the policy after the evaluation.
 func (e *Evaluation) gate(name string) desired.Options {
-	options := privilegesOf(e.Trust, e.privileges(name))
+	options := privilegesOf(e.Trust.For(e.Verdict.Position, name), e.privileges(name))
 	options.Budgeted = e.Rules >= signing.RulesChanges
 	return options
 }

@@ -259,7 +259,7 @@ func (p *planner) compile() error {
 // other deployments' volumes, which checkTakeOvers checks separately.
 func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Options {
 	return desired.Options{
-		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned,
+		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned, Reserved: trust.For(p.after, name),
 		Budgeted: p.verifyOptions().Rules >= signing.RulesChanges,
 		TakeOver: func(desired.Need) string { return "" },
 	}

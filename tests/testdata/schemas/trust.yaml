@@ -7,6 +7,8 @@ clusters:
     id: fedcba9876543210
     environments: [staging]
     ca: ["sha256:abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"]
+reserved:
+  prod: {domains: [shop.example.com, "*.shop.example.com"], ports: [5432, 8000-8099]}
 signers:
   hub:
     class: forge
