@@ -160,6 +160,9 @@ type Terms struct {
 	// ingress to some nodes, in which case services may publish the ingress's ports on the other
 	// nodes.
 	Cluster Cluster
+	// SeparateEnvironments refuses a published port that the ingress needs for another environment,
+	// and the reverse, even if the ingress is limited to some nodes.
+	SeparateEnvironments bool
 	// MaxSize limits the files of all active revisions together. The zero value means no limit.
 	MaxSize Size
 }

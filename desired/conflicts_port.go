@@ -46,10 +46,11 @@ func portKey(port uint16, protocol string) string {
 // new revision may be the side that publishes the port, or the side whose route needs it. Without
 // this check, the listener that started first on each node would win. A deployment keeps the ports
 // that it already has.
+//
+// If the ingress is limited to some nodes, an environment can place its services on the other nodes.
+// It cannot rely on another environment to do so.
 func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
-	if c.terms.Cluster.selectsIngressNodes() {
-		return
-	}
+	limited := c.terms.Cluster.selectsIngressNodes()
 	for _, what := range sortedResources(c.next[name]) {
 		against := resource{name: what.name}
 		switch what.kind {
@@ -70,18 +71,28 @@ func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
 			// If two new revisions conflict, refuse the revision that ranks later. If the conflict
 			// is within one deployment, refuse the published port rather than the route.
 			first := other != name && c.compare(other, name) < 0 || other == name && what.kind == resourcePublishedPort
-			if !holds || isNew && !has && !first {
+			foreign := c.terms.SeparateEnvironments && c.environments[other] != c.environments[name]
+			if !holds || isNew && !has && !first || limited && !foreign {
 				continue
 			}
 			own := c.next[name][what]
-			rep.forFile(own.file).addf(own.line, own.field, "%s", portConflictMessage(what, name, other, at))
+			rep.forFile(own.file).addf(own.line, own.field, "%s", portConflictMessage(what, name, other, at, foreign))
 			break
 		}
 	}
 }
 
-// portConflictMessage names the port's owner and explains how to resolve the conflict.
-func portConflictMessage(what resource, name, holder string, at declaration) string {
+// portConflictMessage names the port's owner and explains how to resolve the conflict. The
+// parameter foreign is true if the owner is in another environment.
+func portConflictMessage(what resource, name, holder string, at declaration, foreign bool) string {
+	switch {
+	case foreign && what.kind == resourcePublishedPort:
+		return fmt.Sprintf("refused: host port %s belongs to the ingress, for a route of deployment %s in another environment%s; publish another port, or give the service a route",
+			what.name, holder, at)
+	case foreign:
+		return fmt.Sprintf("refused: the ingress would listen on port %s, but deployment %s publishes it in another environment (%s); change that service to publish another port",
+			what.name, holder, at.field)
+	}
 	whose := "deployment " + holder
 	if holder == name {
 		whose = "this deployment"

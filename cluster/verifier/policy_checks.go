@@ -101,7 +101,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 			gone[name] = d
 		}
 	}
-	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone}
+	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
 	if limited {
 		terms.MaxSize = cluster.MaxFleetSize(e.Rules)
 	}

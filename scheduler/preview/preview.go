@@ -423,8 +423,9 @@ func (p *planner) checkConflicts() {
 		}
 	}
 	privileges := func(name string) []string { return p.privileges(p.policy, name) }
-	terms := desired.Terms{Privileges: privileges, Gone: gone, Cluster: p.clusterSettings()}
-	if rules := p.verifyOptions().Rules; rules >= signing.RulesFleetSize {
+	rules := p.verifyOptions().Rules
+	terms := desired.Terms{Privileges: privileges, Gone: gone, Cluster: p.clusterSettings(), SeparateEnvironments: rules >= signing.RulesChanges}
+	if rules >= signing.RulesFleetSize {
 		terms.MaxSize = cluster.MaxFleetSize(rules)
 	}
 	refused := desired.Conflicts(stays, p.next, terms)

@@ -46,3 +46,21 @@ func TestRunningRevisionKeepsANameThatIsReservedLater(t *testing.T) {
 		t.Error("a rollback of staging would take the domain again")
 	}
 }
+
+func TestPortsConflictAcrossEnvironmentsWithLimitedIngress(t *testing.T) {
+	f := newSignedFleet(t, twoEnvironments, "prod", "staging")
+	f.commit("root", files{"cluster.yaml": "nodes: {n1: {ingress: true}}\n"})
+	f.commit("alice", files{shopFile: webCompose("web:1", `ports: ["5432:5432"]`), shopProd + "jaco.yaml": shopRoute})
+	f.push()
+
+	const staging = "deployments/blog/env/staging/"
+	f.commit("erin", files{blogFile: webCompose("web:1"), staging + "jaco.yaml": "routes: [{listen: 5432/tcp, service: web, port: 80}]\n"})
+	f.pushAsPlanned("blog--staging", "deployment shop publishes it in another environment")
+	f.commit("erin", files{blogFile: webCompose("web:1", `ports: ["443:443"]`), staging + "jaco.yaml": "routes: []\n"})
+	f.pushAsPlanned("blog--staging", "host port 443/tcp belongs to the ingress, for a route of deployment shop in another environment")
+	f.commit("erin", files{blogFile: webCompose("web:1", `ports: ["8443:443"]`)})
+	f.pushAsPlanned("blog--staging", "")
+
+	f.commit("alice", files{shopFile: webCompose("web:2", `ports: ["443:443"]`)})
+	f.pushAsPlanned("shop", "")
+}
