@@ -74,9 +74,15 @@ func (b *builder) addFolderAliases(d *Deployment) {
 	}
 	for i := range d.Services {
 		s := &d.Services[i]
-		s.Container.addAlias(s.Name+"."+b.folder, nil)
-		s.Container.addAlias(b.folder+"_"+s.Name, nil)
+		for _, alias := range FolderAliases(b.folder, s.Name) {
+			s.Container.addAlias(alias, nil)
+		}
 	}
+}
+
+// FolderAliases returns the aliases that a service gets automatically in a further environment.
+func FolderAliases(folder, service string) []string {
+	return []string{service + "." + folder, folder + "_" + service}
 }
 
 // checkRestoreScope warns that an x-jaco-restore in a shared file restores every environment. It

@@ -251,7 +251,7 @@ func BuildDNS(state *edgestate.State, local Local) dns.Config {
 // addService adds a service to the DNS configuration, and adds the service's replicas on this node
 // as DNS clients. The map down holds true for each node that is Down.
 func addService(config *dns.Config, s *edgestate.Service, node string, down map[string]bool) {
-	service := dns.Service{Deployment: s.Deployment, Name: s.Name}
+	service := dns.Service{Deployment: s.Deployment, Name: s.Name, Environment: s.Environment, EnvironmentAliases: s.EnvironmentAliases}
 	var networks []string
 	for _, at := range s.Networks {
 		service.Networks = append(service.Networks, dns.Attachment{Network: at.Network, Aliases: at.Aliases})
@@ -274,7 +274,7 @@ func addService(config *dns.Config, s *edgestate.Service, node string, down map[
 		// A replica that is not ready is a client too. It may need DNS to become ready.
 		for _, network := range slices.Sorted(maps.Keys(addresses)) {
 			config.Clients = append(config.Clients, dns.Client{
-				Address: addresses[network], Deployment: s.Deployment, Networks: networks, Upstreams: upstreams,
+				Address: addresses[network], Deployment: s.Deployment, Environment: s.Environment, Networks: networks, Upstreams: upstreams,
 			})
 		}
 	}

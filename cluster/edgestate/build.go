@@ -226,6 +226,9 @@ func (b *builder) attach(found map[string]*Service, d *desired.Deployment, spec 
 		s := found[spec.Name]
 		if s == nil {
 			s = &Service{Deployment: d.Name, Name: spec.Name, DNS: slices.Clone(spec.Container.DNS), Endpoints: []Endpoint{}}
+			if d.Environment != "" && d.Name != d.Folder {
+				s.Environment, s.EnvironmentAliases = d.Environment, desired.FolderAliases(d.Folder, spec.Name)
+			}
 			found[spec.Name] = s
 		}
 		s.Published = s.Published || published
@@ -287,7 +290,7 @@ func (b *builder) addCommand(r *cluster.Replica, found map[string]*Service) {
 	}
 	s := found[r.Service]
 	if s == nil {
-		s = &Service{Deployment: r.Deployment, Name: r.Service, DNS: slices.Clone(declared.DNS)}
+		s = &Service{Deployment: r.Deployment, Name: r.Service, Environment: declared.Environment, DNS: slices.Clone(declared.DNS)}
 		found[r.Service] = s
 	}
 	for _, at := range declared.Networks {

@@ -228,3 +228,16 @@ func TestSharedNetworks(t *testing.T) {
 		t.Errorf("the network is %+v", got)
 	}
 }
+
+func TestServicesOfAFurtherEnvironment(t *testing.T) {
+	for folder, want := range map[string][]string{"shop": {""}, "store": {"staging", "web.store", "store_web"}} {
+		view := edgeView()
+		shop := view.Deployments["shop"].Desired
+		shop.Folder, shop.Environment = folder, "staging" // in the first environment, the name equals the folder
+		state, _ := Build(edgeRig(t).State.Read(), view, "node-1", nil, nil)
+		web := onlyServices(state, "web")[0]
+		if diff := cmp.Diff(want, append([]string{web.Environment}, web.EnvironmentAliases...)); diff != "" {
+			t.Errorf("environment and aliases with the folder %s (-want +got):\n%s", folder, diff)
+		}
+	}
+}

@@ -82,6 +82,10 @@ type Slice struct {
 type Service struct {
 	Deployment string `json:"deployment"`
 	Name       string `json:"name"`
+	// Environment is the deployment's environment, or "" in the cluster's first environment.
+	Environment string `json:"environment,omitempty"`
+	// EnvironmentAliases lists the aliases that only clients in that environment can resolve.
+	EnvironmentAliases []string `json:"environment_aliases,omitempty"`
 	// Networks lists the networks on this node that the service is attached to, with its
 	// aliases in each.
 	Networks []Attachment `json:"networks"`

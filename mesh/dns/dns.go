@@ -71,6 +71,8 @@ type Client struct {
 	Address    netip.Addr
 	Deployment string   // the client may omit this suffix from service names
 	Networks   []string // attached networks; only services on them are visible
+	// Environment is the Service.Environment of the client's service.
+	Environment string
 	// Upstreams replaces Config.Upstreams for this client if it is not empty. Loopback addresses
 	// and addresses in Config.Pool are ignored. If no entry is left, forwarded queries fail.
 	Upstreams []netip.AddrPort
@@ -82,6 +84,10 @@ type Service struct {
 	Name       string
 	Networks   []Attachment
 	Endpoints  []Endpoint
+	// Environment is "" in the cluster's first environment.
+	Environment string
+	// EnvironmentAliases lists the aliases in Networks that only clients in that environment can resolve.
+	EnvironmentAliases []string
 }
 
 // Attachment names a network of a service, and the service's aliases on it.

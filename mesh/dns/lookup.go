@@ -9,8 +9,8 @@ import (
 // found is the result of looking up a name for a client.
 type found struct {
 	known bool // the name belongs to the mesh, so it is never NXDOMAIN
-	// ambiguous reports that several deployments have this name and the client's deployment is not
-	// known yet.
+	// ambiguous reports that the answer depends on the client's deployment or environment, which is
+	// not known yet.
 	ambiguous bool
 	group     *group // nil if there are no endpoints
 	all       bool   // the answer lists all endpoints; see chooseAll
@@ -48,16 +48,40 @@ func (c *client) lookup(name string) found {
 			return f.only(slot)
 		}
 	}
-	// A service of the client's deployment precedes an alias, and an alias precedes a service of
-	// another deployment.
+	// A service of the client's deployment precedes an alias, and an alias in the client's environment
+	// precedes a service of another deployment. An alias in another environment comes last, so that
+	// it cannot take over a name.
 	stack := c.stackService(name)
 	if stack.known && strings.HasPrefix(name, c.deployment+"_") {
 		return stack
 	}
-	if f := c.first(func(n *network) *group { return n.aliases[key{"", name}] }); f.known {
+	if f := c.environmentAlias(name); f.known || f.ambiguous {
 		return f
 	}
-	return stack
+	if stack.known {
+		return stack
+	}
+	return c.first(func(n *network) *group { return n.aliases[key{"", name}] })
+}
+
+// environmentAlias looks up an alias in the client's environment. For an unknown client on a network
+// that environments share, every alias is ambiguous.
+func (c *client) environmentAlias(name string) found {
+	if c.known {
+		return c.first(func(n *network) *group { return n.environments[c.environment][name] })
+	}
+	for _, n := range c.networks {
+		for _, aliases := range n.environments {
+			switch g := aliases[name]; {
+			case g == nil:
+			case len(n.environments) > 1:
+				return found{ambiguous: true}
+			default:
+				return c.first(func(*network) *group { return g })
+			}
+		}
+	}
+	return found{}
 }
 
 // service looks up a service or an alias in the client's own deployment.

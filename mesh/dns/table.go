@@ -23,11 +23,12 @@ type table struct {
 
 // client is a configured Client, or a placeholder for an unknown source address.
 type client struct {
-	known      bool
-	deployment string
-	networks   []*network // for an unknown client, the listener's network if there is one
-	upstreams  []netip.AddrPort
-	confined   bool // the client is only on internal networks
+	known       bool
+	deployment  string
+	environment string
+	networks    []*network // for an unknown client, the listener's network if there is one
+	upstreams   []netip.AddrPort
+	confined    bool // the client is only on internal networks
 }
 
 // network holds the names that exist on one network.
@@ -35,7 +36,10 @@ type network struct {
 	internal bool
 	services map[key]*group
 	aliases  map[key]*group // a key with an empty deployment combines all deployments
-	replicas map[key]*group // by Endpoint.Names
+	// environments holds the aliases of each environment on the network. Service.EnvironmentAliases
+	// are only here and under their own deployment.
+	environments map[string]map[string]*group
+	replicas     map[key]*group // by Endpoint.Names
 	// byName indexes services by name only, for clients whose deployment is unknown.
 	byName      map[string]*candidates
 	deployments map[string]bool
@@ -103,7 +107,7 @@ func (t *table) network(name string) *network {
 	if n == nil {
 		n = &network{
 			services: map[key]*group{}, aliases: map[key]*group{}, replicas: map[key]*group{}, byName: map[string]*candidates{},
-			deployments: map[string]bool{}, owners: map[netip.Addr]string{},
+			environments: map[string]map[string]*group{}, deployments: map[string]bool{}, owners: map[netip.Addr]string{},
 		}
 		t.networks[name] = n
 	}
@@ -111,7 +115,7 @@ func (t *table) network(name string) *network {
 }
 
 func (t *table) addClient(c *Client) {
-	out := &client{known: true, deployment: strings.ToLower(c.Deployment), confined: len(c.Networks) > 0}
+	out := &client{known: true, deployment: strings.ToLower(c.Deployment), environment: c.Environment, confined: len(c.Networks) > 0}
 	for _, name := range c.Networks {
 		n := t.network(name)
 		out.networks = append(out.networks, n)
@@ -149,22 +153,30 @@ func (t *table) addService(s *Service, marking *marker) {
 		case other.group != g:
 			other.ambiguous = true
 		}
-		for _, alias := range at.Aliases {
-			n.addAlias(deployment, strings.ToLower(strings.TrimSuffix(alias, ".")), all)
+		n.addAliases(s, at.Aliases, all)
+	}
+}
+
+// addAliases adds a service's endpoints under its aliases, which other services may share.
+func (n *network) addAliases(s *Service, aliases []string, endpoints *group) {
+	if n.environments[s.Environment] == nil {
+		n.environments[s.Environment] = map[string]*group{}
+	}
+	for _, alias := range aliases {
+		name := strings.ToLower(strings.TrimSuffix(alias, "."))
+		addToGroup(n.aliases, key{strings.ToLower(s.Deployment), name}, endpoints)
+		addToGroup(n.environments[s.Environment], name, endpoints)
+		if !slices.Contains(s.EnvironmentAliases, alias) {
+			addToGroup(n.aliases, key{"", name}, endpoints)
 		}
 	}
 }
 
-// addAlias adds endpoints under an alias, which other services may share.
-func (n *network) addAlias(deployment, alias string, endpoints *group) {
-	for _, k := range []key{{deployment, alias}, {"", alias}} {
-		g := n.aliases[k]
-		if g == nil {
-			g = &group{}
-			n.aliases[k] = g
-		}
-		g.add(endpoints)
+func addToGroup[K comparable](groups map[K]*group, name K, endpoints *group) {
+	if groups[name] == nil {
+		groups[name] = &group{}
 	}
+	groups[name].add(endpoints)
 }
 
 // endpoints returns the endpoints of a service on the named network. It also records every address

@@ -1,0 +1,50 @@
+package dns
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAliasesOnANetworkThatEnvironmentsShare(t *testing.T) {
+	service := func(deployment, name, at string, aliases ...string) Service {
+		return Service{
+			Deployment: deployment, Name: name, Networks: []Attachment{{Network: "shared", Aliases: aliases}},
+			Endpoints: []Endpoint{{Slot: 1, Addresses: on("shared=" + at), Ready: true}},
+		}
+	}
+	inStaging := func(s Service, automatic ...string) Service {
+		s.Environment, s.EnvironmentAliases = "staging", automatic
+		return s
+	}
+	const gateway, prodClient, stagingClient = "10.64.0.1", "10.64.0.8", "10.64.0.9"
+	s := newTestServer(Config{
+		Listeners: []Listener{{Address: address(gateway), Network: "shared"}},
+		Services: []Service{
+			service("shop", "db", "10.64.0.2", "sql"),
+			service("mail", "smtp", "10.64.0.3"),
+			inStaging(service("shop--staging", "db", "10.64.0.4", "db.shop", "shop_db", "sql", "mail_smtp", "preview"), "db.shop", "shop_db"),
+			inStaging(service("shop--staging", "cache", "10.64.0.5", "cache.shop", "shop_cache"), "cache.shop", "shop_cache"),
+		},
+		Clients: []Client{
+			{Address: address(prodClient), Deployment: "blog", Networks: []string{"shared"}},
+			{Address: address(stagingClient), Deployment: "blog--staging", Environment: "staging", Networks: []string{"shared"}},
+		},
+	}, forwarded)
+	for _, test := range []struct{ client, name, want string }{
+		{prodClient, "shop_db", "10.64.0.2"}, {prodClient, "sql", "10.64.0.2"}, {prodClient, "mail_smtp", "10.64.0.3"},
+		{prodClient, "shop_cache", ""}, {prodClient, "cache.shop", ""},
+		{prodClient, "preview", "10.64.0.4"}, {prodClient, "db.shop--staging", "10.64.0.4"},
+		{stagingClient, "shop_db", "10.64.0.4"}, {stagingClient, "sql", "10.64.0.4"}, {stagingClient, "cache.shop", "10.64.0.5"},
+	} {
+		reply := s.answer(t.Context(), incomingQuery{question4(test.name + "."), address(test.client), address(gateway)})
+		var got []string
+		for _, line := range printed(reply)[1:] {
+			if _, at, found := strings.Cut(line, " A 10.64."); found {
+				got = append(got, "10.64."+at)
+			}
+		}
+		if strings.Join(got, " ") != test.want {
+			t.Errorf("%s resolves %s to %q, want %q", test.client, test.name, got, test.want)
+		}
+	}
+}
