@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // TakeOverApprovers records which signers approved each takeover of a deployment's newest revision.
@@ -54,61 +53,34 @@ func (a *TakeOverApprovers) filterUnknown(signers []string) []string {
 	return commonSigners(signers, a.Since)
 }
 
-// After returns the record after a revision was approved. The deployment d is the revision's
-// content, or nil if it was not compiled. To record the result of compiling the same revision again,
-// pass the zero Unit.
-func (a *TakeOverApprovers) After(revision signing.Unit, d *desired.Deployment) *TakeOverApprovers {
-	next := &TakeOverApprovers{Compiled: d != nil}
+// Approve returns the record after a new revision, which has not been compiled yet. The signers
+// must have approved every change that led to that revision.
+func (a *TakeOverApprovers) Approve(signers []string) *TakeOverApprovers {
+	next := &TakeOverApprovers{Since: a.filterUnknown(signers)}
 	if a != nil {
-		next.ByTakeOver, next.Since = a.ByTakeOver, a.Since
-	}
-	ofContent, ofChange := revisionApprovers(revision)
-	if !revision.Revision.IsZero() {
-		next.Since = mergeSigners(ofContent, a.filterUnknown(ofChange))
-	}
-	if d == nil {
-		return next
-	}
-	known := map[string][]string{}
-	for _, n := range d.Needs {
-		switch key := takeOverKey(n); {
-		case n.From == "":
-		case a.Has(n):
-			known[key] = mergeSigners(ofContent, a.ByTakeOver[key])
-		default:
-			known[key] = next.Since
-		}
-	}
-	next.ByTakeOver, next.Since = nil, nil
-	if len(known) > 0 {
-		next.ByTakeOver = known
+		next.ByTakeOver = a.ByTakeOver
 	}
 	return next
 }
 
-// revisionApprovers returns the signers who approved a revision's whole content with a tag or a
-// trailer, and the signer who approved all of its changes. If the revision combines the changes of
-// several signers, it is unknown whose change added a takeover, and ofChanges is empty.
-func revisionApprovers(revision signing.Unit) (ofContent, ofChanges []string) {
-	for _, a := range revision.Signers {
-		switch {
-		case a.ImageTags:
-		case a.Tree == revision.Tree:
-			ofContent = append(ofContent, a.Signer)
-		default:
-			ofChanges = append(ofChanges, a.Signer)
+// Compile returns the record after the newest revision has compiled to d.
+func (a *TakeOverApprovers) Compile(d *desired.Deployment) *TakeOverApprovers {
+	next := &TakeOverApprovers{Compiled: true}
+	for _, n := range d.Needs {
+		if n.From == "" {
+			continue
+		}
+		if next.ByTakeOver == nil {
+			next.ByTakeOver = map[string][]string{}
+		}
+		key := takeOverKey(n)
+		if next.ByTakeOver[key] = a.Since; a.Has(n) {
+			next.ByTakeOver[key] = a.ByTakeOver[key]
 		}
 	}
-	if ofChanges = mergeSigners(ofChanges, nil); len(ofChanges) > 1 {
-		return ofContent, nil
-	}
-	return ofContent, ofChanges
+	return next
 }
 
 func commonSigners(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
-}
-
-func mergeSigners(a, b []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

@@ -150,7 +150,8 @@ type unitState struct {
 	proposed            []Proposal
 
 	changes        []Change
-	changed, clean Hash // Unit.Changed and Unit.CleanSince
+	changed, clean Hash     // Unit.Changed and Unit.CleanSince
+	sawAll         []string // for Verdict.FullApprovers; not stored
 
 	promotion *Promotion
 	promoting *PendingPromotion

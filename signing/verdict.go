@@ -177,6 +177,9 @@ type Verdict struct {
 	Commits []SignedCommit
 	// Approved names the units that have a new approved revision, sorted.
 	Approved []string
+	// FullApprovers lists, for the units in Approved, the signers who approved every change that led
+	// to the new revision. It is set only under RulesChanges.
+	FullApprovers map[string][]string `json:"-"`
 	// Reapproved names the units whose unchanged content was approved again, sorted.
 	Reapproved []string
 	// Passed lists, by unit, the revisions that were approved and then superseded within this

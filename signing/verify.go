@@ -207,6 +207,12 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	}
 	for _, name := range v.Approved {
 		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)
+		if signers := rv.units[name].sawAll; len(signers) > 0 {
+			if v.FullApprovers == nil {
+				v.FullApprovers = make(map[string][]string)
+			}
+			v.FullApprovers[name] = signers
+		}
 		for _, passed := range rv.passed[name] {
 			v.Computed = rv.history.exportTree(passed.Tree, v.Computed)
 		}

@@ -24,16 +24,18 @@ func (e *Evaluation) takeOverApprovers(results map[string]*compiled) map[string]
 		// A verdict has no signers for a superseded revision. If that makes the deployment invalid,
 		// the leader claims the superseded revision first; see Halfway.
 		for _, passed := range e.Verdict.Passed[name] {
-			approvers = approvers.After(signing.Unit{Revision: passed.Revision}, nil)
+			approvers = approvers.Approve(nil)
 			if passed.Tree.IsZero() || record.Active != nil && passed.Tree == record.Active.Tree {
 				approvers = nil
 			}
 		}
-		var revision signing.Unit
-		if slices.Contains(e.Verdict.Approved, name) {
-			revision = e.Verdict.Position.Units[name]
+		if approvers == nil || slices.Contains(e.Verdict.Approved, name) {
+			approvers = approvers.Approve(e.Verdict.FullApprovers[name])
 		}
-		all[name] = approvers.After(revision, result.deployment)
+		if result.deployment != nil {
+			approvers = approvers.Compile(result.deployment)
+		}
+		all[name] = approvers
 	}
 	return all
 }

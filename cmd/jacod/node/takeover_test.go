@@ -149,6 +149,27 @@ func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
 		f.waitForHead()
 		f.wantRefusal("blog", askAlice)
 	})
+	t.Run("approved by a tag", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("bob", "web:2", restoreOfShop)
+		f.push()
+		f.tag("alice", "approve/blog/1", f.changeBlog("hub", "web:3", restoreOfShop), "Approve")
+		f.push()
+		f.wantRefusal("blog", askAlice)
+
+		f.commit("bob", files{blogFile: volumeCompose("web:1", "data", "")})
+		f.push()
+		f.tag("alice", "approve/blog/2", f.changeBlog("hub", "web:3", restoreOfShop), "Approve")
+		f.push()
+		f.wantImage("blog", "web:3")
+	})
+	t.Run("while the takeover waits", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("hub", "web:2", restoreOfShop)
+		f.tag("bob", "approve/blog/1", f.changeBlog("alice", "web:3", restoreOfShop), "Approve")
+		f.push()
+		f.wantRefusal("blog", askAlice)
+	})
 	t.Run("that fixes an error", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		f.changeBlog("bob", "Not An Image", restoreOfShop)
