@@ -101,6 +101,7 @@ type planner struct {
 	old, next    map[string]*desired.Deployment // the accepted deployments, and their new revisions
 	refused      map[string]string              // the problems of each refused unit
 	settings     *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
+	committed    desired.Cluster                // the unchanged cluster.yaml, in an offline plan
 	renaming     cluster.Renaming
 	left         []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
 
@@ -278,8 +279,9 @@ func (p *planner) checkUnchanged() {
 		}
 		if name == signing.ClusterUnit {
 			if data, err := signing.ReadObject(p.source, tree, signing.BlobObject); err == nil {
-				_, err = p.parseCluster(data)
-				p.refuseIfInvalid(name, err)
+				if settings, err := p.parseCluster(data); !p.refuseIfInvalid(name, err) {
+					p.committed = *settings
+				}
 			}
 			continue
 		}
@@ -443,7 +445,7 @@ func (p *planner) clusterSettings() desired.Cluster {
 	case p.State != nil && p.State.View != nil:
 		return p.State.View.Cluster
 	}
-	return desired.Cluster{}
+	return p.committed
 }
 
 // addDeployments adds the changes of each deployment to the plan.

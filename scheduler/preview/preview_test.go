@@ -341,3 +341,16 @@ func TestPlanWarnsThatAMassDeletionWaits(t *testing.T) {
 		t.Errorf("refused %+v, warnings %q", p.Refused, p.Warnings)
 	}
 }
+
+func TestOfflinePlanAppliesUnchangedClusterFile(t *testing.T) {
+	for settings, refused := range map[string]int{"nodes: {n1: {}}\n": 1, "nodes: {n1: {ingress: true}}\n": 0} {
+		before := []string{
+			"trust.yaml", trust1, "cluster.yaml", settings, "deployments/shop/compose.yaml", one,
+			"deployments/shop/jaco.yaml", "routes: [{domain: shop.example.com, service: web, port: 80}]\n",
+		}
+		after := append(before, "deployments/blog/compose.yaml", "services: {web: {image: web, ports: ['443:443']}}\n")
+		if p := offline(t, fileTree(t, before...), fileTree(t, after...), nil); len(p.Refused) != refused {
+			t.Errorf("with %q, the plan refuses %+v", settings, p.Refused)
+		}
+	}
+}
