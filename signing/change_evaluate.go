@@ -117,6 +117,10 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 		list.add(Change{Commit: s.commit.ID, Parent: rv.commit, After: state.lastChanged(), Tree: now.tree, Environment: now.environment, Parts: parts})
 		state.changed, state.clean = s.commit.ID, state.cleanSince()
 	}
+	// The first commit's signer has approved the anchor's files only together with that commit.
+	if rv.anchor && len(rv.units) == 0 && len(list.changes) == 2 && len(list.changes[0].Parts[0].Signers) > 0 {
+		list.join(0, 2, list.parts())
+	}
 	if state.changes, state.proposed = list.changes, nil; len(list.changes) == 0 {
 		state.changes = nil
 	}

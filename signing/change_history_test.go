@@ -79,6 +79,23 @@ func TestEarlierTagDoesNotAdmitUnsignedCommit(t *testing.T) {
 	}
 }
 
+func TestAuthorsTagAdmitsUnsignedMerge(t *testing.T) {
+	b := newBranch(t, waitLine)
+	head := b.commit("alice", "Side", edits{vaultFile: "2"}, b.tip)
+	b.approve("alice", "vault", head)
+	b.mergeIn("", b.tip, head, nil)
+	b.want("vault=2")
+}
+
+func TestFirstCommitApprovesAnchorOnlyWithItsOwnChange(t *testing.T) {
+	b := &branch{testRepo: newTestRepo(t), t: t}
+	b.tip = b.commit("", "Anchor", edits{trustFile: b.policy(1), shopFile: "no login"})
+	b.at = Position{Commit: b.tip, Anchor: true}
+	b.add("alice", edits{shopFile: "login"})
+	b.approve("bob", "shop", b.add("hub", edits{shopFile: "no login"}))
+	b.want("shop= shop?")
+}
+
 func TestUnsignedTipWithApprovedContentHasCommand(t *testing.T) {
 	for want, push := range map[string]func(b *branch){
 		"vault=2": func(b *branch) { b.mergeIn("", b.tip, b.commit("alice", "Side", edits{vaultFile: "2"}, b.tip), nil) },

@@ -55,10 +55,16 @@ func (m *tagMatcher) apply() error {
 	for _, s := range statements {
 		s.who.Tree = wholeUnit(version{id: s.to.tree})
 		from, to := m.list.index(s.from), m.list.index(s.to)
-		if from >= 0 && from < to && m.list.approve(from, to, s.who) && s.tag != nil {
-			m.step.countTag(s.tag)
-			m.step.covered = m.step.covered || !s.tag.mergetag && m.list.changes[from].Commit == m.step.commit.ID
+		if from < 0 || from >= to {
+			continue
 		}
+		// A tag admits an unsigned commit even if its signer has already approved the change.
+		mainline := m.step.mainline()
+		admits := s.tag != nil && !s.tag.mergetag && mainline != nil && mainline.who.Signer == "" && m.list.changes[to-1].Commit == m.step.commit.ID
+		if added := m.list.approve(from, to, s.who); admits || added && s.tag != nil {
+			m.step.countTag(s.tag)
+		}
+		m.step.covered = m.step.covered || admits
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ type step struct {
 	sources map[sourceKey][]string // cache for unapprovedSources
 
 	counted         []Hash        // the tags of Options.Tags that counted as approvals
-	covered         bool          // one of these tags covers a change that the step makes
+	covered         bool          // one of these tags covers a change that the unsigned mainline commit makes
 	revisit         bool          // the commit is already accepted, and the step only applies new tags or completes a reanchor
 	awaitedVouchers map[Hash]bool // later mainline commits that vouch for members
 	vouchedRefusal  *refusalError // the original refusal of the first member that depends on a commit in awaitedVouchers
