@@ -1,6 +1,9 @@
 package signing
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Under RulesChanges, an approval states "this unit, from content A to content B". A unit whose
 // content on the branch is not approved stores the list of changes that lead there from its approved
@@ -15,6 +18,9 @@ type Change struct {
 	// Parent is the mainline commit before the change. It is zero if no verified commit made the
 	// change, as after a reanchor.
 	Parent Hash `json:"parent,omitzero"`
+	// LastParent is the mainline commit before Commit. It is set only if several commits made the
+	// change, and equals Commit if no verified commit made the last part.
+	LastParent Hash `json:"last_parent,omitzero"`
 	// After is the value that Unit.Changed had before the change, or zero if it is unknown.
 	After Hash `json:"after,omitzero"`
 	// Tree and Environment describe the resulting content, as in Unit.
@@ -90,6 +96,9 @@ type changeList struct {
 
 func (c Change) content() unitContent { return unitContent{c.Tree, c.Environment} }
 
+// lastParent returns LastParent with its default.
+func (c Change) lastParent() Hash { return cmp.Or(c.LastParent, c.Parent) }
+
 // newest returns the content that the changes lead to.
 func (l *changeList) newest() unitContent {
 	if len(l.changes) == 0 {
@@ -141,6 +150,9 @@ func (l *changeList) summarize() {
 // join replaces the changes between two contents with one change that has the given parts.
 func (l *changeList) join(from, to int, parts []ChangePart) {
 	joined := l.changes[to-1]
+	if to-from > 1 {
+		joined.LastParent = cmp.Or(joined.lastParent(), joined.Commit)
+	}
 	joined.Parent, joined.After, joined.Parts = l.changes[from].Parent, l.changes[from].After, parts
 	l.changes = slices.Concat(l.changes[:from], []Change{joined}, l.changes[to:])
 }

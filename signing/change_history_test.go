@@ -45,6 +45,16 @@ func TestTagOfRenameDoesNotApproveWaitingLines(t *testing.T) {
 	}
 }
 
+func TestPullRequestTagDoesNotGrowWithAnotherTag(t *testing.T) {
+	b := newBranch(t)
+	base := b.add("hub", edits{"deployments/shop/app.env": "evil"})
+	head := b.commit("hub", "Head", edits{shopFile: "2"}, base)
+	b.approve("alice", "shop", head)
+	b.approve("bob", "shop", b.mergeIn("hub", base, head, nil))
+	b.want("shop=1 shop?")
+	b.want("shop=1 shop?") // bob's tag has joined both changes
+}
+
 func TestPrintedCommandCountsAfterPull(t *testing.T) {
 	b := newBranch(t)
 	local := b.commit("bob", "Local", edits{"README": "2"}, b.add("bob", edits{vaultFile: "2"}))

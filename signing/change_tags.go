@@ -243,7 +243,7 @@ func (m *tagMatcher) resolveHead(s *statement, head Hash, last Change) ([]Hash, 
 	graph := m.limitedHistory()
 	bases, err := graph.mergeBases([]Hash{last.Commit}, head)
 	if err == nil && slices.Contains(bases, head) { // the head was merged, and not squashed or rebased
-		bases, err = graph.mergeBases([]Hash{last.Parent}, head)
+		bases, err = graph.mergeBases([]Hash{last.lastParent()}, head)
 	}
 	if err != nil || len(bases) == 0 {
 		return nil, err
