@@ -24,6 +24,7 @@ revoked:
   - {key: ABCDEF0123456789ABCDEF0123456789ABCDEF01, since: 2026-10-01T00:00:00Z, compromised: true, reason: laptop lost}
 allow:
   - {deployment: shop, environments: [prod], privileges: ["domain:shop.example.com"]}
+unsigned_commits: wait
 history: every-commit
 merges_approve: false
 require_target: false
