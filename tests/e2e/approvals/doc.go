@@ -1,3 +1,4 @@
-// Package approvals tests changes that wait for more approvals. It checks that status reports them,
-// that the printed approval command works, and that other deployments are not blocked.
+// Package approvals tests changes that wait: for more approvals, because a commit is unsigned, or
+// because trust.yaml is invalid. It checks that status reports them, that the printed commands work,
+// and that other deployments are not blocked.
 package approvals

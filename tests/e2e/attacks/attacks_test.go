@@ -54,7 +54,7 @@ type attack struct {
 	// push pushes the attack and returns the commit that status must report.
 	push func(*play) string
 	// reason is the expected refusal reason. Two values mean a pending change instead: "" if shop
-	// waits for approval, and ReasonTrustPending if the sync waits for the root signers.
+	// waits for approval, and ReasonTrustPending if the trust policy waits too.
 	reason signing.Reason
 }
 
@@ -65,7 +65,7 @@ var attacks = []attack{
 	{"approval by the author's second key", nil, secondKey, ""},
 	{"approval by the git host", nil, byForge, ""},
 	{"back-dated commit by a revoked key", nil, backDated, signing.ReasonRevoked},
-	{"policy changed with a deployment", nil, trustWithDeployment, signing.ReasonTrust},
+	{"policy changed with a deployment", nil, trustWithDeployment, signing.ReasonTrustPending},
 	{"rotation without the threshold", nil, rotation, signing.ReasonTrustPending},
 	{"evil merge by the git host", nil, evilMerge, signing.ReasonMerge},
 	{"another spelling of a signature", nil, armor, signing.ReasonBadSignature},
@@ -189,17 +189,18 @@ func (p *play) wantSame(before map[string]string) {
 // attack.reason.
 func (p *play) named(bad string, reason signing.Reason) {
 	p.T.Helper()
+	head := p.head()
 	p.Eventually(sayTime, "status to report the attack", func(st *status.Status) (bool, string) {
 		switch reason {
 		case "", signing.ReasonTrustPending:
-			unit, state := "shop", cluster.SyncSynced
+			units := []string{"shop"}
 			if reason != "" {
-				unit, state = signing.TrustUnit, cluster.SyncStalled
+				units = append(units, signing.TrustUnit)
 			}
-			for _, w := range st.Sync.Pending {
-				if w.Deployment == unit && w.Revision == bad && w.Need == 2 && len(w.Have) == 1 && w.Command != "" {
-					return st.Sync.State == state, stage.Summary(st)
-				}
+			if slices.EqualFunc(st.Sync.Pending, units, func(w status.Pending, unit string) bool {
+				return w.Deployment == unit && (unit != units[len(units)-1] || w.Revision == bad) && w.Need == 2 && len(w.Have) < 2 && w.Command != ""
+			}) {
+				return st.Sync.State == cluster.SyncSynced && st.Sync.Accepted == head, stage.Summary(st)
 			}
 		default:
 			for _, r := range st.Sync.Refused {
@@ -303,9 +304,11 @@ func trustWithDeployment(p *play) string {
 	return bad
 }
 
+// rotation lowers both thresholds with only alice's signature, and then changes shop.
 func rotation(p *play) string {
-	bad := p.Commit(map[string]string{"trust.yaml": strings.Replace(p.trust(3), "threshold: 2", "threshold: 1", 1)})
-	p.Commit(files("blog", "evil"))
+	lower := strings.NewReplacer("threshold: 2", "threshold: 1", "approvals: 2", "approvals: 1")
+	bad := p.Commit(map[string]string{"trust.yaml": lower.Replace(p.trust(3))})
+	p.Commit(files("shop", "evil"))
 	p.Push()
 	return bad
 }

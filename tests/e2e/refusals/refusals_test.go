@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,8 @@ type refusal struct {
 	// mend repairs the repository if no command in the advice can. If mend is nil, the test follows
 	// the advice.
 	mend func(*play)
+	// waits is true if the bad commit's change awaits approval after the repair.
+	waits bool
 }
 
 var refusals = []refusal{
@@ -64,30 +67,25 @@ var refusals = []refusal{
 		bad := p.CommitAs(nil, p.files("evil"))
 		p.Push()
 		return bad
-	}, signing.ReasonUnsigned, nil},
+	}, signing.ReasonUnsigned, nil, true},
 	{"unknown signer", func(p *play) string {
 		bad := p.CommitAs(p.mallory, p.files("evil"))
 		p.Push()
 		return bad
-	}, signing.ReasonUnknownSigner, nil},
+	}, signing.ReasonUnknownSigner, nil, true},
 	{"unsigned ancestor", func(p *play) string {
 		bad := p.CommitAs(nil, p.files("evil"))
 		p.Commit(map[string]string{"README": fmt.Sprint("signed on top ", p.round)})
 		p.Push()
 		return bad
-	}, signing.ReasonUnsigned, nil},
+	}, signing.ReasonUnsigned, nil, true},
 	{"rewritten branch", func(p *play) string {
 		p.Check(p.Repo.Reset(p.T.Context(), "HEAD~1"))
 		p.Commit(map[string]string{"README": "another history"})
 		p.Check(p.Repo.ForcePush(p.T.Context()))
 		return ""
-	}, signing.ReasonRewritten, nil},
-	{"trust changed by who is not root", func(p *play) string {
-		bad := p.CommitAs(p.bob, map[string]string{"trust.yaml": strings.Replace(trustWithBob, "version: 2", "version: 3", 1) + "# bob was here\n"})
-		p.Push()
-		return bad
-	}, signing.ReasonTrust, nil},
-	{"tampered object", tamper, signing.ReasonTampered, mendTampered},
+	}, signing.ReasonRewritten, nil, false},
+	{"tampered object", tamper, signing.ReasonTampered, mendTampered, false},
 }
 
 // TestRefusals runs every case on one cluster. A refused push must change nothing, and deployments
@@ -126,6 +124,10 @@ func TestRefusals(t *testing.T) {
 			} else {
 				p.follow(t, entry.Advice)
 			}
+			if test.waits {
+				p.wantWaiting(t, "shop", bad, before)
+				p.revert(bad)
+			}
 			p.Deploy(p.files(fmt.Sprint("after ", test.name)))
 			if state := p.Status().Sync.State; state != cluster.SyncSynced {
 				t.Errorf("sync state after following the advice = %s, want synced", state)
@@ -136,6 +138,17 @@ func TestRefusals(t *testing.T) {
 			}
 		})
 	}
+	t.Run("trust changed by a signer who is not root", func(t *testing.T) {
+		s.In(t)
+		before := p.containerIDs()
+		bad := p.CommitAs(p.bob, map[string]string{"trust.yaml": strings.NewReplacer("version: 2", "version: 3", "[alice]", "[bob]").Replace(trustWithBob)})
+		p.Push()
+		if w := p.wantWaiting(t, signing.TrustUnit, bad, before); !slices.Equal(w.Eligible, []string{"alice"}) {
+			t.Errorf("eligible signers = %v, want [alice]", w.Eligible)
+		}
+		p.revert(bad)
+		p.Deploy(p.files("after the trust change"))
+	})
 	out := s.Jaco("audit", "verify", "--anchor", s.Anchor)
 	if !strings.HasPrefix(out, "verified") {
 		t.Errorf("audit verify output does not start with \"verified\":\n%s", out)
@@ -186,6 +199,29 @@ func (p *play) wantUnchanged(t *testing.T, before []string, accepted string) {
 	if got := p.Status().Sync.Accepted; got != accepted {
 		t.Errorf("accepted commit changed from %s to %s", accepted, got)
 	}
+}
+
+// wantWaiting waits until the head is accepted, and the change that the bad commit made to a
+// deployment or to the trust policy is pending. It checks that the containers are unchanged.
+func (p *play) wantWaiting(t *testing.T, name, bad string, before []string) status.Pending {
+	t.Helper()
+	head := p.remoteHead()
+	var found status.Pending
+	p.Eventually(30*time.Second, name+" to await approval", func(st *status.Status) (bool, string) {
+		if st.Sync.State != cluster.SyncSynced || st.Sync.Accepted != head || len(st.Sync.Pending) != 1 {
+			return false, stage.Summary(st)
+		}
+		found = st.Sync.Pending[0]
+		return found.Deployment == name && found.Revision == bad, fmt.Sprintf("%+v", found)
+	})
+	p.wantUnchanged(t, before, head)
+	return found
+}
+
+// revert reverts a commit in alice's clone.
+func (p *play) revert(commit string) {
+	p.T.Helper()
+	rig.Must[string](p.T)(p.Repo.Git(p.T.Context(), "revert", "-S", "--no-edit", commit))
 }
 
 // wantSaid checks that the refusal appears in `jaco status sync`, in `jaco status --wait`, and
