@@ -55,6 +55,18 @@ func TestPullRequestTagDoesNotGrowWithAnotherTag(t *testing.T) {
 	b.want("shop=1 shop?") // bob's tag has joined both changes
 }
 
+func TestPullDoesNotPutPullRequestOnBranch(t *testing.T) {
+	b := newBranch(t)
+	head := b.commit("hub", "Head", edits{blogFile: "2"}, b.add("hub", edits{vaultFile: "evil"}))
+	b.approve("alice", "all", head)
+	b.add("hub", edits{blogFile: "2"})
+	b.want("blog=2 vault=1 vault?")
+	b.tip = b.commit("hub", "Pull", nil, head, b.tip)
+	b.want("vault=1 vault?")
+	b.add("bob", nil)
+	b.want("vault=1 vault?")
+}
+
 func TestPrintedCommandCountsAfterPull(t *testing.T) {
 	b := newBranch(t)
 	local := b.commit("bob", "Local", edits{"README": "2"}, b.add("bob", edits{vaultFile: "2"}))

@@ -119,6 +119,15 @@ func (s *step) mainline() *edit {
 	return s.edits[len(s.edits)-1]
 }
 
+// lastPull returns the value of Position.Pulled after the step.
+func (s *step) lastPull() Hash {
+	rv := s.verifier
+	if rv.opts.Rules >= RulesChanges && !s.revisit && len(s.commit.Parents) > 1 && s.commit.Parents[0] != rv.commit {
+		return s.commit.ID
+	}
+	return rv.pulled
+}
+
 // readEdit verifies one commit of the step and records it. It also returns the number of paths that
 // the commit changes.
 func (s *step) readEdit(id Hash) (*edit, int, error) {

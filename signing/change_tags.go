@@ -131,7 +131,9 @@ func (m *tagMatcher) loadLine() error {
 		}
 		m.line[id] = len(line)
 	}
-	for i := max(0, len(line)-approvalReach); i < len(line); i++ {
+	// Before a pull, the line may lead through a pull request, whose tag must not count as a tag on
+	// the branch.
+	for i := max(0, len(line)-approvalReach, slices.Index(line, m.step.lastPull())); i < len(line); i++ {
 		m.line[line[i]] = i + 1
 	}
 	return nil

@@ -135,6 +135,7 @@ func (s *step) apply(trust *Trust, results map[string]unitState, approved []stri
 		rv.counted[id] = true
 	}
 	rv.commits = append(rv.commits, s.commits...)
+	rv.pulled = s.lastPull()
 	rv.commit, rv.surface, rv.anchor = s.commit.ID, s.surface, false
 	rv.environments, rv.policy = s.layout.pinned, s.policy
 }

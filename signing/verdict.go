@@ -17,6 +17,9 @@ type Position struct {
 	// Environments lists the cluster's pinned environments. The list only grows, by the cluster's
 	// entry in trust.yaml (see Trust.Extend), so the first environment never changes.
 	Environments []string `json:"environments,omitempty"`
+	// Pulled is the newest mainline commit whose first parent is not on the mainline, as after
+	// "git pull". First parents show the mainline only back to that commit.
+	Pulled Hash `json:"pulled,omitzero"`
 	// Policy is set if the trust files of Commit are not simply in force.
 	Policy *WaitingPolicy `json:"policy,omitempty"`
 }

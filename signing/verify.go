@@ -105,6 +105,7 @@ type rangeVerifier struct {
 	units        map[string]unitState
 	environments []string
 	policy       *WaitingPolicy
+	pulled       Hash
 
 	policies []Hash
 	commits  []SignedCommit
@@ -154,6 +155,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		units:        unitStates(from),
 		environments: from.Environments,
 		policy:       from.Policy,
+		pulled:       from.Pulled,
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
 		counted:      make(map[Hash]bool),
@@ -172,7 +174,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 
 // position returns the Position that has been reached.
 func (rv *rangeVerifier) position() Position {
-	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Policy: rv.policy}
+	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Pulled: rv.pulled, Policy: rv.policy}
 }
 
 // layout returns the layout at the accepted commit.
