@@ -45,6 +45,7 @@ test-all: ## Run all unit tests and end-to-end suites in full (over two hours)
 	$(MAKE) unit
 	$(GO) run ./tests/harness/rig/cmd/unit -short -race $(PLAIN)
 	JACO_HISTORIES=100000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 3h ./tests/sim/histories
+	JACO_HISTORIES=20000 $(GO) run ./tests/harness/rig/cmd/unit -timeout 1h ./tests/sim/approvals
 	$(MAKE) e2e SUITE='$(SUITES) $(MORE)'
 	build/release.sh $(NEWER) go run ./tests/harness/rig/cmd/suite $(ENGINE)
 
@@ -55,7 +56,7 @@ LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./cmd/ja
 # ./cluster/verifier, and that of ./scheduler and ./cluster by ./cmd/jacod/node. ./agent/archive
 # mostly runs a library in a subprocess, which is ten times slower under the detector. "make
 # test-all" also runs these packages with the detector.
-PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/edgestate ./cluster/liveness ./cluster/status ./desired/... ./scheduler/... ./tests ./tests/sim/histories ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
+PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/edgestate ./cluster/liveness ./cluster/status ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
 
 .PHONY: unit
 unit: ## Run only the unit tests (SHORT=-short for fewer random cases)
