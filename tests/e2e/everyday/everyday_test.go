@@ -49,8 +49,8 @@ func (l *live) in(t *testing.T) {
 }
 
 // TestTeam plays habits against a real node. A fully signed habit must be deployed automatically.
-// The habit is then repeated with one unsigned commit, and the first command that status suggests
-// must resolve the refusal.
+// The habit is then repeated with one unsigned commit, and the commands that status prints must
+// resolve the refusal and approve the change.
 func TestTeam(t *testing.T) {
 	l := start(t)
 	played := 0
@@ -68,13 +68,9 @@ func TestTeam(t *testing.T) {
 			}
 			l.begin()
 			l.play(h.script, h.live)
-			way := remedies(l.refused().Advice)[0]
-			l.follow(way)
-			want := h.want
-			if way.takesBack() {
-				want = h.back[h.live]
-			}
-			l.wantRuns(want)
+			l.follow(remedies(l.refused().Advice)[0])
+			l.approvePending(h.waits[h.live])
+			l.wantRuns(h.want)
 		})
 	}
 	if out := l.Jaco("audit", "verify", "--anchor", l.Anchor); !strings.HasPrefix(out, "verified") {
@@ -106,22 +102,35 @@ func (l *live) refused() status.Refusal {
 	return found
 }
 
-// follow runs the command of a remedy exactly as printed.
-func (l *live) follow(way remedy) {
+// approvePending waits until the head is accepted, and checks that exactly the named changes are
+// pending. Bob then runs their approval commands.
+func (l *live) approvePending(want string) {
 	l.t.Helper()
-	if out, err := l.try(filepath.Join(l.dir, way.by()), way.command); err != nil {
-		l.t.Fatalf("%s\n%s\n%v\n%s", way.sentence, way.command, err, out)
+	l.waitAccepted()
+	var names []string
+	for _, p := range l.Status().Sync.Pending {
+		names = append(names, p.Deployment)
+		l.sh(filepath.Join(l.dir, "bob"), p.Command)
 	}
+	if got := strings.Join(names, " "); got != want {
+		l.t.Errorf("%q was pending, want %q\n%s", got, want, l.graph())
+	}
+}
+
+// waitAccepted waits until the head is accepted.
+func (l *live) waitAccepted() {
+	l.t.Helper()
+	head := l.tip()
+	l.Eventually(deployTime, "the head to be accepted", func(st *status.Status) (bool, string) {
+		return st.Sync.Accepted == head && st.Sync.State == cluster.SyncSynced, stage.Summary(st)
+	})
 }
 
 // wantRuns waits until the head is accepted and deployed, and checks that the containers match
 // want.
 func (l *live) wantRuns(want string) {
 	l.t.Helper()
-	head := l.tip()
-	l.Eventually(deployTime, "the head to be accepted", func(st *status.Status) (bool, string) {
-		return st.Sync.Accepted == head && st.Sync.State == cluster.SyncSynced, stage.Summary(st)
-	})
+	l.waitAccepted()
 	l.Jaco("status", "--wait", "--timeout", deployTime.String())
 	if got := l.containers(); got != want {
 		l.t.Fatalf("running %s, want %s\n%s", got, want, l.graph())
@@ -164,7 +173,7 @@ func TestGoodAndInvalid(t *testing.T) {
 }
 
 // TestAmended amends a commit and force-pushes it. Once a root signer confirms the rewrite, the
-// amended content must be deployed, with that signer as its approver.
+// amended content must wait for approval, and then be deployed.
 func TestAmended(t *testing.T) {
 	l := start(t)
 	l.begin()
@@ -174,6 +183,7 @@ func TestAmended(t *testing.T) {
 	l.play(`carol: say shop three; git commit -q -a --amend -m "Shop says three"; git push -q --force`, "")
 	ways := remedies(l.refused().Advice)
 	l.follow(ways[len(ways)-1])
+	l.approvePending("shop")
 	l.wantRuns("blog one white, shop three white")
 	if d := stage.Deployment(l.Status(), "shop"); !slices.Equal(d.Signers, []string{"bob"}) {
 		t.Errorf("signers of shop = %v, want [bob]", d.Signers)

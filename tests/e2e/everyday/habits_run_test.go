@@ -1,11 +1,11 @@
 package everyday
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jaco-sh/jaco/signing"
@@ -30,7 +30,7 @@ func TestHabits(t *testing.T) {
 		w.begin()
 		at = w.judge(at, w.tip()).Position
 		t.Run(h.name+", not signed", func(t *testing.T) {
-			for _, place := range slices.Sorted(maps.Keys(h.back)) {
+			for _, place := range slices.Sorted(maps.Keys(h.waits)) {
 				t.Run(place, func(t *testing.T) {
 					t.Parallel()
 					w.spoil(t, h, place, at)
@@ -43,6 +43,10 @@ func TestHabits(t *testing.T) {
 		t.Run(h.name, func(t *testing.T) {
 			w.t = t
 			tips := w.play(h.script, "")
+			if h.waitsIfSigned != "" {
+				at = w.approveWaiting(at, h.waitsIfSigned, h.want, "polled once")
+				return
+			}
 			w.accepted(w.judge(at, tips...), h.want, "polled at each push")
 			v := w.judge(at, w.tip())
 			w.accepted(v, h.want, "polled once")
@@ -67,8 +71,8 @@ func (w *team) graph() string {
 	return w.sh(w.origin(), "git log -25 --graph --format='%h %an %s' main")
 }
 
-// spoil plays a habit with the commit at place unsigned, and tries each remedy in the refusal's
-// advice.
+// spoil plays a habit with the commit at place unsigned. It runs the repair that the refusal
+// suggests, and then the approval commands of the changes that wait.
 func (w *team) spoil(t *testing.T, h habit, place string, at signing.Position) {
 	bad := w.copy(t, slices.Collect(maps.Keys(w.keys))...)
 	tips := bad.play(h.script, place)
@@ -77,26 +81,29 @@ func (w *team) spoil(t *testing.T, h habit, place string, at signing.Position) {
 		t.Fatalf("accepted\n%s", bad.graph())
 	}
 	polled := bad.judge(at, tips...).Position
-	for _, r := range remedies(v.Refusal.Advice) {
-		want := h.want
-		if r.takesBack() {
-			want = h.back[place]
-		}
-		if r.rewrites() && (place != h.live || testing.Short()) {
-			continue // slow, and not usable on a protected branch anyway
-		}
-		after := bad.copy(t, r.by())
-		when := fmt.Sprintf("after %q", r)
-		if r.rewrites() {
-			after.sh(after.origin(), "git config receive.denyNonFastForwards false")
-		}
-		if out, err := after.try(filepath.Join(after.dir, r.by()), r.command); err != nil {
-			t.Errorf("%s: %v\n%s\n%s", when, err, out, bad.graph())
-			continue
-		}
-		after.accepted(after.judge(at, after.tip()), want, when)
-		if !r.rewrites() {
-			after.accepted(after.judge(polled, after.tip()), want, when+", polled at each push")
-		}
+	bad.follow(remedies(v.Refusal.Advice)[0])
+	want, differs := h.waitsIfPolledOnce[place]
+	if !differs {
+		want = h.waits[place]
 	}
+	bad.copy(t, "bob").approveWaiting(at, want, h.want, "polled once")
+	bad.approveWaiting(polled, h.waits[place], h.want, "polled at each push")
+}
+
+// approveWaiting checks which changes are pending for a node that starts at from. Bob then runs
+// their approval commands, which must result in the content want. It returns the final position.
+func (w *team) approveWaiting(from signing.Position, pending, want, when string) signing.Position {
+	w.t.Helper()
+	v := w.judge(from, w.tip())
+	var units []string
+	for _, p := range v.Pending {
+		units = append(units, p.Unit)
+		w.sh(filepath.Join(w.dir, "bob"), p.Command)
+	}
+	if got := strings.Join(units, " "); got != pending || v.Refusal != nil {
+		w.t.Errorf("%s: after the repair, %q is pending, want %q; refusal: %+v\n%s", when, got, pending, v.Refusal, w.graph())
+	}
+	v = w.judge(v.Position, w.tip())
+	w.accepted(v, want, when+", and approved")
+	return v.Position
 }

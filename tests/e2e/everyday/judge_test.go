@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -58,9 +60,16 @@ func (w *team) hash(text string) signing.Hash {
 func (w *team) judge(from signing.Position, tips ...string) *signing.Verdict {
 	w.t.Helper()
 	all := w.read()
+	var tags []signing.Hash
+	for id, object := range all {
+		if object.Type == signing.TagObject {
+			tags = append(tags, id)
+		}
+	}
+	options := cluster.VerifyOptions(cluster.RulesOf(cluster.FormatNewest), time.Now(), "main", tags)
 	var v *signing.Verdict
 	for _, tip := range tips {
-		v = rig.Must[*signing.Verdict](w.t)(signing.Verify(all, from, w.hash(tip), signing.Options{Now: time.Now()}))
+		v = rig.Must[*signing.Verdict](w.t)(signing.Verify(all, from, w.hash(tip), options))
 		from = v.Position
 	}
 	return v
@@ -108,14 +117,13 @@ func remedies(advice string) []remedy {
 	return all
 }
 
-// takesBack reports whether the remedy undoes the refused commits.
-func (r remedy) takesBack() bool {
-	verb, _, _ := strings.Cut(strings.TrimPrefix(r.sentence, "To "), " ")
-	return (verb == "revert" || verb == "discard" || verb == "restore") && !strings.Contains(r.sentence, "keep")
+// follow runs the command of a remedy exactly as printed.
+func (w *team) follow(way remedy) {
+	w.t.Helper()
+	if out, err := w.try(filepath.Join(w.dir, way.by()), way.command); err != nil {
+		w.t.Fatalf("%s\n%s\n%v\n%s", way.sentence, way.command, err, out)
+	}
 }
-
-// rewrites reports whether the remedy requires a branch that allows force pushes.
-func (r remedy) rewrites() bool { return strings.Contains(r.sentence, "allows force pushes") }
 
 // by returns a person who is allowed to apply the remedy.
 func (r remedy) by() string {

@@ -131,12 +131,12 @@ func (p *play) follower() stage.Member {
 func (p *play) awaits(version int, eligible ...string) {
 	p.T.Helper()
 	p.Eventually(patience, fmt.Sprintf("the trust change to wait for %v", eligible), func(st *status.Status) (bool, string) {
-		if st.Sync.State != cluster.SyncStalled || len(st.Sync.Pending) != 1 ||
-			!strings.Contains(st.Sync.Reason, "trust change") || !strings.Contains(st.Sync.Reason, fmt.Sprintf("(version %d) needs more root signatures", version)) {
+		if st.Sync.State != cluster.SyncSynced || len(st.Sync.Pending) != 1 {
 			return false, stage.Summary(st) + " " + st.Sync.Reason
 		}
 		w := st.Sync.Pending[0]
-		return w.Deployment == signing.TrustUnit && w.Need == 2 && slices.Equal(w.Eligible, eligible), fmt.Sprintf("%+v", w)
+		return w.Deployment == signing.TrustUnit && w.Need == 2 && slices.Equal(w.Eligible, eligible) &&
+			strings.Contains(w.Reason, fmt.Sprintf("(version %d) needs more root signatures", version)), fmt.Sprintf("%+v", w)
 	})
 }
 
