@@ -100,7 +100,7 @@ func (o objects) putTag(target signing.Hash, name, signer, message string, date 
 
 type key struct {
 	private ed25519.PrivateKey
-	public  ssh.PublicKey
+	public  []byte // in the SSH wire format
 }
 
 // keys returns a fixed key for each name.
@@ -109,11 +109,7 @@ var keys = sync.OnceValue(func() map[string]key {
 	for _, name := range append([]string{bot, forge, stranger}, people...) {
 		seed := sha256.Sum256([]byte(name))
 		private := ed25519.NewKeyFromSeed(seed[:])
-		public, err := ssh.NewPublicKey(private.Public())
-		if err != nil {
-			panic(err)
-		}
-		all[name] = key{private, public}
+		all[name] = key{private, ssh.Marshal(struct{ Type, Key string }{ssh.KeyAlgoED25519, string(private[ed25519.SeedSize:])})}
 	}
 	return all
 })
@@ -128,7 +124,7 @@ func sign(signer, payload string) []string {
 		Key                       []byte
 		Namespace, Reserved, Hash string
 		Signature                 []byte
-	}{1, k.public.Marshal(), "git", "", "sha512", signature}))
+	}{1, k.public, "git", "", "sha512", signature}))
 	lines := []string{"-----BEGIN SSH SIGNATURE-----"}
 	for chunk := range slices.Chunk([]byte(base64.StdEncoding.EncodeToString([]byte(blob))), 70) {
 		lines = append(lines, string(chunk))

@@ -1,13 +1,12 @@
 package approvals
 
 import (
+	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"path"
 	"slices"
 	"strings"
-
-	"golang.org/x/crypto/ssh"
 )
 
 const (
@@ -141,7 +140,7 @@ func (p policy) trustFile() string {
 	classes := map[string]string{bot: ", class: bot", forge: ", class: forge, commits: propose"}
 	text := p.settings() + "signers:\n"
 	for _, name := range append([]string{bot, forge}, people...) {
-		public := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(keys()[name].public)))
+		public := "ssh-ed25519 " + base64.StdEncoding.EncodeToString(keys()[name].public)
 		text += fmt.Sprintf("  %s: {keys: [%q]%s}\n", name, public, classes[name])
 	}
 	return text
