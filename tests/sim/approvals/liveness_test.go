@@ -191,6 +191,9 @@ func (o *oracle) mayMove(u unit, from, to, before *commit) bool {
 			return false
 		}
 		at := slices.IndexFunc(o.units, func(source unit) bool { return source.owns(e.line) && source.environment == u.environment })
+		if at >= 0 && len(to.parents) > 1 && !to.parents[0].sameAs(to.parents[1], o.units[at]) {
+			return true // a merge may take the file from either parent
+		}
 		return at < 0 || len(from.contentOf(o.units[at])) == 0 || !slices.Contains(o.current[o.units[at]], before) || !from.sameAs(before, o.units[at])
 	})
 }
