@@ -95,7 +95,7 @@ attacks: ## Regenerate the git histories of the attack corpus
 	signing/testdata/attacks/make.sh
 
 .PHONY: demo
-demo: ## Demonstrate a signed push, a refused push and the audit trail on one node (DEMO_EXIT=1 exits when done)
+demo: ## Demonstrate a signed push, an unsigned push and the audit trail on one node (DEMO_EXIT=1 exits when done)
 	build/deps.sh demo
 	$(MAKE) build
 	$(GO) run ./tests/demo -bin bin

@@ -49,10 +49,10 @@ func mergeButton(press func(payload []byte) (signature []byte)) func(g *gitClone
 // workflow is a way to get a change onto the branch, as shell commands. If button is set, the forge
 // signs the last commit.
 type workflow struct {
-	name    string
-	lines   string
-	button  bool
-	refused Reason // "" if the change is accepted and approved
+	name   string
+	lines  string
+	button bool
+	waits  bool // the change needs an approval tag
 }
 
 // commitOnSide returns commands that commit a change on a side branch, with the given signing flag,
@@ -77,29 +77,16 @@ func (w *workflow) try(t *testing.T, g *gitClone, from Position, press func(g *g
 	if err != nil {
 		t.Fatal(err)
 	}
-	source := g.objects()
-	v, err := Verify(source, from, tip, Options{Now: testNow})
+	v, err := Verify(g.objects(), from, tip, changeOptions(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w.refused != "" {
-		// A forge that is not configured to sign merges produces this case.
-		if w.name == mergedUnsigned && v.Refusal != nil {
-			trust, err := LoadTrust(source, from.Commit)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if trust.hasForge() != strings.Contains(v.Refusal.Detail, "[repository.signing]") {
-				t.Errorf("the policy lists a forge: %t; the refusal says %q", trust.hasForge(), v.Refusal.Detail)
-			}
-		}
-		if v.Refusal == nil || v.Refusal.Reason != w.refused || len(v.Approved) != 0 {
-			t.Errorf("want it refused as %s: approved %q, refusal %+v", w.refused, v.Approved, v.Refusal)
-		}
-		return
+	pending := v.Pending
+	if v.Unsigned != nil {
+		pending = v.Unsigned.Pending
 	}
-	if v.Refusal != nil || v.Position.Commit != tip || len(v.Pending) != 0 || len(v.Approved) != 1 {
-		t.Errorf("want it accepted: approved %q, pending %+v, refusal %+v", v.Approved, v.Pending, v.Refusal)
+	if v.Refusal != nil || len(pending) != count(w.waits) || len(v.Approved) != count(!w.waits) {
+		t.Errorf("approved %q, pending %+v, refusal %+v; want the change to wait: %t", v.Approved, pending, v.Refusal, w.waits)
 	}
 }
 
@@ -132,23 +119,21 @@ func (g *gitClone) objects() fixtureSource {
 	return source
 }
 
-const mergedUnsigned = "merged without signature"
-
 // commonWorkflows have the same result under every policy: commits signed by a person are accepted,
-// and unsigned commits are refused.
+// and unsigned commits wait.
 var commonWorkflows = []workflow{
-	{"signed and pushed", deploy + "-S -m Two", false, ""},
-	{"signed and merged by signature", commitOnSide("-S") + "git merge -q -S --no-ff -m Merge side", false, ""},
-	{"squashed and signed by a person", commitOnSide("--no-gpg-sign") + "git merge -q --squash side && git commit -q -S -m Squash", false, ""},
-	{"pushed without signature", deploy + "-m Two", false, ReasonUnsigned},
-	{mergedUnsigned, commitOnSide("-S") + "git merge -q --no-ff -m Merge side", false, ReasonUnsigned},
-	{"rebased without signature", commitOnSide("-S") + "git cherry-pick side", false, ReasonUnsigned},
+	{"signed and pushed", deploy + "-S -m Two", false, false},
+	{"signed and merged by signature", commitOnSide("-S") + "git merge -q -S --no-ff -m Merge side", false, false},
+	{"squashed and signed by a person", commitOnSide("--no-gpg-sign") + "git merge -q --squash side && git commit -q -S -m Squash", false, false},
+	{"pushed without signature", deploy + "-m Two", false, true},
+	{"merged without signature", commitOnSide("-S") + "git merge -q --no-ff -m Merge side", false, true},
+	{"rebased without signature", commitOnSide("-S") + "git cherry-pick side", false, true},
 }
 
 func TestFirstPolicies(t *testing.T) {
-	vouched := workflow{"unsigned, and merged by signature", commitOnSide("--no-gpg-sign") + "git merge -q -S --no-ff -m Merge side", false, ""}
+	vouched := workflow{"unsigned, and merged by signature", commitOnSide("--no-gpg-sign") + "git merge -q -S --no-ff -m Merge side", false, false}
 	strict := vouched
-	strict.refused = ReasonUnsigned
+	strict.waits = true
 	for policy, more := range map[string]workflow{"signed-commits": strict, "signed-merges": vouched, "merge-button": strict} {
 		key := ""
 		if policy == "merge-button" {
@@ -165,11 +150,11 @@ func TestFirstPolicies(t *testing.T) {
 // signature format.
 func TestFirstPolicyWithForges(t *testing.T) {
 	ways := []workflow{
-		{"merged", commitOnSide("-S") + "git merge -q --no-ff -m Merge side", true, ""},
-		{"unsigned, and merged", commitOnSide("--no-gpg-sign") + "git merge -q --no-ff -m Merge side", true, ReasonUnsigned},
-		{"squashed", commitOnSide("-S") + "git merge -q --squash side && git commit -q -m Squash", true, ReasonMerge},
-		{"rebased", commitOnSide("-S") + "git cherry-pick side", true, ReasonMerge},
-		{"merged with a change of its own", commitOnSide("-S") + "git merge -q --no-ff --no-commit side && echo 9 > deployments/blog/compose.yaml && git add -A && git commit -q -m Merge", true, ReasonMerge},
+		{"merged", commitOnSide("-S") + "git merge -q --no-ff -m Merge side", true, false},
+		{"unsigned, and merged", commitOnSide("--no-gpg-sign") + "git merge -q --no-ff -m Merge side", true, true},
+		{"squashed", commitOnSide("-S") + "git merge -q --squash side && git commit -q -m Squash", true, true},
+		{"rebased", commitOnSide("-S") + "git cherry-pick side", true, true},
+		{"merged with a change of its own", commitOnSide("-S") + "git merge -q --no-ff --no-commit side && echo 9 > deployments/blog/compose.yaml && git add -A && git commit -q -m Merge", true, true},
 	}
 	hubs := forges(t)
 	// Forgejo and Gitea sign with git.

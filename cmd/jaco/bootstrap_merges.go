@@ -58,7 +58,7 @@ func (f *mergesFlags) applyTo(into *rpc.InitRequest) error {
 	}
 	switch button := into.Merges == rpc.MergeButton; {
 	case f.merges == "squash" || f.merges == "rebase":
-		return withHint(usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which the cluster refuses", f.merges),
+		return withHint(usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which each need an approval tag", f.merges),
 			"Use --merges merge-button to let the forge create merge commits, or --merges signed-commits to "+f.merges+" and sign locally.")
 	case !into.Merges.Known():
 		return usagef("invalid --merges %q: must be signed-commits, signed-merges or merge-button", f.merges)
@@ -83,7 +83,7 @@ func askMerges(ctx context.Context, in io.Reader, out io.Writer) (rpc.Merges, er
 	for i, workflow := range mergeWorkflows {
 		fmt.Fprintf(out, "  %d  %-14s  %s\n", i+1, workflow.merges, workflow.text)
 	}
-	fmt.Fprintln(out, "The cluster refuses commits from a forge's squash and rebase buttons. To squash, choose 1 and squash locally.")
+	fmt.Fprintln(out, "Commits from a forge's squash and rebase buttons wait for an approval tag. To avoid that, choose 1 and squash locally.")
 	lines := bufio.NewReader(in)
 	for {
 		fmt.Fprint(out, "Choose 1, 2 or 3 [1]: ")

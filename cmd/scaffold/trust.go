@@ -48,6 +48,7 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		fmt.Fprintf(&b, "  # This key signs the commits of the forge's merge button. It cannot approve changes.\n  %s: {class: forge, keys: [%s]}\n", forgeSigner, path)
 	}
 	fmt.Fprintf(&b, "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n")
+	fmt.Fprintf(&b, "# An unsigned commit delays only the deployments that it changes (docs/proposals.md).\nunsigned_commits: wait\n")
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}

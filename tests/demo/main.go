@@ -1,6 +1,6 @@
 // Command demo demonstrates JACO on this machine. A signed push is deployed, an unsigned push
-// changes nothing, and the audit log proves both. The demo runs real commands and prints them with
-// their output. On exit it removes everything that it created.
+// waits for a signed tag, and the audit log proves both. The demo runs real commands and prints them
+// with their output. On exit it removes everything that it created.
 package main
 
 import (

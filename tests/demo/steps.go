@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -16,7 +17,7 @@ import (
 // play runs the steps of the demo.
 func (d *demo) play(ctx context.Context) error {
 	for _, act := range []func(context.Context) error{
-		d.initialise, d.signedPush, d.unsignedPush, d.followAdvice, d.prove,
+		d.initialise, d.signedPush, d.unsignedPush, d.approve, d.prove,
 	} {
 		if err := act(ctx); err != nil {
 			return err
@@ -68,10 +69,13 @@ func (d *demo) unsignedPush(ctx context.Context) error {
 	if err := d.commitAndPush(ctx, "Deploy something else", nil); err != nil {
 		return err
 	}
-	// Exit code 3 means that the commit was refused.
-	err := d.jaco(ctx, "status", "--wait", "--timeout", "60s")
+	if _, err := d.awaitCommand(ctx); err != nil {
+		return err
+	}
+	// Exit code 3 means that the cluster does not run the newest commit.
+	err := d.jaco(ctx, "status", "--exit-code")
 	if code := rig.ExitCode(err); code != 3 {
-		return fmt.Errorf("after an unsigned commit, jaco status --wait exited with %d, want 3: %w", code, err)
+		return fmt.Errorf("after an unsigned commit, jaco status --exit-code exited with %d, want 3: %w", code, err)
 	}
 	if err := d.jaco(ctx, "status", "sync"); err != nil {
 		return err
@@ -80,38 +84,45 @@ func (d *demo) unsignedPush(ctx context.Context) error {
 	return d.checkService(ctx, "Hello from a signed commit")
 }
 
-// followAdvice runs the command that status printed, then deploys again.
-func (d *demo) followAdvice(ctx context.Context) error {
-	d.printHeading("Follow the advice: drop the commit, then push a signed change")
-	var status struct {
-		Sync struct {
-			Refused []struct{ Advice string }
+// awaitCommand waits until status lists a pending change, and returns its approval command.
+func (d *demo) awaitCommand(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		var status struct {
+			Sync struct {
+				Pending []struct{ Command string }
+			}
+		}
+		if err := d.daemon.Status(ctx, &status); err != nil {
+			return "", fmt.Errorf("wait for a pending change: %w", err)
+		}
+		if len(status.Sync.Pending) > 0 {
+			return status.Sync.Pending[0].Command, nil
+		}
+		select {
+		case <-ctx.Done():
+			return "", fmt.Errorf("wait for a pending change: %w", ctx.Err())
+		case <-time.After(200 * time.Millisecond):
 		}
 	}
-	if err := d.daemon.Status(ctx, &status); err != nil {
+}
+
+// approve runs the command that status printed.
+func (d *demo) approve(ctx context.Context) error {
+	d.printHeading("Review the unsigned commit, and approve it with a signed tag")
+	command, err := d.awaitCommand(ctx)
+	if err != nil {
 		return err
-	}
-	if len(status.Sync.Refused) == 0 {
-		return errors.New("jaco status lists no refused commit")
-	}
-	command := firstCommand(status.Sync.Refused[0].Advice)
-	if command == "" {
-		return fmt.Errorf("the advice contains no command: %s", status.Sync.Refused[0].Advice)
 	}
 	fmt.Fprintln(d.out, "$", command)
 	if _, err := d.repo.Shell(ctx, command); err != nil {
 		return err
 	}
-	if err := d.repo.Write(d.files("2", "Hello again, signed")); err != nil {
-		return err
-	}
-	if err := d.commitAndPush(ctx, "Deploy version 2", d.key); err != nil {
-		return err
-	}
 	if err := d.jaco(ctx, "status", "--wait", "--timeout", "60s"); err != nil {
 		return err
 	}
-	return d.checkService(ctx, "Hello again, signed")
+	return d.checkService(ctx, "Hello from an unsigned commit")
 }
 
 func (d *demo) prove(ctx context.Context) error {
@@ -217,13 +228,3 @@ func (d *demo) show(name string) error {
 }
 
 func (d *demo) printHeading(line string) { fmt.Fprintf(d.out, "\n== %s\n", line) }
-
-// firstCommand returns the first indented line of an advice text.
-func firstCommand(advice string) string {
-	for line := range strings.Lines(advice) {
-		if strings.HasPrefix(line, "  ") {
-			return strings.TrimSpace(line)
-		}
-	}
-	return ""
-}

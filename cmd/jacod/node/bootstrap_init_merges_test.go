@@ -9,7 +9,7 @@ import (
 )
 
 // TestInitForMergeButton creates a cluster for the merge button workflow. The forge's merge of
-// alice's signed commit is accepted, and its squash commit is refused.
+// alice's signed commit is accepted, and its squash commit waits for approval.
 func TestInitForMergeButton(t *testing.T) {
 	n := newTestNode(t)
 	n.start(t)
@@ -34,10 +34,10 @@ func TestInitForMergeButton(t *testing.T) {
 		status, err := n.client.Status(t.Context())
 		return err == nil && status.Sync.Accepted == merge
 	})
-	squash := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{"README.md": "signed by nobody\n"}, rig.CommitOptions{Message: "Squash", Key: hub}))
+	squash := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{"deployments/shop/compose.yaml": "services: {web: {image: web}}\n"}, rig.CommitOptions{Message: "Squash", Key: hub}))
 	check(t, repo.Push(t.Context()))
-	n.eventually(t, "the squash is refused", func() bool {
+	n.eventually(t, "the squash waits", func() bool {
 		status, err := n.client.Status(t.Context())
-		return err == nil && status.Sync.Accepted == merge && len(status.Sync.Refused) == 1 && status.Sync.Refused[0].Revision == squash && status.Sync.Refused[0].Code == "merge"
+		return err == nil && status.Sync.Accepted == merge && len(status.Sync.Refused) == 0 && len(status.Sync.Pending) == 1 && status.Sync.Pending[0].Revision == squash
 	})
 }

@@ -165,6 +165,8 @@ func TestDaemonSendsNotifications(t *testing.T) {
 			t.Errorf("told (-want +got):\n%s\n%s", diff, n.log)
 		}
 	}
+	policy := rig.Must[string](t)(repo.Git(t.Context(), "show", "HEAD:trust.yaml"))
+	push(alice, map[string]string{"trust.yaml": strings.NewReplacer("version: 1", "version: 2", "unsigned_commits: wait", "unsigned_commits: refuse").Replace(policy)})
 	broken := push(alice, map[string]string{"cluster.yaml": settings, "deployments/shop/compose.yaml": "services: {web: {image: web, ports: nonsense}}\n"})
 	told("jaco.refused shop "+broken, "failure jaco/prod/shop "+broken)
 	unsigned := push(nil, map[string]string{"deployments/shop/compose.yaml": "services: {web: {image: web}}\n"})

@@ -8,3 +8,5 @@ signers:
   forge: {class: forge, keys: [keys/forge.asc]}
 rules:
   - {paths: ["deployments/**"], approvals: 1}
+# An unsigned commit delays only the deployments that it changes (docs/proposals.md).
+unsigned_commits: wait

@@ -6,3 +6,5 @@ signers:
   bob: {keys: [keys/bob.pub]}
 rules:
   - {paths: ["deployments/**"], approvals: 1}
+# An unsigned commit delays only the deployments that it changes (docs/proposals.md).
+unsigned_commits: wait

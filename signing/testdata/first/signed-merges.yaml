@@ -6,5 +6,7 @@ signers:
   bob: {keys: [keys/bob.pub]}
 rules:
   - {paths: ["deployments/**"], approvals: 1}
+# An unsigned commit delays only the deployments that it changes (docs/proposals.md).
+unsigned_commits: wait
 # The signature on a merge commit approves all commits that it merges.
 history: first-parent

@@ -240,6 +240,8 @@ func TestPlan(t *testing.T) {
 // fixes the branch.
 func unsignedBranch(t *testing.T, s *stage.Stage) {
 	t.Helper()
+	policy := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(s.Repo.Dir, "trust.yaml"))))
+	s.Deploy(map[string]string{"trust.yaml": strings.NewReplacer("version: 3", "version: 4", "unsigned_commits: wait", "unsigned_commits: refuse").Replace(policy)})
 	s.Check(s.Repo.Checkout(t.Context(), "feature", "main"))
 	rig.Must[string](t)(s.Repo.CommitFiles(t.Context(), shop("3", 1, ""), rig.CommitOptions{Message: "unsigned"}))
 	p := plan(t, s, 4)
