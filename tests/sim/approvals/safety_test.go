@@ -215,7 +215,7 @@ func (o *oracle) accepts(signer string, u unit, e edit, after, upTo *commit) boo
 			approvers[c.signer] = true
 		}
 		for _, t := range o.tags {
-			if t.names(u) && o.covers(t, c) {
+			if t.names(u) && (o.covers(t, c) || o.lands(t, u, c)) {
 				approvers[t.signer] = true
 			}
 		}
@@ -234,4 +234,11 @@ func (o *oracle) covers(t *tag, c *commit) bool {
 		}
 	}
 	return t.target.contains(c) && (floor == nil || !floor.contains(c))
+}
+
+// lands reports whether a mainline commit leads, after the fork, to the content of a tagged pull
+// request. The tag covers such a commit like a commit of a rebase.
+func (o *oracle) lands(t *tag, u unit, c *commit) bool {
+	return !o.onMainline(t.target) && o.onMainline(c) && !t.target.contains(c) && !c.contains(t.target) &&
+		slices.ContainsFunc(o.span(c, last(o.mainline)), func(later *commit) bool { return later.sameAs(t.target, u) })
 }
