@@ -21,8 +21,8 @@ const (
 type node struct {
 	parents []Hash
 	// date is the committer date. It is untrusted, and only determines the order in which the
-	// commit graph is walked. A false date can make a walk longer, or make old commits look new.
-	// That is safe, because a commit that looks new is verified.
+	// commit graph is walked. A false date can make a walk longer, or make old commits look new;
+	// see history.withoutAncestors.
 	date int64
 }
 
@@ -45,6 +45,9 @@ type history struct {
 	// stopAtAncestors makes line skip the history before the start of its range. That changes the
 	// evidence that a claim needs, so it depends on the rules.
 	stopAtAncestors bool
+	// exactMerges makes the result of newCommits independent of commit dates. It depends on the
+	// rules for the same reason.
+	exactMerges bool
 }
 
 func newHistory(src Source) *history {

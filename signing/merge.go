@@ -93,13 +93,78 @@ func (h *history) newCommits(merge Hash, limit int, line ...Hash) ([]Hash, error
 		return nil, blame(merge, err)
 	}
 	others := slices.DeleteFunc(slices.Clone(top.parents), func(parent Hash) bool { return slices.Contains(line, parent) })
-	return h.exclusiveAncestors(merge, others, line, limit)
+	if !h.exactMerges {
+		return h.exclusiveAncestors(merge, others, line, limit)
+	}
+	side, err := h.exclusiveAncestors(merge, others, line, maxWalk)
+	if err == nil {
+		side, err = h.withoutAncestors(side, line)
+	}
+	if err == nil && len(side) > limit {
+		return nil, errTooManyCommits(len(side), limit)
+	}
+	return side, err
+}
+
+func errTooManyCommits(n, limit int) error {
+	return refuse(ReasonTooLarge, "the merge adds %d commits, the limit is %d", n, limit)
+}
+
+// withoutAncestors removes the commits that are reachable from the tips from a result of
+// exclusiveAncestors. With a false date, that result includes accepted commits, whose signatures and
+// trailers would then count a second time.
+func (h *history) withoutAncestors(commits, tips []Hash) ([]Hash, error) {
+	var kept []Hash
+	isNew, isOld, walked := make(map[Hash]bool), make(map[Hash]bool), 0
+	for _, id := range commits {
+		if !isOld[id] && !slices.ContainsFunc(h.nodes[id].parents, func(parent Hash) bool { return isNew[parent] }) {
+			p, err := h.paintDownTo(id, tips)
+			if err != nil {
+				return nil, err
+			}
+			if walked += p.walked; walked > 10*maxWalk {
+				return nil, refuse(ReasonTooLarge, "the merged commits fork from too many old commits")
+			}
+			for reached, marks := range p.marks {
+				isOld[reached] = isOld[reached] || marks&ours != 0
+			}
+		}
+		if !isOld[id] {
+			isNew[id], kept = true, append(kept, id)
+		}
+	}
+	return kept, nil
+}
+
+// paintDownTo marks a commit as "ours" if it is reachable from the tips, whatever the dates are. The
+// walk ends only when all queued commits are ancestors of the commit, and so cannot lead to it.
+func (h *history) paintDownTo(commit Hash, tips []Hash) (*painter, error) {
+	p := newPainter(h, func(m uint8) bool { return m == ours })
+	for _, id := range tips {
+		if err := p.paint(id, ours); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.paint(commit, theirs); err != nil {
+		return nil, err
+	}
+	for p.open > 0 && p.marks[commit] == theirs {
+		at, marks, err := p.next()
+		if err == nil {
+			err = p.spread(at.id, marks)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
 }
 
 // exclusiveAncestors is like "git rev-list SOME --not OTHERS", where SOME and OTHERS are the two
 // lists of commits. Each commit in the first list must be the commit top or a parent of it. The
 // order of the result is deterministic, with parents before children. If the number of commits
-// exceeds the limit, the error is a refusal.
+// exceeds the limit, the error is a refusal. If commit dates are skewed, the result may have extra
+// commits.
 func (h *history) exclusiveAncestors(top Hash, some, others []Hash, limit int) ([]Hash, error) {
 	p := newPainter(h, func(m uint8) bool { return m == theirs })
 	for _, id := range others {
@@ -135,7 +200,7 @@ func (h *history) exclusiveAncestors(top Hash, some, others []Hash, limit int) (
 	}
 	maps.DeleteFunc(side, func(id Hash, _ bool) bool { return p.marks[id] != theirs })
 	if len(side) > limit {
-		return nil, refuse(ReasonTooLarge, "the merge adds %d commits, the limit is %d", len(side), limit)
+		return nil, errTooManyCommits(len(side), limit)
 	}
 	return h.sorted(top, side), nil
 }

@@ -146,6 +146,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 	}
 	h := newHistory(src)
 	h.environment, h.stopAtAncestors = firstEnvironment(from.Environments), opts.Rules >= RulesFleetSize
+	h.exactMerges = opts.Rules >= RulesChanges
 	rv := &rangeVerifier{
 		history:      h,
 		opts:         opts,
