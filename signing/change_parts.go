@@ -1,9 +1,7 @@
 package signing
 
 import (
-	"maps"
 	"slices"
-	"strings"
 )
 
 // unitReader reads the content of one unit in any commit.
@@ -189,93 +187,6 @@ func pathsOf(changes []change) []string {
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
-}
-
-// movesUnapproved reports whether a commit may move unapproved files into a deployment. A diff shows
-// a moved file without its lines. That is assumed if the commit adds a file to the deployment, and
-// removes a file that is not approved in the deployment's environment.
-func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
-	if to.unit == ClusterUnit {
-		return false, nil
-	}
-	adds, takes := false, false
-	for _, c := range e.changes[to.path()] {
-		other := to.inOtherEnvironment(c.path)
-		adds = adds || c.added && !other
-		takes = takes || c.now.id.IsZero() && other
-	}
-	if !adds || takes {
-		return adds, nil
-	}
-	sources, err := s.unapprovedSources(e, to.environment)
-	return slices.ContainsFunc(sources, func(folder string) bool { return folder != to.path() }), err
-}
-
-// sourceKey identifies a result of unapprovedSources.
-type sourceKey struct {
-	edit        *edit
-	environment string
-}
-
-// unapprovedSources returns the folders from which a commit removes files, and whose content in an
-// environment was neither approved nor changed only by the commit's signer.
-func (s *step) unapprovedSources(e *edit, environment string) ([]string, error) {
-	key := sourceKey{e, environment}
-	if sources, known := s.sources[key]; known {
-		return sources, nil
-	}
-	var sources []string
-	for _, path := range slices.Sorted(maps.Keys(e.changes)) {
-		folder, deployed := strings.CutPrefix(path, deployDir+"/")
-		if !deployed {
-			continue
-		}
-		source := s.reader(s.layout.unitIn(unitOf(folder), environment))
-		removes := func(c change) bool {
-			return c.now.id.IsZero() && c.unit != "" && !source.site.inOtherEnvironment(c.path)
-		}
-		if !slices.ContainsFunc(e.changes[path], removes) {
-			continue
-		}
-		approved, err := s.isApprovedSource(source, e)
-		if err != nil {
-			return nil, err
-		}
-		if !approved {
-			sources = append(sources, path)
-		}
-	}
-	if s.sources == nil {
-		s.sources = make(map[sourceKey][]string)
-	}
-	s.sources[key] = sources
-	return sources, nil
-}
-
-// isApprovedSource reports whether a unit's content before a commit was approved, apart from changes
-// by the commit's signer.
-func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
-	byOthers := slices.ContainsFunc(s.edits, func(other *edit) bool {
-		return len(other.changes[source.site.path()]) > 0 && (other.ignored != "" || !other.who.sameKey(e.who))
-	})
-	var before []Hash
-	switch {
-	case e.commit == nil:
-		before = []Hash{e.base}
-	case e == s.mainline() || byOthers:
-		before = s.parentsOf(e.commit)
-	default: // the signer may have edited the files on the same side branch
-		before = s.forkedFrom().pointsOf(e.commit.ID)
-	}
-	list := s.verifier.units[source.site.unit].changeList()
-	for _, commit := range before {
-		content, err := source.contentAt(commit)
-		own := content == list.newest() && slices.ContainsFunc(list.commonSigners(), e.who.sameKey)
-		if err != nil || content.tree.IsZero() || content != list.approved && !own {
-			return false, err
-		}
-	}
-	return len(before) > 0, nil
 }
 
 // unitIn returns the unit of an entry of deployments/ in one of the cluster's environments. The

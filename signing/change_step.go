@@ -2,14 +2,15 @@ package signing
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
 // edit is one commit of a step, with the changes that the commit itself made.
 type edit struct {
 	commit *Commit
-	// base is set instead of commit if the changes are the diff from base to a tagged commit.
-	base Hash
+	// base and tagged are set instead of commit if the changes are the diff that a tag approves.
+	base, tagged Hash
 	// who is the commit's signer, or the root signer who vouched for it. It is zero if there is none.
 	who     Approval
 	forge   bool    // who is a forge
@@ -212,7 +213,7 @@ func (s *step) addProposedEdits() error {
 		merge.ignored = IgnoredUnknown
 		return nil
 	}
-	s.edits = append(proposed, merge)
+	s.edits = slices.Concat(proposed, []*edit{merge})
 	return err
 }
 

@@ -212,7 +212,7 @@ func (m *tagMatcher) movesUnapproved(who Approval, bases []Hash, tagged Hash) (b
 		if err != nil {
 			return false, err
 		}
-		e := &edit{who: who, base: base}
+		e := &edit{who: who, base: base, tagged: tagged}
 		e.setChanges(changes)
 		if moves, err := m.step.movesUnapproved(e, m.heads.site); err != nil || moves {
 			return moves, err
