@@ -129,6 +129,41 @@ func TestOnlyRootSignersSuspendKeys(t *testing.T) {
 	b.want("blog=2 trust?")
 }
 
+func TestRootSignerSuspendsOnlyWhatTheirCommitDrops(t *testing.T) {
+	withoutCarol := func(b *branch) string { return strings.Replace(b.policy(2), "  carol:", "  # carol:", 1) }
+	b := newBranch(t, waitLine)
+	b.add("", edits{trustFile: withoutCarol(b)})
+	b.add("alice", edits{trustFile: withoutCarol(b) + "merges_approve: true\n"})
+	b.add("carol", edits{blogFile: "2"})
+	b.want("blog=2 trust?")
+
+	b = newBranch(t, waitLine)
+	b.add("carol", edits{trustFile: "{"})
+	b.add("alice", edits{trustFile: b.policy(2) + fmt.Sprintf("revoked: [{key: %q}]\n", b.fingerprint("carol"))})
+	b.add("carol", edits{blogFile: "2"})
+	b.want("blog=1 blog? trust?")
+}
+
+func TestStolenRootKeyCanBeRevoked(t *testing.T) {
+	b := newBranch(t)
+	b.add("alice", edits{trustFile: b.rootText(2, 2, "alice", "bob", "carol")})
+	b.approve("bob", "trust", b.tip)
+	revocation := b.rootText(3, 2, "alice", "bob") + fmt.Sprintf("revoked: [{key: %q}]\n", b.fingerprint("carol"))
+	b.add("alice", edits{trustFile: revocation})
+	b.add("carol", edits{trustFile: "{"})
+	b.want("v2 trust?")
+	if slices.Contains(b.at.Policy.Suspended, b.fingerprint("ci")) {
+		t.Error("a suspended key has suspended a key that is no root key")
+	}
+	b.add("alice", edits{trustFile: revocation + "# again\n"})
+	b.approve("alice", "trust", b.tip)
+	b.approve("bob", "trust", b.tip)
+	b.add("carol", edits{trustFile: "{{"})
+	if v := b.sync(); len(v.Policies) != 1 || v.Refusal == nil || v.Refusal.Reason != ReasonRevoked {
+		t.Errorf("the thief's next commit has stopped the revocation:\n%s", b.show(v))
+	}
+}
+
 func TestRootSignerCannotLockOutTheOthers(t *testing.T) {
 	b := newBranch(t)
 	b.add("alice", edits{trustFile: b.rootText(2, 2, "alice", "bob", "carol")})

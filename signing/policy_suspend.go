@@ -45,24 +45,49 @@ func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
 		if len(e.changes[trustFile]) == 0 || e.who.Commit != e.commit.ID || !rv.trust.forRootSigners().isRootKey(e.who) {
 			continue
 		}
-		if !suspended[e.who.Key] && e.ignored == "" && len(e.commit.Parents) == 1 {
-			before, err := rv.droppedKeys(waiting.InForce, e.commit.Parents[0])
-			if err != nil {
-				return nil, err
-			}
-			maps.DeleteFunc(suspended, func(key string, _ bool) bool { return slices.Contains(before, key) })
-		}
-		dropped, err := rv.droppedKeys(waiting.InForce, e.commit.ID)
+		dropped, restored, err := rv.keyChanges(waiting.InForce, e.commit)
 		if err != nil {
 			return nil, err
 		}
+		// A suspended key may be stolen. It can only suspend root keys, so that a thief who has
+		// suspended all other keys can be stopped too.
+		trusted := !suspended[e.who.Key]
+		if trusted && e.ignored == "" && e == s.mainline() && len(e.commit.Parents) == 1 {
+			maps.DeleteFunc(suspended, func(key string, _ bool) bool { return slices.Contains(restored, key) })
+		}
 		for _, key := range dropped {
-			if key != e.who.Key { // otherwise a mistake could lock out the only root signer
+			// Never suspend the commit's own key, or a mistake could lock out the only root signer.
+			if key != e.who.Key && (trusted || rv.trust.isRoot(rv.trust.Signers[rv.trust.owners[key]].Name)) {
 				suspended[key] = true
 			}
 		}
 	}
 	return slices.Sorted(maps.Keys(suspended)), nil
+}
+
+// keyChanges returns the keys of the policy in force that a commit's own change drops, and those that
+// it restores. A key that a parent already drops counts only if the commit edits its lines.
+func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored []string, err error) {
+	all, err := rv.droppedKeys(inForce, c.ID)
+	if err != nil {
+		return nil, nil, err
+	}
+	dropped = slices.Clone(all)
+	for _, parent := range c.Parents {
+		before, err := rv.droppedKeys(inForce, parent)
+		if err != nil {
+			return nil, nil, err
+		}
+		edits, err := rv.history.guessDropped(parent, c.ID)
+		if err != nil {
+			return nil, nil, err
+		}
+		dropped = slices.DeleteFunc(dropped, func(key string) bool {
+			return slices.Contains(before, key) && !edits(&rv.trust.Signers[rv.trust.owners[key]], Key{Fingerprint: key})
+		})
+		restored = slices.DeleteFunc(before, func(key string) bool { return slices.Contains(all, key) })
+	}
+	return dropped, restored, nil
 }
 
 // droppedKeys returns the valid keys of the policy in force that the trust files of a commit revoke,
@@ -95,11 +120,11 @@ func (rv *rangeVerifier) droppedKeys(inForce, commit Hash) ([]string, error) {
 }
 
 // guessDropped returns a test for the keys that a trust.yaml that cannot be parsed may be meant to
-// revoke. It compares text: the file mentions the key's fingerprint, or the signer's entry or a key
-// file of that entry has changed.
-func (h *history) guessDropped(inForce, commit Hash) (func(*Signer, Key) bool, error) {
+// revoke. It compares the text of two commits: the second one mentions the key's fingerprint more
+// often, or the signer's entry or a key file of that entry has changed.
+func (h *history) guessDropped(before, commit Hash) (func(*Signer, Key) bool, error) {
 	var texts [2]string
-	for i, id := range []Hash{inForce, commit} {
+	for i, id := range []Hash{before, commit} {
 		c, err := h.commit(id)
 		if err != nil {
 			return nil, err
@@ -110,14 +135,15 @@ func (h *history) guessDropped(inForce, commit Hash) (func(*Signer, Key) bool, e
 		}
 		texts[i] = yamlComment.ReplaceAllString(string(data), "")
 	}
-	changes, err := h.policyChanges(inForce, commit)
+	changes, err := h.policyChanges(before, commit)
 	if err != nil {
 		return nil, err
 	}
-	squeezed := strings.ToUpper(strings.ReplaceAll(texts[1], " ", "")) // gpg prints fingerprints with spaces
+	squeeze := func(text string) string { return strings.ToUpper(strings.ReplaceAll(text, " ", "")) } // gpg prints fingerprints with spaces
+	was, now := squeeze(texts[0]), squeeze(texts[1])
 	return func(s *Signer, key Key) bool {
-		entry := entryOf(texts[0], s.Name)
-		return strings.Contains(squeezed, strings.ToUpper(strings.TrimPrefix(key.Fingerprint, "SHA256:"))) ||
+		entry, fingerprint := entryOf(texts[0], s.Name), squeeze(strings.TrimPrefix(key.Fingerprint, "SHA256:"))
+		return strings.Count(now, fingerprint) > strings.Count(was, fingerprint) ||
 			entry != entryOf(texts[1], s.Name) ||
 			slices.ContainsFunc(changes, func(c change) bool { return c.path != trustFile && strings.Contains(entry, c.path) })
 	}, nil
