@@ -64,6 +64,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	next, approved, err := s.conclude(at, scoped, state, here, since, differing)
 	if approved {
 		next.signers = distinct(slices.Concat(next.signers, used))
+		next.keepEarlierKeys(state)
 		next.clean, next.sawAll = state.clean, signerNames(list.commonSigners())
 		if state.changed != next.revision {
 			next.changed = state.changed

@@ -134,3 +134,94 @@ func TestUnsignedTipWithApprovedContentHasCommand(t *testing.T) {
 		b.want(want)
 	}
 }
+
+func TestFalseDateDoesNotReplayCommits(t *testing.T) {
+	b := newBranch(t)
+	old := b.add("alice", nil, PruneTrailer+": 3")
+	b.add("bob", edits{blogFile: "2"})
+	b.want("blog=2")
+	b.tip = b.commitAt(0, "ci", "Backdated", nil, b.tip)
+	b.sync()
+	side := b.commit("ci", "Side", nil, old)
+	b.mergeIn("ci", old, side, nil)
+	b.want("blog=2")
+	var verified []Hash
+	for _, c := range b.last.Commits {
+		verified = append(verified, c.Commit)
+	}
+	if !slices.Equal(verified, []Hash{side, b.tip}) {
+		t.Errorf("the merge adds other commits than its side branch:\n%s", b.show(b.last))
+	}
+}
+
+func TestPullDoesNotCarryWaitingLinesAcrossRename(t *testing.T) {
+	const renamed = "deployments/vault2/compose.yaml"
+	b := newBranch(t)
+	local := b.commit("alice", "Rename", edits{vaultFile: gone, renamed: "1"}, b.tip)
+	b.add("bob", edits{vaultFile: "evil"})
+	b.want("vault=1 vault?")
+	b.tip = b.commit("alice", "Pull", edits{renamed: "evil"}, local, b.tip)
+	if b.sync(); b.runs("vault2") == "evil" {
+		t.Errorf("the merge has approved the waiting lines:\n%s", b.show(b.last))
+	}
+}
+
+func TestMoveFromAnotherEnvironmentNeedsTag(t *testing.T) {
+	const staging, prod = "deployments/blog/env/staging/.env", "deployments/blog/env/prod/.env"
+	start := func(files edits) *branch {
+		b := newBranch(t, "environments: [staging, prod]")
+		b.at.Environments = []string{"prod"}
+		b.add("bob", files)
+		b.sync()
+		return b
+	}
+	b := start(edits{staging: "s"})
+	b.add("alice", edits{staging: gone, "deployments/vault/env/prod/.env": "s"})
+	if b.sync(); b.runs("vault") != "1" {
+		t.Errorf("vault runs %q", b.runs("vault"))
+	}
+
+	b = start(edits{"deployments/wiki/env/staging/.env": "s", "deployments/wiki/env/prod/.env": "p"})
+	b.add("alice", edits{
+		"deployments/wiki/env/staging/.env": gone, "deployments/wiki/env/prod/.env": gone,
+		"deployments/notes/env/staging/.env": "s", "deployments/notes/env/prod/.env": "p",
+	})
+	b.want("notes=p")
+
+	for _, first := range []edits{{}, {clusterFile: "sync: 1\n"}} {
+		b = start(edits{"clusters/staging.yaml": "sync: 2\n", prod: "p"})
+		b.add("alice", first)
+		b.add("alice", edits{"clusters/staging.yaml": gone, "clusters/prod.yaml": "sync: 2\n"})
+		b.want(ClusterUnit + "?")
+		b.wantReason(IgnoredMoved.describe())
+	}
+}
+
+func TestLaterEditDoesNotHideStolenKey(t *testing.T) {
+	b := newBranch(t)
+	b.add("carol", edits{blogFile: "stolen"})
+	b.add("bob", edits{blogFile: "stolen,2"})
+	b.add("alice", edits{blogFile: "stolen,3"})
+	b.add("alice", edits{trustFile: b.policy(2) + "revoked: [{key: \"" + b.fingerprint("carol") + "\", compromised: true}]\n"})
+	b.approve("bob", "trust", b.tip)
+	suspects := func() []Reapproval {
+		b.want("blog=stolen,3 v2")
+		trust, err := b.at.Trust(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := trust.Reapprovals(b, b.at, changeOptions(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	list := suspects()
+	if len(list) != 1 || list[0].Unit != "blog" || !list[0].Suspect {
+		t.Fatalf("reapprovals %+v, want blog as suspect", list)
+	}
+	b.runCommand("bob", list[0].Pending)
+	if list = suspects(); len(list) > 0 {
+		t.Errorf("after the printed command: %+v", list)
+	}
+}

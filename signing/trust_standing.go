@@ -43,9 +43,10 @@ func (t *Trust) Judge(name string, u Unit) Standing {
 	}
 	// Ignore the paths beyond maxGroundPaths. Earlier JACO versions did not store those paths, so
 	// some nodes may lack them.
+	earlier := earlierKeys(u.Grounds)
 	u.Grounds = firstPaths(u.Grounds)
 	suspect(u.Signers, u.At)
-	for _, g := range u.Grounds {
+	for _, g := range slices.Concat(u.Grounds, earlier) {
 		suspect(g.Approvals, g.At)
 	}
 	if problem := t.outdated(name, u); problem != "" {
@@ -137,4 +138,29 @@ func (t *Trust) AlsoApproves(other, path string, u Unit, now time.Time) Requirem
 // Compromised reports whether trust.yaml revokes the key with the given fingerprint as compromised.
 func (t *Trust) Compromised(fingerprint string) bool {
 	return t.compromised(fingerprint, time.Time{}) != nil
+}
+
+// earlierKeys returns the grounds without paths; see Unit.Grounds.
+func earlierKeys(grounds []Ground) []Ground {
+	return slices.DeleteFunc(slices.Clone(grounds), func(g Ground) bool { return len(g.Paths) > 0 })
+}
+
+// keepEarlierKeys adds a Ground without paths for each key that has approved a previous revision, with
+// its latest approval. A signature approves only its own change, so a later edit of the same file must
+// not hide a stolen key's lines from Judge. Only a reapproval removes these grounds.
+func (u *unitState) keepEarlierKeys(before unitState) {
+	all := slices.Concat([]Ground{{Approvals: before.signers, At: before.at}}, before.grounds)
+	slices.SortStableFunc(all, func(a, b Ground) int { return b.At.Compare(a.At) })
+	seen := make(map[string]bool)
+	for _, a := range u.signers {
+		seen[a.Key] = true
+	}
+	for _, g := range all {
+		for _, a := range g.Approvals {
+			if !seen[a.Key] && !u.tree.IsZero() {
+				seen[a.Key] = true
+				u.grounds = append(u.grounds, Ground{Signers: []string{a.Signer}, Approvals: []Approval{a}, At: g.At})
+			}
+		}
+	}
 }

@@ -100,9 +100,14 @@ func (t *Trust) anyCompromised(approvals []Approval, at time.Time) bool {
 func (t *Trust) reapprovalPaths(h *history, unit site, state unitState, standing Standing) ([]difference, error) {
 	var paths []difference
 	grounds := firstPaths(state.grounds)
+	anywhere := slices.ContainsFunc(earlierKeys(state.grounds), func(g Ground) bool {
+		// The key's lines can be in any file, unless the grounds of its paths are still there.
+		return t.anyCompromised(g.Approvals, g.At) &&
+			!slices.ContainsFunc(grounds, func(kept Ground) bool { return t.anyCompromised(state.approvalsOf(kept)) })
+	})
 	for _, g := range grounds {
 		approvals, at := state.approvalsOf(g)
-		if t.anyCompromised(approvals, at) {
+		if anywhere || t.anyCompromised(approvals, at) {
 			approvals = nil
 		} else if len(g.Approvals) > 0 {
 			continue // approved in an earlier revision, so the current rules do not apply

@@ -76,7 +76,8 @@ type Unit struct {
 	// Signers lists the approvals of Revision.
 	Signers []Approval `json:"signers,omitempty"`
 	// Grounds records who approved each path, starting with the paths that Revision changed. It
-	// holds up to 100 paths for Trust.Judge, plus the compose file for Trust.AlsoApproves.
+	// holds up to 100 paths for Trust.Judge, plus the compose file for Trust.AlsoApproves. A Ground
+	// without paths holds a key that approved an earlier change, whose lines may still be there.
 	Grounds []Ground `json:"grounds,omitempty"`
 	// Since is the mainline commit that introduced the pending content, or zero if no change is
 	// pending.
