@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -61,6 +62,22 @@ func (a *TakeOverApprovers) Approve(signers []string) *TakeOverApprovers {
 		next.ByTakeOver = a.ByTakeOver
 	}
 	return next
+}
+
+// Receive returns the record of a deployment to which the files of another deployment may have moved.
+// The parameter "source" is that deployment's record. A diff hides the lines of a moved file, so a
+// rename does not approve a takeover that was refused under the previous name.
+func (a *TakeOverApprovers) Receive(source *TakeOverApprovers) *TakeOverApprovers {
+	if source == nil {
+		return a
+	}
+	if !source.Compiled {
+		a = a.Approve(source.Since)
+	}
+	for _, key := range slices.Sorted(maps.Keys(source.ByTakeOver)) {
+		a = a.Approve(source.ByTakeOver[key])
+	}
+	return a
 }
 
 // Compile returns the record after the newest revision has compiled to d.

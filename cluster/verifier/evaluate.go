@@ -173,7 +173,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			refusedUnder[name] = e.policyDigest()
 		}
 	}
-	e.takeOvers = e.takeOverApprovers(results)
+	e.takeOvers = e.takeOverApprovers(record, results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}

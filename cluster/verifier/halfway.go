@@ -19,6 +19,11 @@ const maxHalfwayRevisions = 10
 // need it.
 func (e *Evaluation) Halfway(src signing.Source) (signing.Hash, error) {
 	for _, name := range slices.Sorted(maps.Keys(e.Verdict.Passed)) {
+		// A takeover in a renamed deployment is refused until the revision before the rename is known.
+		if last := e.lastBeforeRemoval(name); !last.IsZero() && e.Rules >= signing.RulesChanges &&
+			slices.ContainsFunc(e.Verdict.Approved, func(other string) bool { return e.Units[other].Invalid != nil }) {
+			return last, nil
+		}
 		unit := e.Units[name]
 		if unit.Invalid == nil || unit.Invalid.Revision != e.Verdict.Position.Units[name].Revision {
 			continue

@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -10,11 +11,11 @@ import (
 
 // takeOverApprovers returns the signers of the takeovers in the newly compiled deployments. It
 // returns nil under older rules, which count every approver of the compose file.
-func (e *Evaluation) takeOverApprovers(results map[string]*compiled) map[string]*cluster.TakeOverApprovers {
+func (e *Evaluation) takeOverApprovers(before *Record, results map[string]*compiled) map[string]*cluster.TakeOverApprovers {
 	if e.Rules < signing.RulesChanges {
 		return nil
 	}
-	all := map[string]*cluster.TakeOverApprovers{}
+	all, sources := map[string]*cluster.TakeOverApprovers{}, e.movedFrom(before)
 	for name, result := range results {
 		if name == signing.ClusterUnit {
 			continue
@@ -32,12 +33,49 @@ func (e *Evaluation) takeOverApprovers(results map[string]*compiled) map[string]
 		if approvers == nil || slices.Contains(e.Verdict.Approved, name) {
 			approvers = approvers.Approve(e.Verdict.FullApprovers[name])
 		}
+		for _, source := range slices.Sorted(maps.Keys(sources)) {
+			if source != name && slices.Contains(e.Verdict.Approved, name) {
+				approvers = approvers.Receive(sources[source])
+			}
+		}
 		if result.deployment != nil {
 			approvers = approvers.Compile(result.deployment)
 		}
 		all[name] = approvers
 	}
 	return all
+}
+
+// movedFrom returns the records of the deployments that may have lost a file with a refused takeover
+// in this verdict. Those are the invalid deployments that change, and the deployments that change and
+// are then removed.
+func (e *Evaluation) movedFrom(before *Record) map[string]*cluster.TakeOverApprovers {
+	sources := map[string]*cluster.TakeOverApprovers{}
+	for name, record := range before.Units {
+		if record.Invalid == nil || name == signing.ClusterUnit {
+			continue
+		}
+		unit := e.Verdict.Position.Units[name]
+		if unit.Tree != record.Invalid.Tree || slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.Commit == unit.Since }) {
+			sources[name] = record.Invalid.takeOverApprovers()
+		}
+	}
+	for name := range e.Verdict.Passed {
+		if !e.lastBeforeRemoval(name).IsZero() {
+			sources[name] = &cluster.TakeOverApprovers{} // see Halfway
+		}
+	}
+	return sources
+}
+
+// lastBeforeRemoval returns the last revision of a deployment that the verdict approves and then
+// removes, or zero.
+func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
+	passed, unit := e.Verdict.Passed[name], e.Verdict.Position.Units[name]
+	if len(passed) == 0 || passed[len(passed)-1].Tree.IsZero() || !unit.Tree.IsZero() && unit.Removed.IsZero() {
+		return signing.Hash{}
+	}
+	return passed[len(passed)-1].Revision
 }
 
 // takeOverApprovers returns nil if there is no invalid revision.

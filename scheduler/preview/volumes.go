@@ -15,9 +15,7 @@ import (
 func (p *planner) checkTakeOvers() {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
-		if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
-			terms.Approvers = map[string]*cluster.TakeOverApprovers{name: p.State.View.Deployments[name].TakeOvers}
-		}
+		terms.Approvers = map[string]*cluster.TakeOverApprovers{name: p.takeOverApprovers(name)}
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
@@ -26,6 +24,25 @@ func (p *planner) checkTakeOvers() {
 			delete(p.next, name)
 		}
 	}
+}
+
+// takeOverApprovers returns the record that limits whose approval counts for a deployment's takeovers.
+func (p *planner) takeOverApprovers(name string) *cluster.TakeOverApprovers {
+	recordOf := func(name string) *cluster.TakeOverApprovers {
+		if p.State == nil || p.State.View == nil || p.State.View.Deployments[name] == nil {
+			return nil
+		}
+		return p.State.View.Deployments[name].TakeOvers
+	}
+	approvers := recordOf(name)
+	if _, changed := p.changed[name]; changed {
+		for _, source := range slices.Sorted(maps.Keys(p.changed)) {
+			if source != name {
+				approvers = approvers.Receive(recordOf(source))
+			}
+		}
+	}
+	return approvers
 }
 
 // checkTakeOver returns why taking over one volume of another deployment would be refused, or "".

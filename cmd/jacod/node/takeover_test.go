@@ -125,6 +125,35 @@ func (f *signedFleet) changeBlog(by, image, settings string) string {
 	return f.commit(by, files{blogFile: volumeCompose(image, "copy", settings)})
 }
 
+func TestRenameDoesNotAllowTakeOver(t *testing.T) {
+	const journalFile = "deployments/journal/compose.yaml"
+	rename := func(f *signedFleet, line string) {
+		f.git("rm", "-q", blogFile)
+		f.commit("alice", files{journalFile: volumeCompose("web:2", "copy", line)})
+	}
+	for name, line := range map[string]string{"restore": restoreOfShop, "takeover": takeOverOfShop} {
+		t.Run(name, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.changeBlog("bob", "web:2", line)
+			f.push()
+			rename(f, line)
+			f.pushAsPlanned("journal", askAlice)
+		})
+	}
+	for by, want := range map[string]string{"bob": askAlice, "alice": ""} {
+		t.Run("in the same push as a change by "+by, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.changeBlog(by, "web:2", restoreOfShop)
+			rename(f, restoreOfShop)
+			f.push()
+			f.waitForHead()
+			if f.wantRefusal("journal", want); want == "" {
+				f.wantImage("journal", "web:2")
+			}
+		})
+	}
+}
+
 func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
 	for name, line := range map[string]string{"restore": restoreOfShop, "takeover": takeOverOfShop} {
 		t.Run(name, func(t *testing.T) {
