@@ -16,7 +16,7 @@ func (rv *rangeVerifier) adviceFor(r *Refusal) string {
 	switch r.Reason {
 	case ReasonUnsigned, ReasonUnknownSigner, ReasonBadSignature, ReasonExpired, ReasonRevoked, ReasonMerge:
 		return remedy("To continue past all commits without a valid signature, run this "+rv.asRootSigner()+". It approves nothing: "+
-			"the deployments that those commits change then wait until you approve or revert the changes:",
+			"the deployments that those commits change then wait until you approve or reject the changes:",
 			rv.commitCommand("Continue past unsigned commits", admitTrailer, "true")) + "\n" + adviceToWait
 	case ReasonRewritten:
 		return rv.adviceForRewrite(r)
@@ -50,9 +50,10 @@ func (rv *rangeVerifier) asRootSigners() string {
 }
 
 // commitCommand returns a shell command that pushes an empty commit with a trailer. The option
-// --only keeps staged files out of the commit.
+// --only keeps staged files out of the commit, and "git diff" stops the command if it would also
+// push local commits.
 func (rv *rangeVerifier) commitCommand(message, trailer, value string) string {
-	return fmt.Sprintf(`git switch %s && git pull --ff-only && git commit -S --allow-empty --only -m %q --trailer "%s: %s" && git push`,
+	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit -S --allow-empty --only -m %q --trailer "%s: %s" && git push`,
 		rv.opts.Branch, message, trailer, value)
 }
 
@@ -63,8 +64,10 @@ func (rv *rangeVerifier) adviceForRewrite(r *Refusal) string {
 	if bases, err := rv.history.mergeBases([]Hash{rv.commit}, r.Commit); err != nil || len(bases) == 0 {
 		return order
 	}
-	return remedy("To discard the rewrite and return to the accepted files, run:",
-		fmt.Sprintf("git switch %s && git fetch && git reset --keep %s && git merge -S -s ours --no-ff --no-edit @{upstream} && git push", rv.opts.Branch, rv.commit)) + "\n" + order
+	// The command leaves the clone's own branch and files alone.
+	return remedy("To discard the rewrite and return to the accepted files, run this in a clone that has commit "+rv.commit.Short()+":",
+		fmt.Sprintf(`git fetch origin && merge=$(git commit-tree -S -p %[1]s -p refs/remotes/origin/%[2]s -m "Discard the rewrite" %[1]s:) && git push origin "$merge":refs/heads/%[2]s`,
+			rv.commit, rv.opts.Branch)) + "\n" + order
 }
 
 // reanchorEffect states what a reanchor to a commit does with the units that differ there.

@@ -208,6 +208,25 @@ func TestRepairsApproveNothing(t *testing.T) {
 	}
 }
 
+func TestRepairsDoNotPushLocalCommits(t *testing.T) {
+	for _, name := range []string{"unsigned", "invalid policy", "rewritten"} {
+		t.Run(name, func(t *testing.T) {
+			b := newBranch(t)
+			accepted := b.tip
+			repairCases()[name](b)
+			command := repairs(b.sync())[0]
+			g := newGitClone(t, b.testRepo, accepted)
+			g.move(b.tip)
+			g.signAs("alice")
+			g.shell("git pull -q --ff-only; echo draft > draft && git add draft && git commit -q -S -m Draft")
+			g.shell(command + " || true")
+			if g.run(g.origin, nil, "git", "ls-tree", "main", "draft") != "" || g.run(g.dir, nil, "git", "ls-tree", "main", "draft") == "" {
+				t.Errorf("%q has pushed or dropped a local commit", command)
+			}
+		})
+	}
+}
+
 // waiting returns the argument of want that allows the pending units of the last verdict.
 func (b *branch) waiting() string {
 	var words []string
@@ -361,7 +380,7 @@ func TestReanchorCommandWorks(t *testing.T) {
 	if refused.Refusal == nil || refused.Refusal.Reason != ReasonRewritten {
 		t.Fatalf("verdict %s", r.show(refused))
 	}
-	line := regexp.MustCompile(`git fetch origin .*`).FindString(refused.Refusal.Advice)
+	line := regexp.MustCompile(`git fetch origin && git tag .*`).FindString(refused.Refusal.Advice)
 	g := newGitClone(t, r, tip)
 	g.shell(line)
 	one, err := Verify(g, from, tip, Options{Now: testNow, Tags: g.tags()})

@@ -60,8 +60,9 @@ func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time
 		plan.Warnings = append(plan.Warnings, message+"\nThe cluster accepts these changes only in a squash merge by "+strings.Join(forges, " or ")+".")
 		return nil
 	}
-	plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(refusal.Reason), Message: message + fmt.Sprintf(
-		"\nBefore merging, sign this commit and all later ones with a key that trust.yaml lists:\n  FILTER_BRANCH_SQUELCH_WARNING=1 git filter-branch -f --commit-filter 'git commit-tree -S \"$@\"' %s..HEAD", base)})
+	plan.Refused = append(plan.Refused, preview.Refusal{Reason: string(refusal.Reason), Message: message +
+		"\nIf the commit is yours, sign it before merging, with a key that trust.yaml lists. Do not sign someone else's commit: that approves it." +
+		"\nIf the commit is already on the deployed branch, `jaco status sync` prints the repair."})
 	return nil
 }
 
