@@ -151,7 +151,10 @@ func (p *planner) review() error {
 	if _, trust := p.changed[signing.TrustUnit]; !trust || p.invalidTrust || p.plan.RefusedWhole {
 		return nil
 	}
-	if len(p.changed) > 1 {
+	if slices.ContainsFunc(slices.Collect(maps.Values(p.changed)), func(u signing.UnitReview) bool {
+		state := p.Units[u.Unit]
+		return u.Unit != signing.TrustUnit && (state.Since.IsZero() || state.Waits != u.Tree) // not a change that already waits
+	}) {
 		p.plan.Warnings = append(p.plan.Warnings,
 			"changes to trust.yaml and keys/ need a commit of their own, so push them first; this plan checks the other changes against the current trust policy")
 		return nil

@@ -348,7 +348,7 @@ func TestOfflinePlanAppliesUnchangedClusterFile(t *testing.T) {
 			"trust.yaml", trust1, "cluster.yaml", settings, "deployments/shop/compose.yaml", one,
 			"deployments/shop/jaco.yaml", "routes: [{domain: shop.example.com, service: web, port: 80}]\n",
 		}
-		after := append(before, "deployments/blog/compose.yaml", "services: {web: {image: web, ports: ['443:443']}}\n")
+		after := append(slices.Clip(before), "deployments/blog/compose.yaml", "services: {web: {image: web, ports: ['443:443']}}\n")
 		if p := offline(t, fileTree(t, before...), fileTree(t, after...), nil); len(p.Refused) != refused {
 			t.Errorf("with %q, the plan refuses %+v", settings, p.Refused)
 		}

@@ -12,7 +12,7 @@ import (
 func TestSquashWarningNamesTheBase(t *testing.T) {
 	const (
 		file    = "deployments/shop/compose.yaml"
-		command = `git tag -s -m "Approve shop" -m "Base: $(git merge-base origin/main HEAD)" $tag HEAD`
+		command = `git tag -s -m "Approve shop" -m "Base: $(git merge-base refs/remotes/origin/main HEAD)" $tag HEAD`
 		hub     = `  hub: {class: forge, commits: propose, keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"]}`
 	)
 	for trust, want := range map[string]bool{trust1: false, strings.Replace(trust1, "rules:", hub+"\nrules:", 1): true} {
