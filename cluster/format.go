@@ -146,13 +146,7 @@ func FormatOf(c Command) uint32 {
 	case *ReportCopy:
 		return FormatCopies
 	case *ReportBackup:
-		if c.Backup.Folder != "" {
-			return FormatRevocation
-		}
-		if c.Backup.hasDetails() {
-			return FormatLineage
-		}
-		return FormatBackups
+		return c.format()
 	case *ReportBackupResult:
 		return FormatLineage
 	case *RequestRun:
@@ -182,6 +176,17 @@ func FormatOf(c Command) uint32 {
 		return c.format()
 	}
 	return FormatFirst
+}
+
+// format returns the lowest format that can store c.
+func (c *ReportBackup) format() uint32 {
+	switch {
+	case c.Backup.Folder != "":
+		return FormatRevocation
+	case c.Backup.hasDetails():
+		return FormatLineage
+	}
+	return FormatBackups
 }
 
 // format returns the lowest format that can store c.

@@ -105,8 +105,8 @@ type budgetFS struct {
 	total  int64
 }
 
-func (f *budgetFS) charge(op, name string, items int) error {
-	if !f.budget.spend(items, itemCost) {
+func (f *budgetFS) charge(op, name string) error {
+	if !f.budget.spend(1, itemCost) {
 		return &fs.PathError{Op: op, Path: name, Err: errOverBudget}
 	}
 	return nil
@@ -114,7 +114,7 @@ func (f *budgetFS) charge(op, name string, items int) error {
 
 // Open opens a file or a directory.
 func (f *budgetFS) Open(name string) (fs.File, error) {
-	if err := f.charge("open", name, 1); err != nil {
+	if err := f.charge("open", name); err != nil {
 		return nil, err
 	}
 	return f.folder.Open(name)
@@ -122,7 +122,7 @@ func (f *budgetFS) Open(name string) (fs.File, error) {
 
 // Stat describes a file or a directory.
 func (f *budgetFS) Stat(name string) (fs.FileInfo, error) {
-	if err := f.charge("stat", name, 1); err != nil {
+	if err := f.charge("stat", name); err != nil {
 		return nil, err
 	}
 	info, err := fs.Stat(f.folder, name)
@@ -137,7 +137,7 @@ func (f *budgetFS) Stat(name string) (fs.FileInfo, error) {
 
 // ReadFile returns the content of a file.
 func (f *budgetFS) ReadFile(name string) ([]byte, error) {
-	if err := f.charge("read", name, 1); err != nil {
+	if err := f.charge("read", name); err != nil {
 		return nil, err
 	}
 	data, err := fs.ReadFile(f.folder, name)
@@ -147,7 +147,7 @@ func (f *budgetFS) ReadFile(name string) ([]byte, error) {
 
 // ReadDir returns the entries of a directory.
 func (f *budgetFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	if err := f.charge("readdir", name, 1); err != nil {
+	if err := f.charge("readdir", name); err != nil {
 		return nil, err
 	}
 	entries, err := fs.ReadDir(f.folder, name)

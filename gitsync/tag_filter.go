@@ -97,7 +97,8 @@ func (f *tagFilter) verify(src signing.Source, tag fetchedTag, policies []TagPol
 		policies = policies[:1]
 	}
 	for i, policy := range policies {
-		key, found := signatureKey{policy.Digest, tag.id}, false
+		key := signatureKey{policy.Digest, tag.id}
+		var found bool
 		if result, found = cached[key]; !found || result.early {
 			decoded, err := readTag(src, tag.id)
 			if err != nil {
