@@ -57,6 +57,8 @@ const (
 	IgnoredUnseen   Ignored = "unseen"    // the commit's diff does not show the whole change
 	IgnoredFork     Ignored = "fork"      // the commit may have been made on unapproved content
 	IgnoredMixed    Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
+	IgnoredOld      Ignored = "old"       // the commit was signed before the last reanchor
+	IgnoredPull     Ignored = "pull"      // the merge adds the branch to commits that its signer has not signed
 	IgnoredUnknown  Ignored = "unknown"   // the change's commits were not verified under RulesChanges
 )
 
@@ -75,6 +77,10 @@ func (i Ignored) describe() string {
 		return "merges commits that may be based on unapproved content"
 	case IgnoredMixed:
 		return "is a merge, or changes other files too"
+	case IgnoredOld:
+		return "signed before the last reanchor"
+	case IgnoredPull:
+		return "merges the branch into commits of others"
 	case IgnoredUnknown:
 	}
 	return "and possibly earlier commits, whose signatures do not count"

@@ -64,7 +64,9 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	next, approved, err := s.conclude(at, scoped, state, here, since, differing)
 	if approved {
 		next.signers = distinct(slices.Concat(next.signers, used))
-		next.keepEarlierKeys(state)
+		if next.keepEarlierKeys(state); state.tree.IsZero() {
+			next.keepEarlierKeys(unitState{grounds: s.movedKeys(at.environment)})
+		}
 		next.clean, next.sawAll = state.clean, signerNames(list.commonSigners())
 		if state.changed != next.revision {
 			next.changed = state.changed
@@ -136,7 +138,7 @@ func (s *step) trackChanges(unit unitReader, state *unitState, now unitContent, 
 func (s *step) addUnverifiedChange(unit unitReader, list *changeList, content unitContent) error {
 	rv := s.verifier
 	part := ChangePart{Commit: rv.commit, Ignored: IgnoredUnknown}
-	if first := s.mainline(); rv.anchor && len(rv.units) == 0 && first != nil && s.isMeantForBranch(first.commit, nil) {
+	if first := s.mainline(); rv.anchor && len(rv.units) == 0 && first != nil && rv.isMeantForBranch(first.commit) {
 		changes, complete, err := unit.compare([]unitContent{content, {}}, same)
 		if err != nil {
 			return err

@@ -201,11 +201,11 @@ func TestLaterEditDoesNotHideStolenKey(t *testing.T) {
 	b := newBranch(t)
 	b.add("carol", edits{blogFile: "stolen"})
 	b.add("bob", edits{blogFile: "stolen,2"})
-	b.add("alice", edits{blogFile: "stolen,3"})
+	b.add("alice", edits{blogFile: gone, "deployments/news/compose.yaml": "stolen,3"})
 	b.add("alice", edits{trustFile: b.policy(2) + "revoked: [{key: \"" + b.fingerprint("carol") + "\", compromised: true}]\n"})
 	b.approve("bob", "trust", b.tip)
 	suspects := func() []Reapproval {
-		b.want("blog=stolen,3 v2")
+		b.want("news=stolen,3 v2")
 		trust, err := b.at.Trust(b)
 		if err != nil {
 			t.Fatal(err)
@@ -217,11 +217,71 @@ func TestLaterEditDoesNotHideStolenKey(t *testing.T) {
 		return list
 	}
 	list := suspects()
-	if len(list) != 1 || list[0].Unit != "blog" || !list[0].Suspect {
-		t.Fatalf("reapprovals %+v, want blog as suspect", list)
+	if len(list) != 1 || list[0].Unit != "news" || !list[0].Suspect {
+		t.Fatalf("reapprovals %+v, want news as suspect", list)
 	}
 	b.runCommand("bob", list[0].Pending)
 	if list = suspects(); len(list) > 0 {
 		t.Errorf("after the printed command: %+v", list)
 	}
+}
+
+func TestReanchorDoesNotRenewOldSignatures(t *testing.T) {
+	b := newBranch(t)
+	old := b.add("hub", edits{blogFile: "old"})
+	b.approve("alice", "all", old)
+	b.want("blog=old")
+	abandoned := b.add("alice", edits{blogFile: "fixed"}, PruneTrailer+": 3")
+	b.want("blog=fixed")
+	b.tip = old
+	for _, root := range []string{"alice", "bob"} {
+		b.approve(root, ReanchorUnit, old, "Reanchor: "+abandoned.String())
+	}
+	b.want("blog=fixed blog?")
+
+	b.mergeIn("ci", old, abandoned, nil)
+	if v := b.sync(); len(v.Commits) != 2 || v.Commits[0].AllowPrune != 0 {
+		t.Errorf("the abandoned commit's trailer counts again: %+v", v.Commits)
+	}
+	b.add("alice", edits{blogFile: "new"})
+	b.want("blog=new")
+}
+
+func TestMergeApprovesOnlyTheSideThatItMerges(t *testing.T) {
+	for _, setting := range []string{"history: first-parent", "merges_approve: true"} {
+		b := newBranch(t, setting)
+		base := b.tip
+		hidden := b.commit("bob", "Hidden", edits{vaultFile: "evil"}, base)
+		head := b.add("bob", edits{"README": "2"})
+		b.sync()
+		b.tip = b.merge("alice", "Merge", nil, base, hidden, head)
+		b.want("vault=1 vault?")
+
+		b = newBranch(t, setting)
+		base = b.tip
+		local := b.merge("alice", "Merge", nil, base, base, b.commit("bob", "Side", edits{vaultFile: "2"}, base))
+		b.add("bob", edits{"README": "2"})
+		b.sync()
+		b.tip = b.merge("alice", "Pull", nil, base, local, b.tip)
+		b.want("vault=2")
+	}
+}
+
+func TestOnlyEligibleMergerChangesTarget(t *testing.T) {
+	for merger, want := range map[string]string{"ci": "vault=1 vault?", "carol": "vault=1 vault?", "alice": "vault=debug"} {
+		b := newBranch(t, "require_target: true")
+		side := b.commit("alice", "Debug\n\nDeploy-Target: experiment", edits{vaultFile: "debug"}, b.tip)
+		b.tip = b.merge(merger, "Merge\n\nDeploy-Target: main", nil, b.tip, b.tip, side)
+		b.want(want)
+	}
+}
+
+func TestCommitsForOtherBranchesNeitherApproveNorSuspend(t *testing.T) {
+	const other = "Deploy-Target: experiment"
+	b := newBranch(t, "require_target: true")
+	b.add("alice", nil, "Approves: "+b.add("hub", edits{vaultFile: "debug"}).String()+" vault", other)
+	side := b.commit("alice", "Try\n\n"+other, edits{trustFile: strings.Replace(b.policy(2), "  carol:", "  # carol:", 1)}, b.tip)
+	b.tip = b.commit("ci", "Merge", nil, b.tip, side)
+	b.add("carol", edits{blogFile: "2"}, "Deploy-Target: main")
+	b.want("blog=2 vault=1 vault?")
 }

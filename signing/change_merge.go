@@ -188,12 +188,16 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 	}
 	if len(contested) > 0 {
 		part := merge.part(contested)
-		if len(part.Signers) > 0 && !s.isMeantForBranch(s.commit, nil) {
+		if len(part.Signers) > 0 && !rv.isMeantForBranch(s.commit) {
 			part.ignore(IgnoredNoTarget)
 		}
 		shares = append(shares, &share{edit: merge, part: part})
 	}
-	if rv.trust.MergesApprove && !merge.forge && merge.ignored == "" && s.isMeantForBranch(s.commit, nil) {
+	approves := err == nil && rv.trust.MergesApprove && !merge.forge && merge.ignored == "" && rv.isMeantForBranch(s.commit)
+	if approves {
+		approves, err = s.mergesOwnWork()
+	}
+	if approves {
 		for _, made := range shares {
 			if p := &made.part; len(p.Signers) > 0 && !p.Signers[0].sameKey(merge.who) {
 				p.Signers = append(p.Signers, merge.who)
@@ -201,4 +205,37 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 		}
 	}
 	return groupParts(shares), err
+}
+
+// mergesOwnWork reports whether the mainline merge was made on the branch, or on top of its signer's
+// own commits. Otherwise the signer has merged the branch into someone else's commits, and has not
+// reviewed those as part of the merge. A git host can cause that by moving the branch before a push.
+func (s *step) mergesOwnWork() (bool, error) {
+	rv, merger, id := s.verifier, s.mainline().who, s.commit.Parents[0]
+	if id == rv.commit {
+		return true, nil
+	}
+	members, err := rv.history.newCommits(s.commit.ID, rv.opts.MaxStep-1, rv.commit)
+	if err != nil {
+		return false, sourceErrorOf(err)
+	}
+	for slices.Contains(members, id) {
+		c, err := rv.history.commit(id)
+		if err != nil {
+			return false, sourceErrorOf(err)
+		}
+		if who, _ := rv.trust.signature(c.Payload, c.Signature, rv.opts.Now); !who.sameKey(merger) || len(c.Parents) == 0 || rv.predatesReanchor(c.Committer) {
+			return false, nil
+		}
+		id = c.Parents[0]
+	}
+	return true, nil
+}
+
+// sourceErrorOf returns the error if an object could not be read, and nil if the history is at fault.
+func sourceErrorOf(err error) error {
+	if isSourceError(err) {
+		return err
+	}
+	return nil
 }

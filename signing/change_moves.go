@@ -173,3 +173,28 @@ func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
 	}
 	return len(before) > 0, nil
 }
+
+// movedKeys returns the keys that have approved the deployments from which the step removes files, as
+// grounds without paths. A new deployment inherits them, so that a rename keeps it Suspect.
+func (s *step) movedKeys(environment string) []Ground {
+	if keys, known := s.moved[environment]; known {
+		return keys
+	}
+	var grounds []Ground
+	for _, e := range s.edits {
+		for _, path := range slices.Sorted(maps.Keys(e.changes)) {
+			folder, deployed := strings.CutPrefix(path, deployDir+"/")
+			if deployed && slices.ContainsFunc(e.changes[path], func(c change) bool { return c.now.id.IsZero() }) {
+				source := s.verifier.units[s.layout.unitIn(unitOf(folder), environment)]
+				grounds = append(append(grounds, Ground{Approvals: source.signers, At: source.at}), source.grounds...)
+			}
+		}
+	}
+	all := unitState{tree: emptyTree}
+	all.keepEarlierKeys(unitState{grounds: grounds})
+	if s.moved == nil {
+		s.moved = make(map[string][]Ground)
+	}
+	s.moved[environment] = all.grounds
+	return all.grounds
+}

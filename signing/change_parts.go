@@ -166,6 +166,12 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	if len(made.part.Signers) == 0 {
 		return made, nil
 	}
+	scoped := s.verifier.trust.In(unit.site.environment)
+	if e.targetedBy != "" && e.targetedBy != e.who.Signer &&
+		(len(made.part.Paths) == 0 || slices.ContainsFunc(made.part.Paths, func(path string) bool { return !scoped.mayApprove(path, e.targetedBy) })) {
+		made.part.ignore(IgnoredNoTarget)
+		return made, nil
+	}
 	if switched {
 		made.part.ignore(IgnoredUnseen)
 		return made, nil

@@ -15,6 +15,9 @@ type edit struct {
 	who     Approval
 	forge   bool    // who is a forge
 	ignored Ignored // why the signature counts for no unit, or ""
+	// targetedBy is set if the commit meets require_target only through the merge of this person. The
+	// signature then counts only for the files that this person may approve.
+	targetedBy string
 	// changes is keyed by the path of an entry of deployments/, or by clusterFile, or by trustFile for all
 	// trust files.
 	changes map[string][]change
@@ -147,13 +150,23 @@ func (s *step) readEdit(id Hash) (*edit, int, error) {
 	}
 	e := &edit{commit: c, who: who, forge: rv.trust.isForge(who.Signer)}
 	e.setChanges(changes)
+	signed := c
+	if by != nil {
+		signed = by.in
+	}
 	switch {
 	case who.Signer == "":
 		e.ignored = IgnoredUnsigned
-	case !e.forge && len(changes) > 0 && !s.isMeantForBranch(c, by):
-		e.ignored = IgnoredNoTarget
+	case rv.predatesReanchor(signed.Committer):
+		e.ignored, e.forge = IgnoredOld, false
+	case e.forge, rv.isMeantForBranch(signed), len(changes) == 0 && !rv.isMeantForOtherBranch(signed):
+	default:
+		if e.targetedBy = s.targetingMerger(); e.targetedBy == "" {
+			e.ignored = IgnoredNoTarget
+		}
 	}
-	s.recordCommit(c, changes, who, by == nil && e.ignored == "" && !rv.trust.suspended[who.Key])
+	own := by == nil && e.ignored == "" && !rv.trust.suspended[who.Key]
+	s.recordCommit(c, changes, who, own && (e.targetedBy == "" || e.targetedBy == who.Signer || rv.trust.isRoot(e.targetedBy)))
 	return e, len(changes), nil
 }
 
@@ -187,26 +200,19 @@ func (s *step) author(c *Commit) (Approval, *voucher, error) {
 	return by.who, by, nil
 }
 
-// isMeantForBranch reports whether a signed commit meets require_target. The trailer can be on the
-// commit itself, on the commit that vouches for it, or on a person's merge that brings it in.
-func (s *step) isMeantForBranch(c *Commit, by *voucher) bool {
-	rv := s.verifier
-	if by != nil {
-		c = by.in
-	}
-	if !rv.trust.RequireTarget || rv.targetsBranch(c) {
-		return true
-	}
-	merger, err := rv.signer(s.commit.ID)
-	return err == nil && !rv.trust.isForge(merger.Signer) && rv.targetsBranch(s.commit)
-}
-
 // addProposedEdits adds the forge's commits that a merge brings in under "history: first-parent".
 // The merge's signer approves all other merged commits, but "git pull" must not approve a web edit.
 func (s *step) addProposedEdits() error {
 	rv, merge := s.verifier, s.mainline()
-	if merge.forge || len(rv.trust.Proposers()) == 0 {
+	if merge.forge || merge.ignored != "" {
 		return nil
+	}
+	own, err := s.mergesOwnWork()
+	if !own {
+		merge.ignored = IgnoredPull
+	}
+	if !own || len(rv.trust.Proposers()) == 0 {
+		return err
 	}
 	proposed, err := s.proposedEdits()
 	if _, refused := asRefusal(blame(s.commit.ID, err)); refused {

@@ -45,6 +45,9 @@ func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
 		if len(e.changes[trustFile]) == 0 || e.who.Commit != e.commit.ID || !rv.trust.forRootSigners().isRootKey(e.who) {
 			continue
 		}
+		if e.ignored == IgnoredOld || rv.isMeantForOtherBranch(e.commit) {
+			continue
+		}
 		dropped, restored, err := rv.keyChanges(waiting.InForce, e.commit)
 		if err != nil {
 			return nil, err

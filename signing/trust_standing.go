@@ -155,6 +155,11 @@ func (u *unitState) keepEarlierKeys(before unitState) {
 	for _, a := range u.signers {
 		seen[a.Key] = true
 	}
+	for _, g := range earlierKeys(u.grounds) {
+		for _, a := range g.Approvals {
+			seen[a.Key] = true
+		}
+	}
 	for _, g := range all {
 		for _, a := range g.Approvals {
 			if !seen[a.Key] && !u.tree.IsZero() {

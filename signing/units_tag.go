@@ -62,7 +62,7 @@ func (o *tagOffer) signer(rv *rangeVerifier, trust *Trust) (Approval, bool) {
 		who.Commit = o.id
 		o.trust, o.answer, o.refused = trust, who, err != nil || trust.isForge(who.Signer)
 	}
-	return o.answer, !o.refused
+	return o.answer, !o.refused && !rv.predatesReanchor(o.tag.Tagger)
 }
 
 // tagOffers holds the tags of Options.Tags. They are loaded on first use.

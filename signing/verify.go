@@ -106,6 +106,7 @@ type rangeVerifier struct {
 	environments []string
 	policy       *WaitingPolicy
 	pulled       Hash
+	notBefore    int64 // Position.NotBefore
 
 	policies []Hash
 	commits  []SignedCommit
@@ -157,6 +158,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 		environments: from.Environments,
 		policy:       from.Policy,
 		pulled:       from.Pulled,
+		notBefore:    from.NotBefore,
 		approved:     make(map[string]bool),
 		reapproved:   make(map[string]bool),
 		counted:      make(map[Hash]bool),
@@ -175,7 +177,7 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 
 // position returns the Position that has been reached.
 func (rv *rangeVerifier) position() Position {
-	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Pulled: rv.pulled, Policy: rv.policy}
+	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Pulled: rv.pulled, NotBefore: rv.notBefore, Policy: rv.policy}
 }
 
 // layout returns the layout at the accepted commit.

@@ -21,7 +21,7 @@ func Reanchor(src Source, from Position, to Hash) (Position, *Trust, error) {
 	if err != nil {
 		return Position{}, nil, fmt.Errorf("re-%w", err)
 	}
-	at.Environments, at.Units = from.Environments, approvedUnits(from.Units)
+	at.Environments, at.Units, at.NotBefore = from.Environments, approvedUnits(from.Units), from.NotBefore
 	return at, trust, nil
 }
 
@@ -46,6 +46,7 @@ type reanchorTarget struct {
 	commit  Hash
 	signers map[string]Approval // root signers under the policy in force
 	counted []Hash
+	date    int64 // of the first signature, but not in the future
 }
 
 // reanchor searches for an order by the root signers to skip a refused commit and continue from
@@ -116,21 +117,21 @@ func (rv *rangeVerifier) reanchorCandidates(tip Hash) ([]Hash, error) {
 
 // collectReanchorOrders returns the root signers who ordered a reanchor to the commit.
 func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*reanchorTarget, error) {
-	to := &reanchorTarget{commit: id, signers: make(map[string]Approval)}
+	to := &reanchorTarget{commit: id, signers: make(map[string]Approval), date: rv.opts.Now.Unix()}
 	line, trust := rv.commit.String(), rv.trust.forRootSigners()
-	add := func(who Approval, object Hash) bool {
+	add := func(who Approval, object Hash, by Ident) bool {
 		if _, twice := to.signers[who.Signer]; twice || !rv.trust.isRoot(who.Signer) {
 			return false
 		}
 		who.Commit = object
-		to.signers[who.Signer] = who
+		to.signers[who.Signer], to.date = who, min(to.date, by.Time.Unix())
 		return true
 	}
 	c, err := rv.history.commit(id)
 	switch {
 	case err == nil && slices.Contains(c.Trailers("Reanchor"), line):
 		if who, err := trust.signature(c.Payload, c.Signature, rv.opts.Now); err == nil {
-			add(who, id)
+			add(who, id, c.Committer)
 		}
 	case err != nil && (isSourceError(err) || !isBadObject(err)):
 		return nil, err
@@ -139,7 +140,7 @@ func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*re
 		if o.tag.Object != id || !slices.Contains(strings.Split(o.tag.Message, "\n"), "Reanchor: "+line) {
 			continue
 		}
-		if who, valid := o.signer(rv, trust); valid && add(who, o.id) {
+		if who, valid := o.signer(rv, trust); valid && add(who, o.id, o.tag.Tagger) {
 			to.counted = append(to.counted, o.id)
 		}
 	}
@@ -180,7 +181,7 @@ func (rv *rangeVerifier) skipTo(to *reanchorTarget) error {
 	if rv.policy != nil {
 		policy = WaitingPolicy{InForce: rv.policy.InForce, Suspended: rv.policy.Suspended}
 	}
-	policy.Since, rv.policy = to.commit, &policy
+	policy.Since, rv.policy, rv.notBefore = to.commit, &policy, max(rv.notBefore, to.date)
 	if err = rv.jump(to); err == nil {
 		s := &step{verifier: rv, commit: c, surface: rv.surface, revisit: true}
 		err = s.evaluateChanges()
@@ -190,6 +191,9 @@ func (rv *rangeVerifier) skipTo(to *reanchorTarget) error {
 	}
 	return blame(to.commit, err)
 }
+
+// predatesReanchor reports whether a committer or tagger has signed before the last reanchor.
+func (rv *rangeVerifier) predatesReanchor(by Ident) bool { return by.Time.Unix() < rv.notBefore }
 
 // pending describes the signatures that the reanchor still needs.
 func (to *reanchorTarget) pending(rv *rangeVerifier) *Pending {

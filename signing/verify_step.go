@@ -25,6 +25,7 @@ type step struct {
 	policy  *WaitingPolicy         // the next value of Position.Policy
 	forks   *forks                 // nil until needed
 	sources map[sourceKey][]string // cache for unapprovedSources
+	moved   map[string][]Ground    // cache for movedKeys
 
 	counted         []Hash        // the tags of Options.Tags that counted as approvals
 	covered         bool          // one of these tags covers a change that the unsigned mainline commit makes
