@@ -173,6 +173,6 @@ func pruneRefusal(p pruning, root []string, tip signing.Hash, branch string) *si
 // pruneCommand returns the shell command that pushes an Allow-Prune trailer. With --only, the commit
 // stays empty even if the signer has staged changes.
 func pruneCommand(branch, subject, value string) string {
-	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit --allow-empty --only -S -m "%s" --trailer "%s: %s" && git push`,
+	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit --allow-empty --only -S -m "%s" --trailer "%s: %s" --trailer "Deploy-Target: %[1]s" && git push`,
 		cmp.Or(branch, "main"), subject, signing.PruneTrailer, value)
 }

@@ -34,7 +34,7 @@ func TestPruneGuard(t *testing.T) {
 		{
 			name: "more than a third", before: 6, after: 3,
 			want:   "the commit removes 3 of 6 deployments (app-3, app-4, app-5), which exceeds the limit of 2 (prune.max_deployments); it is not applied until alice confirms the removal",
-			advice: `git switch main && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit --allow-empty --only -S -m "Remove 3 deployments" --trailer "Allow-Prune: 3" && git push`,
+			advice: `git switch main && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit --allow-empty --only -S -m "Remove 3 deployments" --trailer "Allow-Prune: 3" --trailer "Deploy-Target: main" && git push`,
 		},
 		{name: "the last one", before: 1, after: 0, want: "which would leave no deployments"},
 		{name: "all", before: 6, after: 0, want: "the commit removes 6 of 6 deployments (app-0, app-1, app-2, app-3 and 2 more), which would leave no deployments"},

@@ -58,7 +58,7 @@ const (
 	IgnoredFork     Ignored = "fork"      // the commit may have been made on unapproved content
 	IgnoredMixed    Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
 	IgnoredOld      Ignored = "old"       // the commit was signed before the last reanchor
-	IgnoredPull     Ignored = "pull"      // the merge adds the branch to commits that its signer has not signed
+	IgnoredPull     Ignored = "pull"      // the merge was not made on the branch; see step.mergesOwnWork
 	IgnoredUnknown  Ignored = "unknown"   // the change's commits were not verified under RulesChanges
 )
 
@@ -80,7 +80,7 @@ func (i Ignored) describe() string {
 	case IgnoredOld:
 		return "signed before the last reanchor"
 	case IgnoredPull:
-		return "merges the branch into commits of others"
+		return "is a merge that was not made on this branch"
 	case IgnoredUnknown:
 	}
 	return "and possibly earlier commits, whose signatures do not count"

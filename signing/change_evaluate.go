@@ -50,6 +50,9 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		state.changes, state.vouched, state.since, state.waits, state.promoting = nil, nil, Hash{}, Hash{}, nil
 		return state, false, nil
 	}
+	if state.tree.IsZero() && state.changed == s.commit.ID {
+		state.grounds = oneGroundPerKey(slices.Concat(state.grounds, s.movedKeys(at.environment)))
+	}
 	list := state.changeList()
 	if err := s.matchTags(unit, at, list, since, differing, trust); err != nil {
 		return state, false, err
@@ -64,9 +67,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	next, approved, err := s.conclude(at, scoped, state, here, since, differing)
 	if approved {
 		next.signers = distinct(slices.Concat(next.signers, used))
-		if next.keepEarlierKeys(state); state.tree.IsZero() {
-			next.keepEarlierKeys(unitState{grounds: s.movedKeys(at.environment)})
-		}
+		next.keepEarlierKeys(state)
 		next.clean, next.sawAll = state.clean, signerNames(list.commonSigners())
 		if state.changed != next.revision {
 			next.changed = state.changed

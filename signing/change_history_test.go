@@ -201,7 +201,10 @@ func TestLaterEditDoesNotHideStolenKey(t *testing.T) {
 	b := newBranch(t)
 	b.add("carol", edits{blogFile: "stolen"})
 	b.add("bob", edits{blogFile: "stolen,2"})
-	b.add("alice", edits{blogFile: gone, "deployments/news/compose.yaml": "stolen,3"})
+	b.add("hub", edits{blogFile: gone, "deployments/news/compose.yaml": "stolen,3"})
+	b.sync()
+	b.approve("alice", "all", b.tip)
+	b.sync()
 	b.add("alice", edits{trustFile: b.policy(2) + "revoked: [{key: \"" + b.fingerprint("carol") + "\", compromised: true}]\n"})
 	b.approve("bob", "trust", b.tip)
 	suspects := func() []Reapproval {
@@ -284,4 +287,34 @@ func TestCommitsForOtherBranchesNeitherApproveNorSuspend(t *testing.T) {
 	b.tip = b.commit("ci", "Merge", nil, b.tip, side)
 	b.add("carol", edits{blogFile: "2"}, "Deploy-Target: main")
 	b.want("blog=2 vault=1 vault?")
+}
+
+func TestTrailersNeedTheirOwnTarget(t *testing.T) {
+	b := newBranch(t, "require_target: true")
+	trailers := []string{"Approves: " + b.add("hub", edits{vaultFile: "debug"}).String() + " vault", PruneTrailer + ": 3"}
+	b.add("alice", nil, trailers...)
+	side := b.commit("alice", "Side\n\n"+strings.Join(trailers, "\n"), edits{blogFile: "2"}, b.tip)
+	b.tip = b.merge("alice", "Merge\n\nDeploy-Target: main", nil, b.tip, b.tip, side)
+	b.want("blog=2 vault=1 vault?")
+	if slices.ContainsFunc(b.last.Commits, func(c SignedCommit) bool { return c.AllowPrune > 0 }) {
+		t.Error("Allow-Prune counts without a target")
+	}
+	b.add("alice", nil, append(trailers, "Deploy-Target: main")...)
+	b.want("vault=debug")
+}
+
+func TestUpdateOfPullRequestDoesNotApproveBranch(t *testing.T) {
+	for subject, want := range map[string]string{
+		"Merge branch 'main' into readme":                        "vault=1 vault?",
+		"Merge remote-tracking branch 'origin/main' into readme": "vault=1 vault?",
+		"Merge branch 'main' of example.com:fleet into readme":   "vault=1 vault?",
+		"Merge branch 'vault' into main":                         "vault=2",
+		"Merge branch 'vault' into work\n\nDeploy-Target: main":  "vault=2",
+	} {
+		b := newBranch(t, "history: first-parent", waitLine)
+		base := b.tip
+		unsigned := b.commit("", "Unsigned", edits{vaultFile: "2"}, base)
+		b.tip = b.merge("alice", subject, nil, base, b.add("bob", edits{"README": "2"}), unsigned)
+		b.want(want)
+	}
 }

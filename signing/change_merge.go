@@ -212,6 +212,9 @@ func (s *step) mergeParts(unit unitReader, state unitState, before unitContent, 
 // reviewed those as part of the merge. A git host can cause that by moving the branch before a push.
 func (s *step) mergesOwnWork() (bool, error) {
 	rv, merger, id := s.verifier, s.mainline().who, s.commit.Parents[0]
+	if rv.wasMergedElsewhere(s.commit) {
+		return false, nil
+	}
 	if id == rv.commit {
 		return true, nil
 	}

@@ -190,11 +190,9 @@ func (s *step) movedKeys(environment string) []Ground {
 			}
 		}
 	}
-	all := unitState{tree: emptyTree}
-	all.keepEarlierKeys(unitState{grounds: grounds})
 	if s.moved == nil {
 		s.moved = make(map[string][]Ground)
 	}
-	s.moved[environment] = all.grounds
-	return all.grounds
+	s.moved[environment] = oneGroundPerKey(grounds)
+	return s.moved[environment]
 }

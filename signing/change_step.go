@@ -159,14 +159,13 @@ func (s *step) readEdit(id Hash) (*edit, int, error) {
 		e.ignored = IgnoredUnsigned
 	case rv.predatesReanchor(signed.Committer):
 		e.ignored, e.forge = IgnoredOld, false
-	case e.forge, rv.isMeantForBranch(signed), len(changes) == 0 && !rv.isMeantForOtherBranch(signed):
+	case e.forge, rv.isMeantForBranch(signed), len(changes) == 0:
 	default:
 		if e.targetedBy = s.targetingMerger(); e.targetedBy == "" {
 			e.ignored = IgnoredNoTarget
 		}
 	}
-	own := by == nil && e.ignored == "" && !rv.trust.suspended[who.Key]
-	s.recordCommit(c, changes, who, own && (e.targetedBy == "" || e.targetedBy == who.Signer || rv.trust.isRoot(e.targetedBy)))
+	s.recordCommit(c, changes, who, by == nil && e.ignored == "" && !rv.trust.suspended[who.Key])
 	return e, len(changes), nil
 }
 

@@ -1,5 +1,7 @@
 package signing
 
+import "regexp"
+
 // isMeantForBranch reports whether a commit itself meets require_target.
 func (rv *rangeVerifier) isMeantForBranch(c *Commit) bool {
 	return !rv.trust.RequireTarget || rv.targetsBranch(c)
@@ -20,3 +22,13 @@ func (s *step) targetingMerger() string {
 	}
 	return merger.Signer
 }
+
+// wasMergedElsewhere reports whether a merge has git's default subject for a merge into another
+// branch, as after "git merge main" on a pull request. The order of the parents cannot show that,
+// because whoever pushes decides which of them the cluster accepts first.
+func (rv *rangeVerifier) wasMergedElsewhere(merge *Commit) bool {
+	found := mergeDestination.FindStringSubmatch(merge.Subject())
+	return found != nil && found[1] != rv.opts.Branch && found[1] != "HEAD" && !rv.targetsBranch(merge)
+}
+
+var mergeDestination = regexp.MustCompile(`^Merge (?:remote-tracking branch|branch|branches|commit|tag) '.* into (\S+)$`)

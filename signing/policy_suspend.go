@@ -45,7 +45,7 @@ func (s *step) suspendedKeys(waiting WaitingPolicy) ([]string, error) {
 		if len(e.changes[trustFile]) == 0 || e.who.Commit != e.commit.ID || !rv.trust.forRootSigners().isRootKey(e.who) {
 			continue
 		}
-		if e.ignored == IgnoredOld || rv.isMeantForOtherBranch(e.commit) {
+		if e.ignored == IgnoredOld || rv.isMeantForOtherBranch(e.commit) || !rv.isMeantForBranch(e.commit) && e != s.mainline() {
 			continue
 		}
 		dropped, restored, err := rv.keyChanges(waiting.InForce, e.commit)

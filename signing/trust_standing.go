@@ -149,23 +149,26 @@ func earlierKeys(grounds []Ground) []Ground {
 // its latest approval. A signature approves only its own change, so a later edit of the same file must
 // not hide a stolen key's lines from Judge. Only a reapproval removes these grounds.
 func (u *unitState) keepEarlierKeys(before unitState) {
-	all := slices.Concat([]Ground{{Approvals: before.signers, At: before.at}}, before.grounds)
-	slices.SortStableFunc(all, func(a, b Ground) int { return b.At.Compare(a.At) })
-	seen := make(map[string]bool)
-	for _, a := range u.signers {
-		seen[a.Key] = true
-	}
-	for _, g := range earlierKeys(u.grounds) {
-		for _, a := range g.Approvals {
-			seen[a.Key] = true
+	for _, g := range oneGroundPerKey(slices.Concat([]Ground{{Approvals: before.signers, At: before.at}}, before.grounds)) {
+		if !u.tree.IsZero() && !slices.ContainsFunc(u.signers, g.Approvals[0].sameKey) {
+			u.grounds = append(u.grounds, g)
 		}
 	}
-	for _, g := range all {
+}
+
+// oneGroundPerKey returns a Ground without paths for the latest approval of each key, newest first.
+// It reorders its argument.
+func oneGroundPerKey(grounds []Ground) []Ground {
+	slices.SortStableFunc(grounds, func(a, b Ground) int { return b.At.Compare(a.At) })
+	var latest []Ground
+	seen := make(map[string]bool)
+	for _, g := range grounds {
 		for _, a := range g.Approvals {
-			if !seen[a.Key] && !u.tree.IsZero() {
+			if !seen[a.Key] {
 				seen[a.Key] = true
-				u.grounds = append(u.grounds, Ground{Signers: []string{a.Signer}, Approvals: []Approval{a}, At: g.At})
+				latest = append(latest, Ground{Signers: []string{a.Signer}, Approvals: []Approval{a}, At: g.At})
 			}
 		}
 	}
+	return latest
 }

@@ -20,7 +20,7 @@ type Position struct {
 	// Pulled is the newest mainline commit whose first parent is not on the mainline, as after
 	// "git pull". First parents show the mainline only back to that commit.
 	Pulled Hash `json:"pulled,omitzero"`
-	// NotBefore is the date of the last reanchor's first signature, in Unix seconds. Commits and tags
+	// NotBefore is the date of the signature that completed the last reanchor, in Unix seconds. Commits and tags
 	// with an earlier date do not count, because they may have counted in the abandoned history.
 	NotBefore int64 `json:"not_before,omitempty"`
 	// Policy is set if the trust files of Commit are not simply in force.

@@ -46,7 +46,7 @@ type reanchorTarget struct {
 	commit  Hash
 	signers map[string]Approval // root signers under the policy in force
 	counted []Hash
-	date    int64 // of the first signature, but not in the future
+	date    int64 // of the last signature, but not in the future
 }
 
 // reanchor searches for an order by the root signers to skip a refused commit and continue from
@@ -117,14 +117,14 @@ func (rv *rangeVerifier) reanchorCandidates(tip Hash) ([]Hash, error) {
 
 // collectReanchorOrders returns the root signers who ordered a reanchor to the commit.
 func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*reanchorTarget, error) {
-	to := &reanchorTarget{commit: id, signers: make(map[string]Approval), date: rv.opts.Now.Unix()}
+	to := &reanchorTarget{commit: id, signers: make(map[string]Approval)}
 	line, trust := rv.commit.String(), rv.trust.forRootSigners()
 	add := func(who Approval, object Hash, by Ident) bool {
 		if _, twice := to.signers[who.Signer]; twice || !rv.trust.isRoot(who.Signer) {
 			return false
 		}
 		who.Commit = object
-		to.signers[who.Signer], to.date = who, min(to.date, by.Time.Unix())
+		to.signers[who.Signer], to.date = who, max(to.date, min(by.Time.Unix(), rv.opts.Now.Unix()))
 		return true
 	}
 	c, err := rv.history.commit(id)

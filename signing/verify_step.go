@@ -87,7 +87,9 @@ func (s *step) signedChanges(c *Commit) ([]change, error) {
 func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool) {
 	trust := s.verifier.trust
 	trailersCount := own && !trust.isForge(who.Signer)
-	if trailersCount {
+	// The diff of a merge shows no trailers, so a merge cannot make them meet require_target.
+	grants := own && (s.verifier.opts.Rules < RulesChanges || s.verifier.isMeantForBranch(c))
+	if trailersCount && grants {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
 	proposal := trust.proposes(who.Signer) || who.Signer == ""
@@ -108,10 +110,10 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 			}
 		}
 	}
-	if trailersCount && trust.isRoot(who.Signer) {
+	if trailersCount && grants && trust.isRoot(who.Signer) {
 		made.AllowPrune, made.AllowPruneOf = allowPrune(c)
 	}
-	if own {
+	if grants {
 		s.recordGiveUps(c, who)
 	}
 	s.commits = append(s.commits, made)
