@@ -53,7 +53,7 @@ func (s *step) takesFromOtherEnvironment(e *edit, environment string) (bool, err
 	for folder, changes := range e.changes {
 		for _, c := range changes {
 			if at.inOtherEnvironment(c.path) {
-				removed[strings.TrimPrefix(c.path, folder)] += count(c.now.id.IsZero()) - count(c.added && !c.now.id.IsZero())
+				removed[strings.TrimPrefix(c.path, folder)] += count(c.now.id.IsZero()) - count(c.added)
 			}
 		}
 	}

@@ -11,8 +11,8 @@ type change struct {
 	area area
 	unit string // "" if the path belongs to no unit
 	now  version
-	// added is set if one of the compared commits lacks the path. In a merge, git applies one side's
-	// edit of a file under the name that the other side has given it.
+	// added is set if the path exists, and one of the compared commits lacks it. In a merge, git applies
+	// one side's edit of a file under the name that the other side has given it.
 	added bool
 }
 
@@ -87,7 +87,8 @@ func (h *history) changes(surfaces []surface, settled func([]version) bool) ([]c
 	c := comparison{read: h.tree, settled: settled}
 	err := c.walk(surfacePaths(withoutSettledClusterFile(surfaces, settled), settled), func(path string, versions []version) error {
 		in, unit := areaOf(path)
-		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0], added: slices.Contains(versions[1:], version{})})
+		added := !versions[0].id.IsZero() && slices.Contains(versions[1:], version{})
+		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0], added: added})
 		return nil
 	})
 	return changes, err
