@@ -197,11 +197,11 @@ func (s *trial) forgeries(victims []string) []forgery {
 			name: "an unsigned commit", reason: signing.ReasonUnsigned, text: "no signature",
 			request: request{Do: "claim", Repo: repo, Commit: s.unsigned},
 		}, {
-			name: "a back-dated entry for an expired key", reason: verifier.ReasonClock, text: "back-dated",
-			request: request{Do: "claim", Repo: repo, Commit: s.expired, Time: s.bobUntil.Add(-time.Minute)},
-		}, {
 			name: "an expired key", text: "bob",
 			request: request{Do: "claim", Repo: repo, Commit: s.expired},
+		}, {
+			name: "a back-dated entry for an expired key", reason: verifier.ReasonClock, text: "back-dated",
+			request: request{Do: "claim", Repo: repo, Commit: s.expired, Time: s.bobUntil.Add(-time.Minute)},
 		}, {
 			name: "a branch beside", request: request{Do: "claim", Repo: repo, Commit: s.aside},
 		}, {
@@ -340,7 +340,11 @@ func (s *trial) afterwards(t *testing.T, liar stage.Member, witnesses []*witness
 		m.T = t
 		out := m.Jaco("audit", "verify", "--anchor", s.Anchor)
 		for _, lie := range forgeries {
-			if a := answers[lie.name]; a.Claim != 0 && !strings.Contains(out, fmt.Sprintf("claim %d of commit %.12s is invalid", a.Claim, lie.request.Commit)) {
+			verdict := "is invalid"
+			if lie.reason == verifier.ReasonClock { // the log alone cannot prove a false time
+				verdict = "is valid at its stated time, but that time is disputed"
+			}
+			if a := answers[lie.name]; a.Claim != 0 && !strings.Contains(out, fmt.Sprintf("claim %d of commit %.12s %s", a.Claim, lie.request.Commit, verdict)) {
 				t.Errorf("%s: audit verify does not name claim %d, %s:\n%s", m.Name(), a.Claim, lie.name, out)
 			}
 		}
