@@ -109,7 +109,7 @@ func TestInit(t *testing.T) {
 		{"anchor without trust", remote("plain.git"), 1, []string{"trust.yaml"}},
 		{"anchor with a bad trust", remote("badtrust.git"), 1, []string{"trust.yaml:5", "rulez"}},
 		{"repository by a relative path", []string{"--repo", "fleet.git", "--anchor", "tip"}, 1, []string{"fleet.git", "absolute path"}},
-		{"repository without anchor", []string{"--repo", h.http.URL("fleet.git")}, 2, []string{"--anchor"}},
+		{"repository without anchor", []string{"--repo", h.http.URL("fleet.git"), "--token-file", token}, 2, []string{"--anchor"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			answer := n.initFails(t, test.code, test.args...)

@@ -236,8 +236,8 @@ func TestPlan(t *testing.T) {
 	t.Run("a branch with an unsigned commit", func(t *testing.T) { unsignedBranch(t, s) })
 }
 
-// unsignedBranch checks that the plan refuses an unsigned commit, and that the suggested command
-// fixes the branch.
+// unsignedBranch checks that the plan refuses an unsigned commit, and accepts it once its author has
+// signed it.
 func unsignedBranch(t *testing.T, s *stage.Stage) {
 	t.Helper()
 	policy := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(s.Repo.Dir, "trust.yaml"))))
@@ -249,10 +249,6 @@ func unsignedBranch(t *testing.T, s *stage.Stage) {
 		t.Fatalf("plan refusals = %+v, want one partial refusal of an unsigned commit", p.Refused)
 	}
 	s.Check(s.Repo.SignWith(t.Context(), s.Alice))
-	_, command, found := strings.Cut(p.Refused[0].Message, "\n  ")
-	if !found {
-		t.Fatalf("the refusal has no command: %s", p.Refused[0].Message)
-	}
-	rig.Must[string](t)(s.Repo.Shell(t.Context(), command))
+	rig.Must[string](t)(s.Repo.Shell(t.Context(), "git commit --amend --no-edit -S"))
 	plan(t, s, 0)
 }

@@ -260,6 +260,7 @@ func (p *play) follow(t *testing.T, advice string) {
 			if out, err := p.Repo.Shell(t.Context(), strings.TrimSpace(line)); err != nil {
 				t.Fatalf("the advised command failed: %s\n%v\n%s", line, err, out)
 			}
+			rig.Must[string](t)(p.Repo.Git(t.Context(), "pull", "-q", "--ff-only", "origin", "main"))
 			return
 		}
 	}

@@ -66,6 +66,15 @@ func TestReanchor(t *testing.T) {
 		m.Jaco("bootstrap", "reanchor", "--commit", anchor)
 	}
 	p.accepted(tip)
+
+	// The anchor has removed shop, and a reanchor approves nothing.
+	pending := leader.Status().Sync.Pending
+	if len(pending) != 1 || pending[0].Deployment != "shop" {
+		t.Fatalf("pending changes = %+v, want shop", pending)
+	}
+	c.Check(c.Repo.SignWith(t.Context(), p.carol))
+	rig.Must[string](t)(c.Repo.Shell(t.Context(), pending[0].Command))
+	c.Deliver(leader)
 	c.Settle(patience)
 
 	c.Eventually(patience, "the audit log to record every operator", func(*status.Status) (bool, string) {
