@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -181,7 +182,28 @@ func (h *history) nextPolicy(current *Trust, inForce, commit Hash, now time.Time
 	case err != nil:
 		return nil, err.Error(), nil
 	}
+	if problem, err = h.hiddenLineProblem(commit); err != nil || problem != "" {
+		return nil, problem, err
+	}
 	return next, current.successorProblem(next, now), nil
+}
+
+// hiddenLineProblem returns a problem if trust.yaml has a character that ends a line for YAML, but not
+// for git. A diff would show the active line after it as part of a comment.
+func (h *history) hiddenLineProblem(commit Hash) (string, error) {
+	s, err := h.surface(commit)
+	if err != nil {
+		return "", err
+	}
+	data, err := ReadObject(h.src, s[surfaceTrust].id, BlobObject)
+	if err != nil {
+		return "", err
+	}
+	text := strings.ReplaceAll(string(data), "\r\n", "\n")
+	if at := strings.IndexAny(text, "\r\u0085\u2028\u2029"); at >= 0 {
+		return fmt.Sprintf("trust.yaml:%d: the line contains a line break that a diff does not show: remove it", 1+strings.Count(text[:at], "\n")), nil
+	}
+	return "", nil
 }
 
 // policyChanges returns the trust files of a commit that differ from those of the commit inForce.

@@ -12,6 +12,7 @@ func TestMistakeInPolicyIsFixedByNextCommit(t *testing.T) {
 		"forgotten version": func(b *branch) edits { return edits{trustFile: b.policy(1) + "# note\n"} },
 		"unknown field":     func(b *branch) edits { return edits{trustFile: b.policy(2) + "imagez: pinned\n"} },
 		"syntax":            func(b *branch) edits { return edits{trustFile: b.policy(2) + "images: [\n"} },
+		"hidden line":       func(b *branch) edits { return edits{trustFile: b.policy(2) + "# note\rmerges_approve: true\n"} },
 		"symlink":           func(b *branch) edits { return edits{trustFile: b.policy(2), "keys/x": symlink} },
 	} {
 		t.Run(name, func(t *testing.T) {
