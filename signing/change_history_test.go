@@ -181,6 +181,10 @@ func TestMoveFromAnotherEnvironmentNeedsTag(t *testing.T) {
 		t.Errorf("vault runs %q", b.runs("vault"))
 	}
 
+	b = start(edits{staging: "s"})
+	b.add("alice", edits{staging: gone, prod: "s", "deployments/shop/env/staging/.env": "other"})
+	b.want("blog=1 blog?")
+
 	b = start(edits{"deployments/wiki/env/staging/.env": "s", "deployments/wiki/env/prod/.env": "p"})
 	b.add("alice", edits{
 		"deployments/wiki/env/staging/.env": gone, "deployments/wiki/env/prod/.env": gone,

@@ -13,6 +13,9 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	if adds, err := s.addsFile(e, to); err != nil || !adds {
 		return false, err
 	}
+	if slices.ContainsFunc(e.changes[to.path()], func(c change) bool { return c.now.id.IsZero() && to.inOtherEnvironment(c.path) }) {
+		return true, nil // whatever other folders gain, this one is not being renamed
+	}
 	sources, err := s.unapprovedSources(e, to.environment)
 	return slices.ContainsFunc(sources, func(folder string) bool { return folder != to.path() }), err
 }
