@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// MaxReadBytes bounds the work of reading one deployment; see Options.Budgeted. The other limits
+// MaxReadBytes bounds the work of reading one deployment; see Options.Strict. The other limits
 // bound single inputs, but includes, aliases, extends and mounts multiply them.
 const MaxReadBytes = 256 << 20
 

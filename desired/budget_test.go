@@ -33,7 +33,7 @@ func aliasedText() string {
 func TestBudgetStopsExpensiveInput(t *testing.T) {
 	for name, files := range expensiveInputs() {
 		t.Run(name, func(t *testing.T) {
-			_, err := CompileWith(budgetFolder(files()), "shop", "deployments/shop", Options{Budgeted: true})
+			_, err := CompileWith(budgetFolder(files()), "shop", "deployments/shop", Options{Strict: true})
 			wantOverBudget(t, err)
 		})
 	}
@@ -48,7 +48,7 @@ func TestLargeDeploymentFitsTheBudget(t *testing.T) {
 	for i := range MaxFiles - len(files) {
 		files[fmt.Sprint("site/", i)] = strings.Repeat("x", 1500)
 	}
-	if _, err := CompileWith(budgetFolder(files), "shop", "deployments/shop", Options{Budgeted: true}); err != nil {
+	if _, err := CompileWith(budgetFolder(files), "shop", "deployments/shop", Options{Strict: true}); err != nil {
 		t.Error(err)
 	}
 }

@@ -34,8 +34,12 @@ var (
 
 // ParseCluster parses cluster.yaml. An empty file selects all defaults. The error is of type
 // Problems.
-func ParseCluster(data []byte) (*Cluster, error) {
+func ParseCluster(data []byte) (*Cluster, error) { return ParseClusterWith(data, Options{}) }
+
+// ParseClusterWith is like ParseCluster. Of the options, only Strict has an effect.
+func ParseClusterWith(data []byte, options Options) (*Cluster, error) {
 	rep := newReport(ClusterFile)
+	rep.strict = options.Strict
 	cluster := &Cluster{}
 	var logins loginSections
 	if tree := parseDocument(data, rep); tree != nil {

@@ -27,6 +27,9 @@ type envSource struct {
 // variables that refer to each other (A=$B$B, repeated thirty times). A test checks that the two
 // parsers agree on other input.
 func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]string {
+	if rep.refusesHiddenText(data) {
+		return map[string]string{}
+	}
 	p := &envParser{
 		rest: envText(data), line: 1,
 		rep: rep, expander: x, envSource: from, values: map[string]string{},

@@ -26,9 +26,10 @@ type Options struct {
 	// trust policy and must keep running. Deployment.Gate checks that content against the current
 	// policy.
 	Ungated bool
-	// Budgeted refuses a deployment that takes more than MaxReadBytes to read. Leave it unset for
-	// content that was accepted earlier and must keep running. Gate ignores this field.
-	Budgeted bool
+	// Strict refuses content that takes more than MaxReadBytes to read, or that has characters that can
+	// hide text in a diff. Leave it unset for content that was accepted earlier and must keep running.
+	// Gate ignores this field.
+	Strict bool
 	// TakeOver decides whether the deployment may use another deployment's volume or backups. It is
 	// called for each Need that has From set and that Privileges does not grant. It returns "" to
 	// allow the use, or else a text that explains which approval is missing. If TakeOver is nil,

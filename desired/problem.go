@@ -74,6 +74,7 @@ type report struct {
 	hints            map[string]Problem // by file; added to the problems if the file has any
 	plaintextSecrets bool               // expect plaintext secrets, because the file is not from a repository
 	budget           *budget            // nil if the work is not counted
+	strict           bool               // see Options.Strict
 	// onExpect receives the arguments of expect. Only the generator of the JSON Schemas sets it.
 	onExpect func(name string, s yamlschema.Schema)
 }
@@ -84,12 +85,12 @@ func newReport(file string) *report {
 
 // forFile returns a report for another file that shares r's lists.
 func (r *report) forFile(file string) *report {
-	return &report{file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget}
+	return &report{file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict}
 }
 
 // withLists returns a report for the same file that collects into the given lists.
 func (r *report) withLists(problems *Problems, notes *[]Note) *report {
-	return &report{file: r.file, problems: problems, notes: notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget}
+	return &report{file: r.file, problems: problems, notes: notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict}
 }
 
 func (r *report) addf(line int, field, format string, args ...any) {

@@ -27,7 +27,7 @@ func ServiceImages(fsys fs.FS, name, prefix, environment string) ([]ServiceImage
 }
 
 // ServiceImagesBudgeted is like ServiceImages, but fails if it exceeds the budget of
-// Options.Budgeted. It succeeds for every deployment that compiles within that budget.
+// Options.Strict. It succeeds for every deployment that compiles within that budget.
 func ServiceImagesBudgeted(fsys fs.FS, name, prefix, environment string) ([]ServiceImage, error) {
 	c := newCompilation(fsys, name, prefix).in(environment)
 	c.budget.enforced = true

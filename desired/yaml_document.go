@@ -163,6 +163,9 @@ func parse(data []byte, rep *report, overrides bool) *value {
 		rep.addf(line, "", "%s", saveAsUTF8)
 		return nil
 	}
+	if rep.refusesHiddenText(data) {
+		return nil
+	}
 	if hint, found := yamlhint.Space(data); found {
 		rep.hints[sanitize(rep.file)] = Problem{File: sanitize(rep.file), Line: hint.Line, Message: hint.Message}
 	}
@@ -202,6 +205,19 @@ func parse(data []byte, rep *report, overrides bool) *value {
 		return nil
 	}
 	return v
+}
+
+// refusesHiddenText reports a problem, and returns true, if a file of a new revision has a character
+// that can hide text in a diff. The revision's signers may not have seen that text.
+func (r *report) refusesHiddenText(data []byte) bool {
+	if !r.strict || bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
+		return false // git shows a UTF-16 file as binary
+	}
+	hint, found := yamlhint.HiddenBreak(data)
+	if found {
+		r.addf(hint.Line, "", "%s", hint.Message)
+	}
+	return found
 }
 
 // saveAsUTF8 is the message for a file in another encoding.

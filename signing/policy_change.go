@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // WaitingPolicy describes trust files on the branch that are not in force, because they are invalid
@@ -188,8 +189,7 @@ func (h *history) nextPolicy(current *Trust, inForce, commit Hash, now time.Time
 	return next, current.successorProblem(next, now), nil
 }
 
-// hiddenLineProblem returns a problem if trust.yaml has a character that ends a line for YAML, but not
-// for git. A diff would show the active line after it as part of a comment.
+// hiddenLineProblem returns a problem if trust.yaml has a character that can hide text in a diff.
 func (h *history) hiddenLineProblem(commit Hash) (string, error) {
 	s, err := h.surface(commit)
 	if err != nil {
@@ -199,9 +199,8 @@ func (h *history) hiddenLineProblem(commit Hash) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := strings.ReplaceAll(string(data), "\r\n", "\n")
-	if at := strings.IndexAny(text, "\r\u0085\u2028\u2029"); at >= 0 {
-		return fmt.Sprintf("trust.yaml:%d: the line contains a line break that a diff does not show: remove it", 1+strings.Count(text[:at], "\n")), nil
+	if hint, found := yamlhint.HiddenBreak(data); found {
+		return fmt.Sprintf("trust.yaml:%d: %s", hint.Line, hint.Message), nil
 	}
 	return "", nil
 }

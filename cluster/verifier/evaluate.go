@@ -219,7 +219,7 @@ func compileUnit(src signing.Source, key contentKey, gate desired.Options) (*com
 		if err != nil {
 			return nil, fmt.Errorf("read cluster.yaml: %w", err)
 		}
-		result.cluster, result.invalid = desired.ParseCluster(data)
+		result.cluster, result.invalid = desired.ParseClusterWith(data, gate)
 		if result.invalid != nil && key.environment != "" {
 			result.invalid = fmt.Errorf("%s, which replaces cluster.yaml, is invalid: %w", signing.ClusterFilePath(key.environment), result.invalid)
 		}

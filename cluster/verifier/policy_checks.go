@@ -25,7 +25,7 @@ func privilegesOf(trust *signing.Trust, privileges []string) desired.Options {
 // gate returns the result of privilegesOf for a unit, under the policy after the evaluation.
 func (e *Evaluation) gate(name string) desired.Options {
 	options := privilegesOf(e.Trust.For(e.Verdict.Position, name), e.privileges(name))
-	options.Budgeted = e.Rules >= signing.RulesChanges
+	options.Strict = e.Rules >= signing.RulesChanges
 	return options
 }
 

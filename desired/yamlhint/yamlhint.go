@@ -69,3 +69,18 @@ func Quotes(text string) string {
 	}
 	return fmt.Sprintf("; the quotes make it text, so write %s without quotes", text)
 }
+
+// HiddenBreak looks for a character that ends a line for YAML but not for git, or that lets a terminal
+// erase text. A diff would hide the text around it, or show it as part of a comment.
+func HiddenBreak(data []byte) (Hint, bool) {
+	n := 0
+	for line := range bytes.Lines(data) {
+		n++
+		line = bytes.TrimSuffix(line, []byte("\r\n"))
+		if at := bytes.IndexAny(line, "\b\r\x1b\u0085\u2028\u2029"); at >= 0 {
+			r, _ := utf8.DecodeRune(line[at:])
+			return Hint{n, fmt.Sprintf("the line contains the character %U, which can hide text in a diff: remove it, or write it as an escape sequence", r)}, true
+		}
+	}
+	return Hint{}, false
+}

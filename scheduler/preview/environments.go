@@ -74,7 +74,7 @@ func (p *planner) privileges(trust *signing.Trust, deployment string) []string {
 
 // parseCluster parses the cluster's settings. Its problems name the file that the cluster uses.
 func (p *planner) parseCluster(data []byte) (*desired.Cluster, error) {
-	settings, err := desired.ParseCluster(data)
+	settings, err := desired.ParseClusterWith(data, desired.Options{Strict: p.verifyOptions().Rules >= signing.RulesChanges})
 	var problems desired.Problems
 	if !errors.As(err, &problems) {
 		return settings, err

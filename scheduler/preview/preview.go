@@ -264,7 +264,7 @@ func (p *planner) compile() error {
 func (p *planner) policyOptions(trust *signing.Trust, name string) desired.Options {
 	return desired.Options{
 		Privileges: p.privileges(trust, name), ImagesPinned: trust.ImagesPinned, Reserved: trust.For(p.after, name),
-		Budgeted: p.verifyOptions().Rules >= signing.RulesChanges,
+		Strict:   p.verifyOptions().Rules >= signing.RulesChanges,
 		TakeOver: func(desired.Need) string { return "" },
 	}
 }
