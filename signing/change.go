@@ -51,15 +51,15 @@ type Ignored string
 
 // The values of Ignored.
 const (
-	IgnoredUnsigned Ignored = "unsigned"  // the commit has no valid signature of a listed signer
-	IgnoredNoTarget Ignored = "no-target" // require_target is set, and the commit lacks the trailer
-	IgnoredMoved    Ignored = "moved"     // the commit may have moved unapproved files into the unit
-	IgnoredUnseen   Ignored = "unseen"    // the commit's diff does not show the whole change
-	IgnoredFork     Ignored = "fork"      // the commit may have been made on unapproved content
-	IgnoredMixed    Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
-	IgnoredOld      Ignored = "old"       // the commit was signed before the last reanchor
-	IgnoredPull     Ignored = "pull"      // the merge was not made on the branch; see step.mergesOwnWork
-	IgnoredUnknown  Ignored = "unknown"   // the change's commits were not verified under RulesChanges
+	IgnoredUnsigned  Ignored = "unsigned"  // the commit has no valid signature of a listed signer
+	IgnoredNoTarget  Ignored = "no-target" // require_target is set, and the commit lacks the trailer
+	IgnoredMoved     Ignored = "moved"     // the commit may have moved unapproved files into the unit
+	IgnoredUnseen    Ignored = "unseen"    // the commit's diff does not show the whole change
+	IgnoredFork      Ignored = "fork"      // the commit may have been made on unapproved content
+	IgnoredMixed     Ignored = "mixed"     // the commit changes more than the trust policy, or is a merge
+	IgnoredOld       Ignored = "old"       // the commit was signed before the last reanchor
+	IgnoredElsewhere Ignored = "elsewhere" // the merge was not made on the branch; see step.mergesOwnWork
+	IgnoredUnknown   Ignored = "unknown"   // the change's commits were not verified under RulesChanges
 )
 
 // describe explains the reason, to follow a commit's id.
@@ -70,7 +70,7 @@ func (i Ignored) describe() string {
 	case IgnoredNoTarget:
 		return "no Deploy-Target trailer for this branch"
 	case IgnoredMoved:
-		return "removes unapproved files, which it may have moved here"
+		return "may have moved files here that are unapproved, or approved under a weaker rule"
 	case IgnoredUnseen:
 		return "its diff does not show every file that changes here"
 	case IgnoredFork:
@@ -79,7 +79,7 @@ func (i Ignored) describe() string {
 		return "is a merge, or changes other files too"
 	case IgnoredOld:
 		return "signed before the last reanchor"
-	case IgnoredPull:
+	case IgnoredElsewhere:
 		return "is a merge that was not made on this branch"
 	case IgnoredUnknown:
 	}

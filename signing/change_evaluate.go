@@ -50,9 +50,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 		state.changes, state.vouched, state.since, state.waits, state.promoting = nil, nil, Hash{}, Hash{}, nil
 		return state, false, nil
 	}
-	if state.tree.IsZero() && state.changed == s.commit.ID {
-		state.grounds = oneGroundPerKey(slices.Concat(state.grounds, s.movedKeys(at.environment)))
-	}
+	s.inheritKeys(at, &state)
 	list := state.changeList()
 	if err := s.matchTags(unit, at, list, since, differing, trust); err != nil {
 		return state, false, err

@@ -182,6 +182,12 @@ func TestMoveFromAnotherEnvironmentNeedsTag(t *testing.T) {
 	}
 
 	b = start(edits{staging: "s"})
+	b.add("alice", edits{staging: gone, "deployments/vault/env/prod/.env": "s", "deployments/shop/env/staging/.env": "other"})
+	if b.sync(); b.runs("vault") != "1" {
+		t.Errorf("next to a new file of the same name, vault runs %q", b.runs("vault"))
+	}
+
+	b = start(edits{staging: "s"})
 	b.add("alice", edits{staging: gone, prod: "s", "deployments/shop/env/staging/.env": "other"})
 	b.want("blog=1 blog?")
 
@@ -320,5 +326,22 @@ func TestUpdateOfPullRequestDoesNotApproveBranch(t *testing.T) {
 		unsigned := b.commit("", "Unsigned", edits{vaultFile: "2"}, base)
 		b.tip = b.merge("alice", subject, nil, base, b.add("bob", edits{"README": "2"}), unsigned)
 		b.want(want)
+	}
+}
+
+func TestMoveDoesNotHideStolenKey(t *testing.T) {
+	b := newBranch(t)
+	b.add("carol", edits{"deployments/news/compose.yaml": "stolen"})
+	b.add("bob", edits{"deployments/news/compose.yaml": gone, "deployments/blog/extra.yaml": "stolen"})
+	b.add("alice", edits{trustFile: b.policy(2) + "revoked: [{key: \"" + b.fingerprint("carol") + "\", compromised: true}]\n"})
+	b.approve("bob", "trust", b.tip)
+	b.want("v2")
+	trust, err := b.at.Trust(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := trust.Reapprovals(b, b.at, changeOptions(nil))
+	if err != nil || len(list) != 1 || list[0].Unit != "blog" || !list[0].Suspect {
+		t.Errorf("reapprovals %+v, %v; want blog as suspect", list, err)
 	}
 }

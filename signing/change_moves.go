@@ -1,39 +1,76 @@
 package signing
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// movesUnapproved reports whether a commit may move unapproved files into a unit. A diff shows a
-// moved file without its lines. That is assumed if the commit adds a file to the unit, and removes a
-// file that is not approved in the unit's environment.
+// movesUnapproved reports whether a commit may move lines into a unit that are not approved there. A
+// diff shows a moved file without its lines. That is assumed if the commit adds a file to the unit, and
+// removes a file that is not approved in the unit's environment, or that has a weaker rule.
 func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
-	if adds, err := s.addsFile(e, to); err != nil || !adds {
+	added, err := s.addedPaths(e, to)
+	if err != nil || len(added) == 0 {
 		return false, err
 	}
 	if slices.ContainsFunc(e.changes[to.path()], func(c change) bool { return c.now.id.IsZero() && to.inOtherEnvironment(c.path) }) {
 		return true, nil // whatever other folders gain, this one is not being renamed
 	}
-	sources, err := s.unapprovedSources(e, to.environment)
-	return slices.ContainsFunc(sources, func(folder string) bool { return folder != to.path() }), err
+	sources, err := s.sourcesOf(e, to.environment)
+	if err != nil || slices.ContainsFunc(sources.unapproved, func(folder string) bool { return folder != to.path() }) {
+		return true, err
+	}
+	if to.unit == ClusterUnit {
+		return len(sources.byRule) > 0, nil // no rule of a deployment covers the guarded sections
+	}
+	trust := s.verifier.trust.In(to.environment)
+	for _, path := range onePathPerRule(trust, added) {
+		if slices.ContainsFunc(sources.byRule, func(from string) bool { return !trust.impliesApproval(from, path) }) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
-// addsFile reports whether an edit adds a file to a unit.
-func (s *step) addsFile(e *edit, to site) (bool, error) {
-	if slices.ContainsFunc(e.changes[to.path()], func(c change) bool { return c.added && !to.inOtherEnvironment(c.path) }) {
-		return true, nil
+// impliesApproval reports whether every set of approvals that is enough for the path "from" is also
+// enough for the path "to".
+func (t *Trust) impliesApproval(from, to string) bool {
+	return t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, func(s Signer) bool {
+		return t.mayApprove(from, s.Name) && !t.mayApprove(to, s.Name) || t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
+	})
+}
+
+// onePathPerRule returns the first of the paths for each rule that matches one of them.
+func onePathPerRule(t *Trust, paths []string) []string {
+	var first []string
+	seen := make(map[*rule]bool)
+	for _, path := range paths {
+		if r := t.rule(path); !seen[r] {
+			seen[r], first = true, append(first, path)
+		}
 	}
-	if to.unit != ClusterUnit {
-		return false, nil
+	return first
+}
+
+// addedPaths returns the files that an edit adds to a unit.
+func (s *step) addedPaths(e *edit, to site) ([]string, error) {
+	var added []string
+	for _, c := range e.changes[to.path()] {
+		if c.added && !to.inOtherEnvironment(c.path) {
+			added = append(added, c.path)
+		}
+	}
+	if len(added) > 0 || to.unit != ClusterUnit {
+		return added, nil
 	}
 	// A new clusters/ENVIRONMENT.yaml looks like an edit of cluster.yaml, which it replaces.
 	surfaces, _, err := s.verifier.history.comparedWith(s.endsOf(e))
-	if err != nil {
-		return false, err
+	if err == nil && surfaces[0].hasOwnClusterFile() && slices.ContainsFunc(surfaces, func(at surface) bool { return !at.hasOwnClusterFile() }) {
+		added = []string{clusterFile}
 	}
-	return surfaces[0].hasOwnClusterFile() && slices.ContainsFunc(surfaces, func(at surface) bool { return !at.hasOwnClusterFile() }), nil
+	return added, err
 }
 
 // endsOf returns the commit that an edit leads to, and the commits that it starts from.
@@ -44,19 +81,23 @@ func (s *step) endsOf(e *edit) (Hash, []Hash) {
 	return e.commit.ID, s.parentsOf(e.commit)
 }
 
-// otherEnvironments stands for the files of other environments in a result of unapprovedSources.
+// otherEnvironments stands for the files of other environments in moveSources.unapproved.
 const otherEnvironments = "env"
 
 // takesFromOtherEnvironment reports whether an edit removes a file of another environment than the
-// given one. A file that the edit adds to another folder under the same name does not count, because
-// that is how a folder is renamed.
+// given one. A file that the edit adds to another folder, with the same name and content, does not
+// count, because that is how a folder is renamed.
 func (s *step) takesFromOtherEnvironment(e *edit, environment string) (bool, error) {
 	at := site{environment: environment, declared: s.layout.declared}
-	removed := make(map[string]int) // by path in the folder
+	type file struct {
+		name    string // in the folder
+		content Hash
+	}
+	removed := make(map[file]int)
 	for folder, changes := range e.changes {
 		for _, c := range changes {
 			if at.inOtherEnvironment(c.path) {
-				removed[strings.TrimPrefix(c.path, folder)] += count(c.now.id.IsZero()) - count(c.added)
+				removed[file{strings.TrimPrefix(c.path, folder), cmp.Or(c.now.id, c.was.id)}] += count(c.now.id.IsZero()) - count(c.added)
 			}
 		}
 	}
@@ -103,49 +144,60 @@ func (h *history) otherClusterFiles(commit Hash) (map[string]bool, error) {
 	return names, err
 }
 
-// sourceKey identifies a result of unapprovedSources.
+// moveSources describes the files that an edit removes, as seen from one environment.
+type moveSources struct {
+	// unapproved lists the folders whose content was neither approved nor changed only by the edit's signer.
+	unapproved []string
+	// byRule has one of the removed files for each rule that matches any.
+	byRule []string
+}
+
+// sourceKey identifies a result of sourcesOf.
 type sourceKey struct {
 	edit        *edit
 	environment string
 }
 
-// unapprovedSources returns the folders from which a commit removes files, and whose content in an
-// environment was neither approved nor changed only by the commit's signer.
-func (s *step) unapprovedSources(e *edit, environment string) ([]string, error) {
+// sourcesOf returns the places from which an edit may have moved files.
+func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 	key := sourceKey{e, environment}
 	if sources, known := s.sources[key]; known {
 		return sources, nil
 	}
-	var sources []string
+	var sources moveSources
 	takes, err := s.takesFromOtherEnvironment(e, environment)
 	if err != nil {
-		return nil, err
+		return moveSources{}, err
 	}
 	if takes {
-		sources = append(sources, otherEnvironments)
+		sources.unapproved = append(sources.unapproved, otherEnvironments)
 	}
+	var removed []string
 	for _, path := range slices.Sorted(maps.Keys(e.changes)) {
 		folder, deployed := strings.CutPrefix(path, deployDir+"/")
 		if !deployed {
 			continue
 		}
-		source := s.reader(s.layout.unitIn(unitOf(folder), environment))
-		removes := func(c change) bool {
-			return c.now.id.IsZero() && c.unit != "" && !source.site.inOtherEnvironment(c.path)
+		source, before := s.reader(s.layout.unitIn(unitOf(folder), environment)), len(removed)
+		for _, c := range e.changes[path] {
+			if c.now.id.IsZero() && c.path != path && !source.site.inOtherEnvironment(c.path) {
+				removed = append(removed, c.path)
+			}
 		}
-		if !slices.ContainsFunc(e.changes[path], removes) {
+		if len(removed) == before {
 			continue
 		}
 		approved, err := s.isApprovedSource(source, e)
 		if err != nil {
-			return nil, err
+			return moveSources{}, err
 		}
 		if !approved {
-			sources = append(sources, path)
+			sources.unapproved = append(sources.unapproved, path)
 		}
 	}
+	sources.byRule = onePathPerRule(s.verifier.trust.In(environment), removed)
 	if s.sources == nil {
-		s.sources = make(map[sourceKey][]string)
+		s.sources = make(map[sourceKey]moveSources)
 	}
 	s.sources[key] = sources
 	return sources, nil
@@ -177,8 +229,26 @@ func (s *step) isApprovedSource(source unitReader, e *edit) (bool, error) {
 	return len(before) > 0, nil
 }
 
+// inheritKeys adds the result of movedKeys to a unit's grounds, if the step adds a file to the unit.
+func (s *step) inheritKeys(at site, state *unitState) {
+	adds := func(e *edit) bool {
+		return slices.ContainsFunc(e.changes[at.path()], func(c change) bool { return c.added })
+	}
+	if state.changed != s.commit.ID || !slices.ContainsFunc(s.edits, adds) {
+		return
+	}
+	for _, g := range s.movedKeys(at.environment) {
+		has := func(own Ground) bool {
+			return slices.ContainsFunc(own.Approvals, g.Approvals[0].sameKey) && !own.At.Before(g.At)
+		}
+		if !has(Ground{Approvals: state.signers, At: state.at}) && !slices.ContainsFunc(state.grounds, has) {
+			state.grounds = append(slices.Clip(state.grounds), g)
+		}
+	}
+}
+
 // movedKeys returns the keys that have approved the deployments from which the step removes files, as
-// grounds without paths. A new deployment inherits them, so that a rename keeps it Suspect.
+// grounds without paths. A deployment that gains a file inherits them, so that moved lines stay Suspect.
 func (s *step) movedKeys(environment string) []Ground {
 	if keys, known := s.moved[environment]; known {
 		return keys

@@ -208,7 +208,7 @@ func (s *step) addProposedEdits() error {
 	}
 	own, err := s.mergesOwnWork()
 	if !own {
-		merge.ignored = IgnoredPull
+		merge.ignored = IgnoredElsewhere
 	}
 	if !own || len(rv.trust.Proposers()) == 0 {
 		return err

@@ -268,10 +268,38 @@ func TestMovedFiles(t *testing.T) {
 	}
 
 	b = newBranch(t)
-	b.add("alice", edits{"deployments/Vault2/compose.yaml": "2"})
+	b.add("alice", edits{"deployments/vault_2/compose.yaml": "2"})
 	b.sync()
-	b.add("alice", rename(b, "deployments/Vault2/compose.yaml"))
+	b.add("alice", rename(b, "deployments/vault_2/compose.yaml"))
 	b.want("vault2=2")
+}
+
+func TestMoveToStricterRuleNeedsTag(t *testing.T) {
+	const draft = "deployments/vault/drafts/app.env"
+	b := newBranch(t)
+	b.add("carol", edits{blogFile: "evil"})
+	b.add("alice", edits{blogFile: gone, "deployments/vault2/compose.yaml": "evil"})
+	b.want("blog= vault2= vault2?")
+	b.wantReason(IgnoredMoved.describe())
+	b.approve("alice", "vault2", b.tip)
+	b.want("vault2=evil")
+
+	b = newBranch(t, `  - {paths: ["deployments/vault/drafts/**"], signers: [alice, carol]}`)
+	b.add("carol", edits{draft: "evil"})
+	b.want("")
+	b.add("alice", edits{draft: gone, vaultEnv: "evil"})
+	b.want("vault?")
+
+	b = newBranch(t) // from the stricter rule
+	b.add("alice", edits{vaultFile: gone, "deployments/news/compose.yaml": "1"})
+	b.want("vault= news=1")
+
+	for _, folder := range []string{".template", "_template"} {
+		b = newBranch(t)
+		b.add("hub", edits{"deployments/" + folder + "/compose.yaml": "evil"})
+		b.add("alice", edits{"deployments/" + folder + "/compose.yaml": gone, "deployments/news/compose.yaml": "evil"})
+		b.want("news= news?")
+	}
 }
 
 func TestCommitApprovesOnlyVisibleFiles(t *testing.T) {

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -11,6 +12,7 @@ type change struct {
 	area area
 	unit string // "" if the path belongs to no unit
 	now  version
+	was  version // in the first of the compared commits that has the path
 	// added is set if the path exists, and one of the compared commits lacks it. In a merge, git applies
 	// one side's edit of a file under the name that the other side has given it.
 	added bool
@@ -88,7 +90,7 @@ func (h *history) changes(surfaces []surface, settled func([]version) bool) ([]c
 	err := c.walk(surfacePaths(withoutSettledClusterFile(surfaces, settled), settled), func(path string, versions []version) error {
 		in, unit := areaOf(path)
 		added := !versions[0].id.IsZero() && slices.Contains(versions[1:], version{})
-		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0], added: added})
+		changes = append(changes, change{path: path, area: in, unit: unit, now: versions[0], was: cmp.Or(versions[1:]...), added: added})
 		return nil
 	})
 	return changes, err

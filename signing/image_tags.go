@@ -63,8 +63,13 @@ func (r *trustReader) imageTagsBy(made *rule, n *yaml.Node, paths []string) erro
 // mayChangeImageTags reports whether the rule for the path lists the signature's forge in
 // image_tags_by, and the signature's key is still valid.
 func (t *Trust) mayChangeImageTags(path string, by Approval) bool {
+	return t.setsImageTags(path, by.Signer) && t.stillValid(by)
+}
+
+// setsImageTags reports whether the path's rule lists the forge under image_tags_by.
+func (t *Trust) setsImageTags(path, forge string) bool {
 	r := t.rule(path)
-	return r != nil && r.imageTags != nil && slices.Contains(r.imageTags.Forges, by.Signer) && t.stillValid(by)
+	return r != nil && r.imageTags != nil && slices.Contains(r.imageTags.Forges, forge)
 }
 
 // countingApprovals is like validApprovals. If those approvals are too few, and a forge's approval

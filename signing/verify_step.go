@@ -21,11 +21,11 @@ type step struct {
 	trust     *Trust // the new policy, if the step changes it
 	layout    layout // the layout after the step; set by evaluateUnits
 
-	edits   []*edit                // the commits whose changes count, with the mainline commit last
-	policy  *WaitingPolicy         // the next value of Position.Policy
-	forks   *forks                 // nil until needed
-	sources map[sourceKey][]string // cache for unapprovedSources
-	moved   map[string][]Ground    // cache for movedKeys
+	edits   []*edit                   // the commits whose changes count, with the mainline commit last
+	policy  *WaitingPolicy            // the next value of Position.Policy
+	forks   *forks                    // nil until needed
+	sources map[sourceKey]moveSources // cache for sourcesOf
+	moved   map[string][]Ground       // cache for movedKeys
 
 	counted         []Hash        // the tags of Options.Tags that counted as approvals
 	covered         bool          // one of these tags covers a change that the unsigned mainline commit makes

@@ -176,7 +176,8 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 }
 
 // mayMove reports whether a diff may move unapproved files into a unit. It adds a file there, and
-// removes a file from another environment, or from a deployment that is not approved as in "from".
+// removes a file from another environment, from a weaker rule, or from a deployment that is not approved as
+// in "from".
 func (o *oracle) mayMove(u unit, from, to, before *commit) bool {
 	files := from.files
 	if from.number == 0 {
@@ -187,7 +188,15 @@ func (o *oracle) mayMove(u unit, from, to, before *commit) bool {
 		return false
 	}
 	return slices.ContainsFunc(edits, func(e edit) bool {
-		if to.files.hasPrefix(e.path) || u.owns(e.line) {
+		if to.files.hasPrefix(e.path) {
+			return false
+		}
+		if slices.ContainsFunc(u.editsOf(edits), func(added edit) bool {
+			return !files.hasPrefix(added.path) && (added.path == clusterFile || !o.policy.ruleFor(u, e.line).implies(o.policy.ruleFor(u, added.line)))
+		}) {
+			return true
+		}
+		if u.owns(e.line) {
 			return false
 		}
 		at := slices.IndexFunc(o.units, func(source unit) bool { return source.owns(e.line) && source.environment == u.environment })

@@ -50,7 +50,9 @@ type oracle struct {
 	// the tip.
 	mainline []*commit
 	// current lists, for each unit, the mainline commits whose content was the running content.
-	current    map[unit][]*commit
+	current map[unit][]*commit
+	// known is the length of each list in current before the verdict that is being checked.
+	known      map[unit]int
 	releases   []release
 	used       map[use]bool
 	violations []violation
@@ -59,7 +61,7 @@ type oracle struct {
 func newOracle(r *repository) *oracle {
 	o := &oracle{
 		repository: r, units: r.policy.units(), mainline: []*commit{r.commits[0]},
-		current: map[unit][]*commit{}, used: map[use]bool{},
+		current: map[unit][]*commit{}, known: map[unit]int{}, used: map[use]bool{},
 	}
 	for _, u := range o.units {
 		o.current[u] = []*commit{r.commits[0]}
@@ -104,6 +106,7 @@ func (o *oracle) check(tip, accepted *commit, revisions map[unit][]revision, pen
 
 	var releases []release
 	for _, u := range o.units {
+		o.known[u] = len(o.current[u])
 		releases = append(releases, o.follow(u, revisions[u], accepted)...)
 	}
 	for _, r := range releases {

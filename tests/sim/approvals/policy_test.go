@@ -40,6 +40,11 @@ func (r rule) matches(u unit, l line) bool {
 	return matched && (r.environment == "" || r.environment == u.environment)
 }
 
+// implies reports whether all signers who meet the rule together also meet the other rule.
+func (r rule) implies(other rule) bool {
+	return r.need >= other.need && !slices.ContainsFunc(r.signers, func(signer string) bool { return !slices.Contains(other.signers, signer) })
+}
+
 // metBy reports whether enough of the rule's signers pass the test.
 func (r rule) metBy(approved func(signer string) bool) bool {
 	count := 0
@@ -68,6 +73,7 @@ func randomPolicy(r *rand.Rand, allowUnsigned bool) policy {
 	p := policy{root: draw(""), rules: []rule{draw("deployments/**")}, allowUnsigned: allowUnsigned}
 	for _, optional := range []rule{
 		draw("deployments/blog/**"),
+		draw("deployments/store/**"),
 		draw("deployments/*/jaco.yaml"),
 		{pattern: "deployments/*/images.env", signers: []string{bot, "alice"}, need: 1},
 		{pattern: clusterFile, signers: []string{stagingSigner, "alice"}, need: 1},

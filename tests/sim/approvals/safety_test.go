@@ -173,7 +173,8 @@ func (o *oracle) runsWhole(v review, r release) bool {
 }
 
 // buildsOnApproved reports whether the content below a review differs from content that ran only in
-// edits that its signer accepts. For a rename, this also applies to the old folder.
+// edits that its signer accepts. For a rename, this also applies to the old folder, and the old rule of
+// each moved line must imply its new rule.
 func (o *oracle) buildsOnApproved(v review, r release) bool {
 	for _, u := range o.units {
 		own := u == r.unit && (v.tag != nil || len(v.head.parents) == 1)
@@ -181,9 +182,17 @@ func (o *oracle) buildsOnApproved(v review, r release) bool {
 		if !own && !source {
 			continue
 		}
+		if source && slices.ContainsFunc(v.edits, func(e edit) bool {
+			from := e.renamed()
+			return e.added && v.base.files[from] && !v.head.files.hasPrefix(from.path) && !v.base.files.hasPrefix(e.path) &&
+				!o.policy.ruleFor(u, from).implies(o.policy.ruleFor(r.unit, e.line))
+		}) {
+			return false
+		}
 		ran := o.commits[0]
-		for _, c := range o.current[u] {
-			if v.base.contains(c) {
+		for i, c := range o.current[u] {
+			guessed := !own && i >= o.known[u] && len(c.contentOf(u)) == 0 // see findRemoval
+			if v.base.contains(c) && !guessed {
 				ran = c
 			}
 		}
