@@ -64,10 +64,11 @@ func (rv *rangeVerifier) adviceForRewrite(r *Refusal) string {
 	if bases, err := rv.history.mergeBases([]Hash{rv.commit}, r.Commit); err != nil || len(bases) == 0 {
 		return order
 	}
-	// The command leaves the clone's own branch and files alone.
+	// The command leaves the clone's own branch and files alone. It names the rewritten head, so that the
+	// push fails if the branch has moved since. Otherwise it would revert the newer commits.
 	return remedy("To discard the rewrite and return to the accepted files, run this in a clone that has commit "+rv.commit.Short()+":",
-		fmt.Sprintf(`git fetch origin && merge=$(git commit-tree -S -p %[1]s -p refs/remotes/origin/%[2]s -m "Discard the rewrite" %[1]s:) && git push origin "$merge":refs/heads/%[2]s`,
-			rv.commit, rv.opts.Branch)) + "\n" + order
+		fmt.Sprintf(`git fetch origin && merge=$(git commit-tree -S -p %[1]s -p %[3]s -m "Discard the rewrite" %[1]s:) && git push origin "$merge":refs/heads/%[2]s`,
+			rv.commit, rv.opts.Branch, r.Commit)) + "\n" + order
 }
 
 // reanchorEffect states what a reanchor to a commit does with the units that differ there.

@@ -227,6 +227,24 @@ func TestRepairsDoNotPushLocalCommits(t *testing.T) {
 	}
 }
 
+func TestStaleDiscardRevertsNothing(t *testing.T) {
+	b := newBranch(t)
+	accepted := b.tip
+	repairCases()["rewritten"](b)
+	command, rewritten := repairs(b.sync())[0], b.tip
+	b.tip = accepted
+	fix := b.add("alice", edits{vaultFile: "fixed"})
+	g := newGitClone(t, b.testRepo, accepted)
+	for _, head := range []Hash{rewritten, fix} {
+		g.move(head)
+		g.shell("git fetch -q origin")
+	}
+	g.signAs("alice")
+	if head := g.shell(command + " || true"); head != fix {
+		t.Errorf("%q has moved the repaired branch", command)
+	}
+}
+
 // waiting returns the argument of want that allows the pending units of the last verdict.
 func (b *branch) waiting() string {
 	var words []string
