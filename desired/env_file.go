@@ -2,12 +2,12 @@ package desired
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // rawFormat is the env_file format in which values are literal.
@@ -57,19 +57,7 @@ func parseEnv(data []byte, rep *report, x *expander, from envSource) map[string]
 // envText decodes an env file. It handles UTF-8 and UTF-16 byte order marks, and classic Mac OS
 // line endings.
 func envText(data []byte) string {
-	text := strings.TrimPrefix(string(data), "\ufeff")
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		rest, found := strings.CutPrefix(text, mark)
-		if !found {
-			continue
-		}
-		units := make([]uint16, len(rest)/2)
-		for i := range units {
-			units[i] = order.Uint16([]byte(rest[2*i : 2*i+2]))
-		}
-		text = string(utf16.Decode(units))
-		break
-	}
+	text := string(yamlhint.UTF8(data))
 	if !strings.Contains(text, "\n") {
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}

@@ -38,3 +38,15 @@ func TestStrictRefusesTextThatDiffHides(t *testing.T) {
 		}
 	}
 }
+
+func TestStrictChecksUTF16(t *testing.T) {
+	for text, valid := range map[string]bool{"# comment\r\n": true, "# comment\u2028sync: {interval: 1m}\n": false} {
+		data := []byte("\xff\xfe")
+		for _, r := range text {
+			data = append(data, byte(r), byte(r>>8))
+		}
+		if _, err := ParseClusterWith(data, Options{Strict: true}); (err == nil) != valid {
+			t.Errorf("%q in UTF-16: error %v", text, err)
+		}
+	}
+}

@@ -210,8 +210,8 @@ func parse(data []byte, rep *report, overrides bool) *value {
 // refusesHiddenText reports a problem, and returns true, if a file of a new revision has a character
 // that can hide text in a diff. The revision's signers may not have seen that text.
 func (r *report) refusesHiddenText(data []byte) bool {
-	if !r.strict || bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
-		return false // git shows a UTF-16 file as binary
+	if !r.strict {
+		return false
 	}
 	hint, found := yamlhint.HiddenBreak(data)
 	if found {

@@ -4,10 +4,12 @@ package yamlhint
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -74,7 +76,7 @@ func Quotes(text string) string {
 // erase text. A diff would hide the text around it, or show it as part of a comment.
 func HiddenBreak(data []byte) (Hint, bool) {
 	n := 0
-	for line := range bytes.Lines(data) {
+	for line := range bytes.Lines(UTF8(data)) {
 		n++
 		line = bytes.TrimSuffix(line, []byte("\r\n"))
 		if at := bytes.IndexAny(line, "\b\r\x1b\u0085\u2028\u2029"); at >= 0 {
@@ -83,4 +85,18 @@ func HiddenBreak(data []byte) (Hint, bool) {
 		}
 	}
 	return Hint{}, false
+}
+
+// UTF8 removes a byte order mark. If the mark is that of UTF-16, it converts the text to UTF-8.
+func UTF8(data []byte) []byte {
+	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
+		if rest, found := bytes.CutPrefix(data, []byte(mark)); found {
+			units := make([]uint16, len(rest)/2)
+			for i := range units {
+				units[i] = order.Uint16(rest[2*i:])
+			}
+			return []byte(string(utf16.Decode(units)))
+		}
+	}
+	return bytes.TrimPrefix(data, []byte("\ufeff"))
 }
