@@ -191,7 +191,7 @@ func (o *oracle) buildsOnApproved(v review, r release) bool {
 		}
 		ran := o.commits[0]
 		for i, c := range o.current[u] {
-			guessed := !own && i >= o.known[u] && len(c.contentOf(u)) == 0 // see findRemoval
+			guessed := i >= o.known[u] && len(c.contentOf(u)) == 0 && (!own || len(o.running(u)) == 0) // see findRemoval
 			if v.base.contains(c) && !guessed {
 				ran = c
 			}
