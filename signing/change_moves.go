@@ -11,7 +11,7 @@ import (
 // diff shows a moved file without its lines. That is assumed if the commit adds a file to the unit, and
 // removes a file that is not approved in the unit's environment, or that has a weaker rule.
 func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
-	added, err := s.addedPaths(e, to)
+	added, err := s.addedFiles(e, to)
 	if err != nil || len(added) == 0 {
 		return false, err
 	}
@@ -23,11 +23,20 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 		return true, err
 	}
 	if to.unit == ClusterUnit {
-		return len(sources.byRule) > 0, nil // no rule of a deployment covers the guarded sections
+		return len(sources.byContent) > 0, nil // no rule of a deployment covers the guarded sections
 	}
-	trust := s.verifier.trust.In(to.environment)
-	for _, path := range onePathPerRule(trust, added) {
-		if slices.ContainsFunc(sources.byRule, func(from string) bool { return !trust.impliesApproval(from, path) }) {
+	trust, implied := s.verifier.trust.In(to.environment), make(map[[2]*rule]bool)
+	for _, c := range added {
+		weaker := func(from string) bool {
+			rules := [2]*rule{trust.rule(from), trust.rule(c.path)}
+			if _, known := implied[rules]; !known {
+				implied[rules] = trust.impliesApproval(from, c.path)
+			}
+			return !implied[rules]
+		}
+		// A file that is moved unchanged has a known source. Any other file may come from any removed file.
+		if same := sources.byContent[c.now.id]; len(same) > 0 && !slices.ContainsFunc(same, func(from string) bool { return !weaker(from) }) ||
+			len(same) == 0 && slices.ContainsFunc(sources.unmatched, weaker) {
 			return true, nil
 		}
 	}
@@ -54,12 +63,12 @@ func onePathPerRule(t *Trust, paths []string) []string {
 	return first
 }
 
-// addedPaths returns the files that an edit adds to a unit.
-func (s *step) addedPaths(e *edit, to site) ([]string, error) {
-	var added []string
+// addedFiles returns the files that an edit adds to a unit.
+func (s *step) addedFiles(e *edit, to site) ([]change, error) {
+	var added []change
 	for _, c := range e.changes[to.path()] {
 		if c.added && !to.inOtherEnvironment(c.path) {
-			added = append(added, c.path)
+			added = append(added, c)
 		}
 	}
 	if len(added) > 0 || to.unit != ClusterUnit {
@@ -68,7 +77,7 @@ func (s *step) addedPaths(e *edit, to site) ([]string, error) {
 	// A new clusters/ENVIRONMENT.yaml looks like an edit of cluster.yaml, which it replaces.
 	surfaces, _, err := s.verifier.history.comparedWith(s.endsOf(e))
 	if err == nil && surfaces[0].hasOwnClusterFile() && slices.ContainsFunc(surfaces, func(at surface) bool { return !at.hasOwnClusterFile() }) {
-		added = []string{clusterFile}
+		added = []change{{path: clusterFile}}
 	}
 	return added, err
 }
@@ -148,8 +157,31 @@ func (h *history) otherClusterFiles(commit Hash) (map[string]bool, error) {
 type moveSources struct {
 	// unapproved lists the folders whose content was neither approved nor changed only by the edit's signer.
 	unapproved []string
-	// byRule has one of the removed files for each rule that matches any.
-	byRule []string
+	// byContent lists the removed files by their content. It has one path for each rule that matches any.
+	byContent map[Hash][]string
+	// unmatched is like an element of byContent, for all files that the edit does not add again unchanged.
+	unmatched []string
+}
+
+// index sets byContent and unmatched.
+func (m *moveSources) index(t *Trust, e *edit, removed []change) {
+	added := make(map[Hash]int)
+	for _, changes := range e.changes {
+		for _, c := range changes {
+			added[c.now.id] += count(c.added)
+		}
+	}
+	m.byContent = make(map[Hash][]string)
+	for _, c := range removed {
+		m.byContent[c.was.id] = append(m.byContent[c.was.id], c.path)
+	}
+	for content, paths := range m.byContent {
+		if len(paths) > added[content] {
+			m.unmatched = append(m.unmatched, paths...)
+		}
+		m.byContent[content] = onePathPerRule(t, paths)
+	}
+	m.unmatched = onePathPerRule(t, m.unmatched)
 }
 
 // sourceKey identifies a result of sourcesOf.
@@ -172,7 +204,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 	if takes {
 		sources.unapproved = append(sources.unapproved, otherEnvironments)
 	}
-	var removed []string
+	var removed []change
 	for _, path := range slices.Sorted(maps.Keys(e.changes)) {
 		folder, deployed := strings.CutPrefix(path, deployDir+"/")
 		if !deployed {
@@ -181,7 +213,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 		source, before := s.reader(s.layout.unitIn(unitOf(folder), environment)), len(removed)
 		for _, c := range e.changes[path] {
 			if c.now.id.IsZero() && c.path != path && !source.site.inOtherEnvironment(c.path) {
-				removed = append(removed, c.path)
+				removed = append(removed, c)
 			}
 		}
 		if len(removed) == before {
@@ -195,7 +227,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 			sources.unapproved = append(sources.unapproved, path)
 		}
 	}
-	sources.byRule = onePathPerRule(s.verifier.trust.In(environment), removed)
+	sources.index(s.verifier.trust.In(environment), e, removed)
 	if s.sources == nil {
 		s.sources = make(map[sourceKey]moveSources)
 	}

@@ -163,6 +163,15 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 		return nil, err
 	}
 	made := &share{edit: e, part: e.part(pathsOf(changes)), changes: changes}
+	if complete && len(changes) == 0 { // name the switched files, so that tags can approve the part
+		differing, all, err := unit.compare(contents, same)
+		if err != nil {
+			return nil, err
+		}
+		if all {
+			made.part.Paths = pathsOf(differing)
+		}
+	}
 	if len(made.part.Signers) == 0 {
 		return made, nil
 	}

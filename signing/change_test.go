@@ -290,6 +290,12 @@ func TestMoveToStricterRuleNeedsTag(t *testing.T) {
 	b.add("alice", edits{draft: gone, vaultEnv: "evil"})
 	b.want("vault?")
 
+	b = newBranch(t) // each file keeps its rule
+	b.add("ci", edits{"deployments/blog/images.env": "tags"})
+	b.add("bob", edits{blogFile: gone, "deployments/blog/images.env": gone, "deployments/news/compose.yaml": "edited", "deployments/news/images.env": "tags"})
+	b.approve("ci", "all", b.tip)
+	b.want("blog= news=edited+tags")
+
 	b = newBranch(t) // from the stricter rule
 	b.add("alice", edits{vaultFile: gone, "deployments/news/compose.yaml": "1"})
 	b.want("vault= news=1")
