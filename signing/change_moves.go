@@ -43,6 +43,25 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	return false, nil
 }
 
+// followsRename reports whether a merge edits a file of the unit that one of its parents lacks. git
+// does that if it takes the file for a renamed copy of any other file, which that parent has edited.
+func (r unitReader) followsRename(c *Commit) (bool, error) {
+	if len(c.Parents) < 2 {
+		return false, nil
+	}
+	contents, err := r.contentsOf(c.ID)
+	if err != nil || slices.Contains(contents[1:], contents[0]) {
+		return false, err
+	}
+	if r.site.unit == ClusterUnit {
+		return slices.ContainsFunc(contents[1:], func(c unitContent) bool { return c.tree.IsZero() || c.environment != contents[0].environment }), nil
+	}
+	edited, complete, err := r.compare(contents, func(versions []version) bool {
+		return inherited(versions) || versions[0].id.IsZero() || versions[0].mode != ModeTree && !slices.Contains(versions[1:], version{})
+	})
+	return len(edited) > 0 || !complete, err
+}
+
 // impliesApproval reports whether every set of approvals that is enough for the path "from" is also
 // enough for the path "to".
 func (t *Trust) impliesApproval(from, to string) bool {
@@ -89,6 +108,9 @@ func (s *step) endsOf(e *edit) (Hash, []Hash) {
 	}
 	return e.commit.ID, s.parentsOf(e.commit)
 }
+
+// emptyBlob is the ID of an empty file, such as .gitkeep, which has no lines to hide.
+var emptyBlob, _ = HashObject(Object{Type: BlobObject}) // cannot fail
 
 // otherEnvironments stands for the files of other environments in moveSources.unapproved.
 const otherEnvironments = "env"
@@ -212,7 +234,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 		}
 		source, before := s.reader(s.layout.unitIn(unitOf(folder), environment)), len(removed)
 		for _, c := range e.changes[path] {
-			if c.now.id.IsZero() && c.path != path && !source.site.inOtherEnvironment(c.path) {
+			if c.now.id.IsZero() && c.was.id != emptyBlob && !source.site.inOtherEnvironment(c.path) {
 				removed = append(removed, c)
 			}
 		}

@@ -185,7 +185,10 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 		made.part.ignore(IgnoredUnseen)
 		return made, nil
 	}
-	moved, err := s.movesUnapproved(e, unit.site)
+	moved, err := unit.followsRename(e.commit)
+	if err == nil && !moved {
+		moved, err = s.movesUnapproved(e, unit.site)
+	}
 	if moved {
 		made.part.ignore(IgnoredMoved)
 	}

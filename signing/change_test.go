@@ -300,11 +300,29 @@ func TestMoveToStricterRuleNeedsTag(t *testing.T) {
 	b.add("alice", edits{vaultFile: gone, "deployments/news/compose.yaml": "1"})
 	b.want("vault= news=1")
 
-	for _, folder := range []string{".template", "_template"} {
+	for _, file := range []string{".template/compose.yaml", "_template/compose.yaml", "news.yaml"} {
 		b = newBranch(t)
-		b.add("hub", edits{"deployments/" + folder + "/compose.yaml": "evil"})
-		b.add("alice", edits{"deployments/" + folder + "/compose.yaml": gone, "deployments/news/compose.yaml": "evil"})
+		b.add("hub", edits{"deployments/" + file: "evil"})
+		b.add("alice", edits{"deployments/" + file: gone, "deployments/news/compose.yaml": "evil"})
 		b.want("news= news?")
+	}
+}
+
+// The merge has the result that git computes if it takes the protected file for a renamed copy.
+func TestMergeDoesNotApproveEditOfCopy(t *testing.T) {
+	for _, setting := range []string{"", "history: first-parent", "merges_approve: true"} {
+		for file, want := range map[string]string{vaultEnv: "vault?", clusterFile: ClusterUnit + "?"} {
+			b := newBranch(t, setting)
+			copied := b.commit("carol", "Copy", edits{"example": "sync: 1\n"}, b.tip)
+			b.add("alice", edits{file: "sync: 1\n"})
+			b.approve("bob", "cluster", b.tip)
+			b.tip = b.commit("alice", "Merge -s ours", nil, b.tip, copied)
+			b.want("")
+			edited := b.commit("carol", "Edit", edits{"example": "sync: 2\n"}, copied)
+			b.tip = b.commit("alice", "Merge", edits{file: "sync: 2\n"}, b.tip, edited)
+			b.want(want)
+			b.wantReason(IgnoredMoved.describe())
+		}
 	}
 }
 

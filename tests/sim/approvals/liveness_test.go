@@ -160,6 +160,9 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 			return false // only a merge into the branch approves a file whose change one side has reverted
 		}
 		for _, parent := range c.parents {
+			if len(c.parents) > 1 && slices.ContainsFunc(o.madeBy(u, c), func(e edit) bool { return c.files.hasPrefix(e.path) && !parent.files.hasPrefix(e.path) }) {
+				return false // the merge edits a file that one side lacks
+			}
 			edits := diff(parent.files, c.files)
 			if !slices.Equal(u.editsOf(edits), diff(parent.contentOf(u), c.contentOf(u))) {
 				return false
