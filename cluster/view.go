@@ -48,6 +48,8 @@ type View struct {
 	// Prune lists the volumes that may be removed, provided that no accepted revision declares
 	// them.
 	Prune []PrunedVolume
+	// Approved maps signing.TrustUnit, and each unit that has content, to the commit that was approved last.
+	Approved map[string]signing.Hash
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.

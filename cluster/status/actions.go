@@ -190,5 +190,5 @@ func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.RunRe
 // tagCommand returns the shell command that signs and pushes a tag. The command fetches first,
 // because the clone may lack the commit.
 func tagCommand(message, name string, commit signing.Hash) string {
-	return fmt.Sprintf("git fetch origin && git tag -s %s %s %s && git push origin %s", message, ShellQuote(name), commit.Short(), ShellQuote("refs/tags/"+name))
+	return fmt.Sprintf("git fetch origin && git tag -s %s %s %s && git push origin %s", message, ShellQuote(name), commit, ShellQuote("refs/tags/"+name))
 }

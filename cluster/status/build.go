@@ -170,7 +170,9 @@ func syncStatus(in Input) Sync {
 		s.Outdated, s.Tags = outdatedStatuses(v), tagStatuses(in)
 	}
 	for _, p := range pendingChanges(in) {
-		s.Pending = append(s.Pending, pendingStatus(p))
+		pending := pendingStatus(p)
+		pending.Review = reviewCommand(in.View, p)
+		s.Pending = append(s.Pending, pending)
 	}
 	if stored.WaitsFor != nil && stored.State == cluster.SyncStalled {
 		s.Pending = append(s.Pending, pendingStatus(*stored.WaitsFor))

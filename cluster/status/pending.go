@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,4 +45,25 @@ func approvalReason(p signing.Pending) string {
 		text += "\n" + p.Command
 	}
 	return text
+}
+
+// emptyTree is the ID that git gives to a folder without files.
+const emptyTree = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
+
+// reviewCommand returns the shell command that shows a waiting change, or "". It has full hashes,
+// because git prefers a tag to an abbreviated hash of the same spelling. Its options keep renames and
+// .gitattributes from hiding lines.
+func reviewCommand(view *cluster.View, p signing.Pending) string {
+	folder, _ := view.Locate(p.Unit)
+	paths := ShellQuote("deployments/" + folder)
+	switch {
+	case p.Invalid || p.Command == "" || p.Unit == signing.ReanchorUnit:
+		return ""
+	case p.Unit == signing.TrustUnit:
+		paths = "trust.yaml keys"
+	case p.Unit == signing.ClusterUnit:
+		paths = "cluster.yaml clusters"
+	}
+	return fmt.Sprintf("git fetch origin && git -C \"$(git rev-parse --show-toplevel)\" diff --no-renames --text %s %s -- %s",
+		cmp.Or(hashText(view.Approved[p.Unit]), emptyTree), p.Revision, paths)
 }

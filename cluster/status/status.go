@@ -94,6 +94,8 @@ type Pending struct {
 	Eligible   []string `json:"eligible"`
 	Command    string   `json:"command"`
 	Reason     string   `json:"reason"`
+	// Review is the shell command that shows the lines that Command approves.
+	Review string `json:"review,omitempty"`
 	// ProposedBy is the forge that proposed the change or a part of it.
 	ProposedBy string `json:"proposed_by,omitempty"`
 	// Unsigned lists the first commits without a valid signature that an approval would cover.

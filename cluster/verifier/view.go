@@ -21,6 +21,12 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
 		Environments: record.Position.Environments,
 	}
+	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
+	for name, unit := range record.Position.Units {
+		if !unit.Tree.IsZero() {
+			view.Approved[name] = unit.Revision
+		}
+	}
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {
 		if name == signing.ClusterUnit {

@@ -117,6 +117,9 @@ func renderSync(out io.Writer, st *status.Status, _ bool) error {
 		if !p.Invalid {
 			fmt.Fprintf(out, "  signed by %s; needs %d of %s\n", orDash(strings.Join(p.Have, ", ")), p.Need, orDash(strings.Join(p.Eligible, ", ")))
 		}
+		if p.Review != "" {
+			fmt.Fprintf(out, "  Review:  %s\n", p.Review)
+		}
 		renderCommand(out, p.Command)
 	}
 	for _, o := range s.Outdated {

@@ -24,8 +24,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	if u.Unit != signing.ClusterUnit {
 		return
 	}
-	// The tag's name contains the time, so that several signers can run the same command.
-	command := "tag=approve/" + u.Scope + `/$(date +%s) && git tag -s -m "Approve cluster" $tag HEAD && git push origin refs/tags/$tag`
+	command := "the command that `jaco status sync` prints" // a command for HEAD would cover later commits too
 	waiting := false
 	if p.State != nil && p.State.View != nil && p.Units[u.Unit].Waits == u.Tree {
 		for _, pending := range p.State.View.Pending {

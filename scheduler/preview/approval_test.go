@@ -18,7 +18,7 @@ func TestGuardedSectionInPlan(t *testing.T) {
 		t.Fatal(refused)
 	}
 	f.write("cluster.yaml", "backup: {targets: {main: {path: /backup}}}\n")
-	for _, command := range []string{"$tag HEAD", "refs/tags/approve/cluster/"} {
+	for _, command := range []string{"the command that `jaco status sync` prints", "refs/tags/approve/cluster/"} {
 		plan := f.plan()
 		if got := fmt.Sprint(plan.Units[0].Needs); got != "[{1 [bob] [] [cluster.yaml#backup]}]" {
 			t.Errorf("needs: %s", got)
