@@ -345,3 +345,22 @@ func TestMoveDoesNotHideStolenKey(t *testing.T) {
 		t.Errorf("reapprovals %+v, %v; want blog as suspect", list, err)
 	}
 }
+
+func TestCopiedTrailerGrantsNothing(t *testing.T) {
+	for copying, want := range map[string]string{
+		"git cherry-pick -S side":    "vault=1 vault?",
+		"git merge -S --no-edit tag": "vault=1 vault?",
+		"git cherry-pick -S side && git commit -S --amend --no-edit --reset-author": "vault=evil",
+	} {
+		b := newBranch(t, waitLine)
+		evil := b.add("bob", edits{vaultFile: "evil"})
+		g := newGitClone(t, b.testRepo, b.tip)
+		g.signAs("alice")
+		message := "Fix a typo\n\nApproves: " + evil.String() + " vault"
+		g.shell("git switch -qc side && echo typo > README && git add README && git commit -q --no-gpg-sign --date=2020-01-01 -m '" + message + "' && " +
+			"git -c tag.gpgSign=false tag -a -m '" + message + "' tag && git switch -q main && git commit -qS --allow-empty -m Other")
+		b.tip = g.shell(copying + " && git push -q origin main")
+		g.load()
+		b.want(want)
+	}
+}

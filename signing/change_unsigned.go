@@ -66,6 +66,7 @@ func (rv *rangeVerifier) pendingAdmission(name string, before *rangeVerifier) Pe
 	}
 	p.Reason = fmt.Sprintf("the content needs no further approval, but commit %s is %s; needs a signature from %s",
 		rv.commit.Short(), IgnoredUnsigned.describe(), strings.Join(p.Eligible, " or "))
-	p.Command = tagCommand(at.scope(), rv.commit, 1, "Approve "+at.scope())
+	// With a base, the tag does not count as a new approval of all running content.
+	p.Command = tagCommand(at.scope(), rv.commit, 1, fmt.Sprintf(`Approve %s" -m "%s: %s`, at.scope(), BaseTrailer, before.commit))
 	return p
 }

@@ -59,6 +59,10 @@ func (s *step) recordGiveUps(c *Commit, who Approval) {
 		}
 		return
 	}
+	if !s.verifier.hasOwnMessage(c) {
+		problem("the commit is a merge, or was rebased or amended, so its message may be another person's: push a new commit with the trailer")
+		return
+	}
 	if !s.verifier.trust.isRoot(who.Signer) {
 		problem("the commit is signed by %s, but needs a root signer (%s)", who.Signer, strings.Join(s.verifier.trust.Root, ", "))
 		return

@@ -129,7 +129,7 @@ func (rv *rangeVerifier) collectReanchorOrders(id Hash, offers []*tagOffer) (*re
 	}
 	c, err := rv.history.commit(id)
 	switch {
-	case err == nil && slices.Contains(c.Trailers("Reanchor"), line):
+	case err == nil && rv.hasOwnMessage(c) && slices.Contains(c.Trailers("Reanchor"), line):
 		if who, err := trust.signature(c.Payload, c.Signature, rv.opts.Now); err == nil {
 			add(who, id, c.Committer)
 		}

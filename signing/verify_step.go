@@ -88,7 +88,8 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 	trust := s.verifier.trust
 	trailersCount := own && !trust.isForge(who.Signer)
 	// The diff of a merge shows no trailers, so a merge cannot make them meet require_target.
-	grants := own && (s.verifier.opts.Rules < RulesChanges || s.verifier.isMeantForBranch(c))
+	meant := own && (s.verifier.opts.Rules < RulesChanges || s.verifier.isMeantForBranch(c))
+	grants := meant && s.verifier.hasOwnMessage(c)
 	if trailersCount && grants {
 		s.trailers = append(s.trailers, trailerApprovals(c, who, maxStepApprovals-len(s.trailers))...)
 	}
@@ -113,10 +114,17 @@ func (s *step) recordCommit(c *Commit, changes []change, who Approval, own bool)
 	if trailersCount && grants && trust.isRoot(who.Signer) {
 		made.AllowPrune, made.AllowPruneOf = allowPrune(c)
 	}
-	if grants {
+	if meant {
 		s.recordGiveUps(c, who)
 	}
 	s.commits = append(s.commits, made)
+}
+
+// hasOwnMessage reports whether the commit's signer wrote its message, so that its trailers may grant
+// something. A rebase or a cherry-pick signs another person's message, and keeps that commit's author
+// and date. A merge copies the message of a merged tag.
+func (rv *rangeVerifier) hasOwnMessage(c *Commit) bool {
+	return rv.opts.Rules < RulesChanges || len(c.Parents) < 2 && c.Author.Email == c.Committer.Email && c.Author.Time.Equal(c.Committer.Time)
 }
 
 // maxSubject is the length in bytes at which SignedCommit.Subject is truncated.

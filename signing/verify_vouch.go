@@ -37,6 +37,9 @@ func (s *step) voucherOf(id Hash) (*voucher, error) {
 				}
 				break // verification cannot get past this commit
 			}
+			if !rv.hasOwnMessage(c) {
+				continue
+			}
 			if slices.Contains(c.Trailers(admitTrailer), "true") {
 				rv.admitting = append(rv.admitting, c)
 			}

@@ -27,10 +27,11 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 				"After the push, `jaco status sync` prints the command that approves both changes.", u.Scope, pending[waiting].Reason))
 	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
 		// The tag's name contains the time, so that several signers can run the same command. The
-		// branch has its full name, because git would prefer a tag named origin/BRANCH.
+		// branch has its full name, because git would prefer a tag named origin/BRANCH. The command does
+		// not fetch, so that the base is the commit that the signer compared with.
 		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 			"a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
-				`git fetch origin && tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
+				`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
 			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main")))
 	}
 }
