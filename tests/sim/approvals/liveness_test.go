@@ -108,12 +108,16 @@ func (o *oracle) splitsJoined(t *tag, u unit) bool {
 	from, to := o.rangeOf(t)
 	for i, other := range o.tags {
 		first, end := o.rangeOf(other)
-		if end == 0 && !o.onMainline(other.target) { // other commits may have led to the tagged content
-			first = slices.IndexFunc(o.mainline, func(c *commit) bool { return !other.target.contains(c) }) - 1
-			end = first + 1 + slices.IndexFunc(o.mainline[max(first+1, 0):], func(c *commit) bool { return c.sameAs(other.target, u) })
+		splits := func(first, end int) bool {
+			inside := first < from && from < end || first < to && to < end
+			return inside && (i < slices.Index(o.tags, t) || from < first || end < to)
 		}
-		inside := first < from && from < end || first < to && to < end
-		if other.names(u) && inside && (i < slices.Index(o.tags, t) || from < first || end < to) {
+		split := splits(first, end)
+		if !split && !o.onMainline(other.target) { // other commits may have led to the tagged content first
+			first = slices.IndexFunc(o.mainline, func(c *commit) bool { return !other.target.contains(c) }) - 1
+			split = splits(first, first+1+slices.IndexFunc(o.mainline[max(first+1, 0):], func(c *commit) bool { return c.sameAs(other.target, u) }))
+		}
+		if other.names(u) && split {
 			return true
 		}
 	}
