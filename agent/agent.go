@@ -60,6 +60,8 @@ type Snapshot interface {
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
 	Backups() []cluster.Backup
+	// Witness returns the records that decide whether a volume may be created.
+	Witness(view *cluster.View, now time.Time) *cluster.Witness
 	// HadCommit reports whether the raft log has ever contained a commit.
 	HadCommit(id signing.Hash) (bool, error)
 	// RunRequest returns the run or backup tag with the given ID.
@@ -98,6 +100,10 @@ type Reporter interface {
 	Volumes(ctx context.Context, r *cluster.ReportVolumes) error
 	// Backup proposes the outcome of a backup.
 	Backup(ctx context.Context, r *cluster.ReportBackup) error
+	// BackupList proposes the list of a volume's backups in its target.
+	BackupList(ctx context.Context, r *cluster.ReportBackupList) error
+	// BackupChoice proposes the backup that this node is about to restore.
+	BackupChoice(ctx context.Context, r *cluster.ReportBackupChoice) error
 	// BackupResult proposes the outcome of an unscheduled backup.
 	BackupResult(ctx context.Context, r *cluster.ReportBackupResult) error
 	// Copy proposes the progress of a volume copy to this node. It returns once the local state
@@ -313,6 +319,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.demands = newDemands(a)
 		g.Go(func() error { return a.demands.report(ctx) })
 		g.Go(func() error { return backups.run(ctx) })
+	}
+	if lister := l.exec.lister; lister != nil && a.Cluster != nil {
+		g.Go(func() error { return lister.run(ctx, a.Ready, a.Cluster.Complete) })
 	}
 	if a.SavedLogs != nil {
 		g.Go(func() error { return a.pruneLogs(ctx) })

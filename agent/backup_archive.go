@@ -20,6 +20,8 @@ var (
 	// ErrListIncomplete is wrapped by Archive.List when some repositories of a volume could not be
 	// read. Along with the error, List returns the backups from the readable repositories.
 	ErrListIncomplete = errors.New("some backups could not be listed")
+	// ErrNoPassword is wrapped together with ErrListIncomplete if no known password opens a repository.
+	ErrNoPassword = errors.New("no known password opens a repository")
 )
 
 // Archive stores backups of volumes outside this node. It is safe for concurrent use. Its errors
@@ -29,6 +31,8 @@ type Archive interface {
 	Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (BackupInfo, error)
 	// List returns the backups of a volume made by any cluster, oldest first.
 	List(ctx context.Context, at *desired.BackupTarget, of DataName) ([]BackupInfo, error)
+	// Locked returns the repositories of a volume's deployment that no known password opens.
+	Locked(ctx context.Context, at *desired.BackupTarget, of DataName) ([]LockedRepository, error)
 	// Restore writes a backup to an empty directory or to a stream. After an error the
 	// destination is incomplete.
 	Restore(ctx context.Context, at *desired.BackupTarget, id string, to Destination) error
@@ -41,6 +45,12 @@ type Archive interface {
 	// volumes and clusters. Remove also runs repository maintenance when that is due, so call it
 	// even if there are no backups to delete.
 	Remove(ctx context.Context, at *desired.BackupTarget, of DataName, ids []string) error
+}
+
+// LockedRepository is a repository that no known password opens.
+type LockedRepository struct {
+	Folder  string // in the target
+	Changed time.Time
 }
 
 // DataName identifies the volume that a backup belongs to.
@@ -65,6 +75,8 @@ type Contents struct {
 	KeepUntil time.Time
 	Reason    string
 	Gaps      int
+	// Pending gives the backup the result cluster.VerificationPending, until SetVerification replaces it.
+	Pending bool
 }
 
 // Destination is the output of a restore: a stream if Stream is set, otherwise a local directory.

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"hash/fnv"
 	"maps"
 	"slices"
 	"time"
@@ -41,6 +40,9 @@ type backupRun struct {
 	target   *desired.BackupTarget
 	before   cluster.Backup
 	branch   uint64 // the volume's Branch, which identifies its history of writes
+	// markPending is set if the backup is stored as cluster.VerificationPending at first.
+	markPending bool
+	due         time.Time // when a scheduled backup was due
 
 	// The fields below are zero for a scheduled backup.
 	cause     cluster.BackupCause
@@ -100,7 +102,8 @@ func hasBackups(view *cluster.View) bool {
 // dueBackups returns the backups that this node must make now, at most one per volume. It also
 // returns the time when the next backup is due, or zero. A volume is backed up only by the node
 // that holds its live copy (the copy that services use). Requested backups are listed before
-// scheduled backups, and also satisfy the schedule.
+// scheduled backups, and also satisfy the schedule. The scheduled backup that has been due the longest
+// comes first, so that a slow backup cannot starve the others.
 func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 	if in.view == nil {
 		return nil, wake
@@ -115,10 +118,10 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 			}
 			wake = earliest(wake, retryAt)
 		}
-		if at := r.dueAt(in.now, created); !at.IsZero() && !at.After(in.now) {
+		if r.due = r.dueAt(in.now, created); !r.due.IsZero() && !r.due.After(in.now) {
 			scheduled = append(scheduled, r)
 		} else {
-			wake = earliest(wake, at)
+			wake = earliest(wake, r.due)
 		}
 	}
 	if r, found := stateBackup(&in); found {
@@ -141,13 +144,14 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 				continue // jaco status explains why there is no backup
 			}
 			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engineName, accepted: a, target: target, branch: holder.Branch}
-			r.before = in.last(r.name)
+			r.before, r.markPending = in.last(r.name), in.format >= cluster.FormatChanges
 			if hold := in.holds[name]; hold != nil && hold.Running != nil {
 				r.useRunning(hold.Running)
 			}
 			add(r, holder.CreatedAt)
 		}
 	}
+	slices.SortStableFunc(scheduled, func(a, b backupRun) int { return a.due.Compare(b.due) })
 	return append(due, scheduled...), wake
 }
 
@@ -167,7 +171,7 @@ func isInFuture(at, now time.Time) bool { return at.After(now.Add(clockSlack)) }
 // A time in the past means that the backup is overdue. The parameter made is the volume's creation
 // time.
 func (r *backupRun) dueAt(now, made time.Time) time.Time {
-	schedule, late := &r.volume.Backup.Schedule, r.jitter()
+	schedule, late := &r.volume.Backup.Schedule, r.name.Jitter(r.volume.Backup.Jitter)
 	never := time.Unix(0, 0)
 	since := never
 	for _, at := range []time.Time{made, r.before.Saved} {
@@ -190,15 +194,4 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 		return r.before.Ended.Add(retryBackupMin)
 	}
 	return r.before.Ended.Add(min(max(r.before.Ended.Sub(at), retryBackupMin), retryBackupMax))
-}
-
-// jitter returns the delay that is added to each scheduled time. It is constant for a volume, so
-// that the interval between backups matches the schedule.
-func (r *backupRun) jitter() time.Duration {
-	if r.volume.Backup.Jitter <= 0 {
-		return 0
-	}
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(r.name.String())) // cannot fail
-	return time.Duration(h.Sum64() % uint64(r.volume.Backup.Jitter)).Truncate(time.Second)
 }

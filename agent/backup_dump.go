@@ -9,8 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // saveDump backs up the output of the dump command, which runs in the service's container.
@@ -29,10 +31,8 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Cont
 	if id == "" {
 		return BackupInfo{}, fmt.Errorf("cannot dump the data: service %s is not running on this node", plan.Service)
 	}
-	if c, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return k.Engine.Inspect(ctx, id) }); err != nil {
-		return BackupInfo{}, fmt.Errorf("inspect the container of service %s: %w", plan.Service, err)
-	} else if c.Health == engine.HealthStarting || c.Health == engine.HealthUnhealthy {
-		return BackupInfo{}, fmt.Errorf("cannot dump the data: service %s is not healthy", plan.Service)
+	if err := k.awaitHealthy(ctx, plan.Service, id); err != nil {
+		return BackupInfo{}, err
 	}
 	d := &dump{run: func(out io.Writer) error {
 		start := &strings.Builder{}
@@ -49,6 +49,28 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Cont
 	defer func() { _ = d.Close() }() // cannot fail
 	contents.Stream = d
 	return k.Archive.Save(ctx, r.target, r.name, contents)
+}
+
+// dumpHealthTimeout limits the wait for the first result of a container's healthcheck.
+const dumpHealthTimeout = 5 * time.Minute
+
+// awaitHealthy returns an error unless a container is healthy. It waits for the engine's first
+// healthcheck, which can run long after JACO has checked the replica itself.
+func (k *backupKeeper) awaitHealthy(ctx context.Context, service, id string) error {
+	for end := time.Now().Add(dumpHealthTimeout); ; {
+		c, err := call(ctx, k.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return k.Engine.Inspect(ctx, id) })
+		switch starting := c.Health == engine.HealthStarting; {
+		case err != nil:
+			return fmt.Errorf("inspect the container of service %s: %w", service, err)
+		case c.Health == engine.HealthUnhealthy || starting && (c.Status != engine.StatusRunning || time.Now().After(end)):
+			return fmt.Errorf("cannot dump the data: service %s is not healthy", service)
+		case !starting:
+			return nil
+		}
+		if !wait.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
 }
 
 // dump reads the output of a command. The command starts at the first Read, after the backup's

@@ -14,6 +14,7 @@ import (
 // backupHistory lists the backups of one volume in its repository, under the volume's present and
 // former names. The lists own and foreign are ordered oldest first.
 type backupHistory struct {
+	self    string // this cluster's ID
 	own     []BackupInfo
 	foreign []BackupInfo // made by other clusters
 	// unstored lists this cluster's backups whose verification result is not yet in the repository.
@@ -39,7 +40,7 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 	k.mu.Lock()
 	verified := k.verified[r.name]
 	k.mu.Unlock()
-	h := &backupHistory{unconfirmed: map[string]bool{}, names: view.BackupNames(records, r.name.Deployment, r.name.Volume), incomplete: err}
+	h := &backupHistory{self: k.cfg.Cluster, unconfirmed: map[string]bool{}, names: view.BackupNames(records, r.name.Deployment, r.name.Volume), incomplete: err}
 	for _, b := range all {
 		if b.Cluster != k.cfg.Cluster {
 			h.foreign = append(h.foreign, b)
@@ -131,7 +132,7 @@ func (b *BackupInfo) completeFrom(record *cluster.Backup) {
 			}
 		}
 	}
-	if b.Verification == cluster.NotVerified {
+	if b.Verification == cluster.NotVerified || b.Verification == cluster.VerificationPending && result != cluster.NotVerified {
 		b.Verification = result
 	}
 }
@@ -154,15 +155,21 @@ func (h *backupHistory) before(at time.Time) []BackupInfo {
 // the volume's present name.
 func (h *backupHistory) entries(name DataName) []cluster.BackupEntry {
 	var out []cluster.BackupEntry
-	for i, b := range slices.Concat(h.own, h.foreign) {
-		e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: clip(sanitize(b.Reason), maxReasonBytes)}
-		if i >= len(h.own) {
-			e.Cluster = b.Cluster
-		}
-		if b.Name != name {
-			e.FormerName = b.Name.String()
-		}
-		out = append(out, e)
+	for _, b := range slices.Concat(h.own, h.foreign) {
+		out = append(out, b.entry(name, h.self))
 	}
 	return out
+}
+
+// entry describes a backup for the cluster's backup record. The parameter name is the volume's present
+// name, and self is this cluster's ID.
+func (b *BackupInfo) entry(name DataName, self string) cluster.BackupEntry {
+	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: clip(sanitize(b.Reason), maxReasonBytes)}
+	if b.Cluster != self {
+		e.Cluster = b.Cluster
+	}
+	if b.Name != name {
+		e.FormerName = b.Name.String()
+	}
+	return e
 }

@@ -17,6 +17,7 @@ func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
 	for i, result := range k.save(ctx, set) {
 		r := set.runs[i]
 		b := r.before
+		b.Listing = cluster.BackupListing{}
 		b.Deployment, b.Volume, b.Target, b.Began = r.name.Deployment, r.name.Volume, r.target.Name, began
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
@@ -51,7 +52,7 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 
 // contents returns the options for saving a run's backup.
 func (r *backupRun) contents() Contents {
-	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
+	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason, Pending: r.markPending}
 }
 
 func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Contents) (saved BackupInfo, err error) {
@@ -84,6 +85,9 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 			b.Warnings = append(b.Warnings, *w)
 		}
 		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
+		if r.markPending {
+			entry.Verification = cluster.VerificationPending
+		}
 		b.SetEntries(append(slices.Clone(r.before.Listed()), entry), time.Now())
 		return fmt.Errorf("the backup was saved, but not verified: %w", err)
 	}
@@ -97,15 +101,16 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 	if verified := newestVerified(h.before(saved.At)); verified != nil {
 		b.Proved = verified.At
 	}
+	saved.Verification = cluster.NotVerified
 	if r.verificationDue(h, saved, b.Proved) {
 		saved.Verification = k.verify(ctx, r, saved, b)
-		if saved.Verification != cluster.NotVerified {
-			h.own[slices.IndexFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID })].Verification = saved.Verification
-			h.unstored = append(h.unstored, *saved)
-			k.mu.Lock()
-			k.verified[r.name] = *saved
-			k.mu.Unlock()
-		}
+	}
+	if saved.Verification != cluster.NotVerified || r.markPending {
+		h.own[slices.IndexFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID })].Verification = saved.Verification
+		h.unstored = append(h.unstored, *saved)
+		k.mu.Lock()
+		k.verified[r.name] = *saved
+		k.mu.Unlock()
 	}
 	b.Warnings = append(b.Warnings, h.checkGaps(saved)...)
 	if !r.isStateBackup() { // the state shrinks whenever its log is compacted

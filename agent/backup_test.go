@@ -345,7 +345,7 @@ func TestDueBackups(t *testing.T) {
 	later.CreatedAt = at("14:00:00")
 	elsewhere := held
 	elsewhere.Node, elsewhere.UsedAt = "node-2", at("10:00:00")
-	jitter := (&backupRun{name: DataName{Deployment: "shop", Volume: "data"}, volume: &desired.Volume{Backup: &desired.VolumeBackup{Jitter: time.Hour}}}).jitter()
+	jitter := DataName{Deployment: "shop", Volume: "data"}.Jitter(time.Hour)
 	if jitter <= 0 || jitter >= time.Hour {
 		t.Fatalf("jitter %s", jitter)
 	}

@@ -41,7 +41,9 @@ type executor struct {
 	commands *commandHistory
 	data     engine.DataEngine // nil if volumes cannot be copied
 	scratch  *scratch          // nil if backups cannot be restored
-	fence    *fence            // nil if this node does not fence
+	lister   *backupLister     // nil if backups cannot be read
+	choices  backupChoices
+	fence    *fence // nil if this node does not fence
 	state    State
 	// reportVolumes commits a volume report to the state.
 	reportVolumes func(context.Context, *cluster.ReportVolumes) error
@@ -59,6 +61,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		commands: &a.commands,
 		data:     a.Data,
 		put:      put,
+		lister:   newBackupLister(a),
 		gate:     a.Gate,
 		state:    a.State,
 		traffic:  a.Traffic,

@@ -91,6 +91,9 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
 		Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps,
 	}, of, text}
+	if from.Pending {
+		b.Verification = cluster.VerificationPending
+	}
 	if !from.Draft {
 		a.saved[to.Name] = append(a.saved[to.Name], b)
 	}
@@ -111,6 +114,10 @@ func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of Dat
 		}
 	}
 	return out, err
+}
+
+func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, DataName) ([]LockedRepository, error) {
+	return nil, nil
 }
 
 func (a *fakeArchive) find(target, id string) (string, error) {

@@ -318,6 +318,31 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 	return nil
 }
 
+func (s *fakeState) BackupList(ctx context.Context, r *cluster.ReportBackupList) error {
+	record, _ := s.Read().Backup(r.Name.Deployment, r.Name.Volume)
+	return s.Backup(ctx, &cluster.ReportBackup{Backup: r.Update(record)})
+}
+
+func (s *fakeState) BackupChoice(_ context.Context, r *cluster.ReportBackupChoice) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.faultLocked(); err != nil {
+		return err
+	}
+	v := s.volumes[r.Engine]
+	v.Origin, v.Parent, v.AsOf = cluster.OriginBackup, r.Parent, r.AsOf
+	s.volumes[r.Engine] = v
+	s.changedLocked()
+	return nil
+}
+
+func (s fakeSnapshot) Witness(view *cluster.View, now time.Time) *cluster.Witness {
+	return &cluster.Witness{
+		View: view, Records: s.Backups(), Volumes: s.volumes, IsMember: func(string) bool { return true },
+		Cluster: cluster.Era{ID: testCluster}, Format: s.format, Now: now,
+	}
+}
+
 func (s *fakeState) NodeState(_ context.Context, n NodeStatus) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -85,6 +85,9 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 	if err != nil {
 		return nil, restoreError(ctx, name, err)
 	}
+	if err := x.recordChoice(ctx, a, record, saved); err != nil {
+		return nil, fmt.Errorf("record the backup for volume %s in the cluster: %w", name, err)
+	}
 	source := "the backup of " + saved.At.UTC().Format(time.RFC3339)
 	if saved.Cluster != x.cluster {
 		source += " made by cluster " + saved.Cluster
@@ -95,8 +98,12 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 	}
 	if err := x.fill(ctx, v, record.Generation, r, saved); err != nil {
 		x.discardRestore(ctx, v.Name)
-		return nil, restoreError(ctx, name, err)
+		if err = restoreError(ctx, name, err); errors.As(err, new(*finalError)) {
+			x.choices.forget(v.Name)
+		}
+		return nil, err
 	}
+	x.choices.forget(v.Name)
 	x.log.Info("volume restored", "volume", v.Name, "backup", saved.At, "cluster", saved.Cluster)
 	return saved, nil
 }

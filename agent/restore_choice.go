@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -41,6 +42,11 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	if err != nil {
 		return nil, nil, err
 	}
+	if id := x.choices.of(record); id != "" {
+		if i := slices.IndexFunc(c.saved, func(b BackupInfo) bool { return b.ID == id }); i >= 0 && c.entries[i].Verification != cluster.VerificationFailed {
+			return target, &c.saved[i], nil
+		}
+	}
 	var i int
 	if failover {
 		i, err = x.chooseForFailover(c.entries, v.Failover, record)
@@ -54,6 +60,63 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 		return nil, nil, fmt.Errorf("%s at target %s: %w; list the backups with jaco status backups %s", name, target.Name, err, name.Deployment)
 	}
 	return target, &c.saved[i], nil
+}
+
+// backupChoices remembers the backups that this process has chosen for unfinished restores, so that a
+// retry restores the same backup. The choice in the volume's record cannot serve for that, because a
+// dishonest leader could change it. The zero value is ready to use.
+type backupChoices struct {
+	mu     sync.Mutex              // guards the field below
+	chosen map[string]backupChoice // by Docker volume name
+}
+
+type backupChoice struct {
+	id     string
+	record uint64 // Volume.CreateIndex
+	at     time.Time
+}
+
+// of returns the ID of the backup that was chosen for a planned volume and is still in its record, or "".
+func (c *backupChoices) of(record *cluster.Volume) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if choice := c.chosen[record.Engine]; choice.record == record.CreateIndex && choice.at.Equal(record.AsOf) {
+		return choice.id
+	}
+	return ""
+}
+
+func (c *backupChoices) remember(record *cluster.Volume, saved *BackupInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.chosen == nil {
+		c.chosen = map[string]backupChoice{}
+	}
+	c.chosen[record.Engine] = backupChoice{saved.ID, record.CreateIndex, saved.At}
+}
+
+func (c *backupChoices) forget(engine string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.chosen, engine)
+}
+
+// recordChoice records in the cluster's log from which backup a planned volume will be restored.
+func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.Volume, saved *BackupInfo) error {
+	x.choices.remember(record, saved)
+	parent := saved.parent(x.cluster)
+	if a.format < cluster.FormatChanges || record.AsOf.Equal(saved.At) && record.Parent == parent {
+		return nil
+	}
+	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, Engine: record.Engine, Parent: parent, AsOf: saved.At})
+}
+
+// parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.
+func (b *BackupInfo) parent(self string) string {
+	if b.Cluster != self {
+		return b.Name.String() + " of cluster " + b.Cluster
+	}
+	return b.Name.String()
 }
 
 // isExact reports whether candidate i is exactly the backup that was requested. If so, the backups
@@ -92,10 +155,13 @@ func (x *executor) listCandidates(ctx context.Context, view *cluster.View, targe
 		if e.Cluster == x.cluster {
 			e.Cluster = ""
 		}
-		if e.Verification == cluster.NotVerified && slices.ContainsFunc(known, func(k cluster.BackupEntry) bool {
-			return k.Cluster == e.Cluster && k.At.Equal(e.At) && k.Verification == cluster.VerificationFailed
-		}) {
+		at := slices.IndexFunc(known, func(k cluster.BackupEntry) bool { return k.Cluster == e.Cluster && k.At.Equal(e.At) })
+		switch {
+		case at < 0 || e.Verification != cluster.NotVerified && e.Verification != cluster.VerificationPending:
+		case known[at].Verification == cluster.VerificationFailed:
 			e.Verification = cluster.VerificationFailed
+		case known[at].Verification != cluster.VerificationPending:
+			e.Verification = cluster.NotVerified // its node could not store the result
 		}
 		c.entries = append(c.entries, e)
 	}

@@ -136,7 +136,7 @@ func TestFailedRestoreIsRemoved(t *testing.T) {
 		w.plan(latestVolume)
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
-		w.advance(90 * time.Second)
+		w.advance(150 * time.Second) // two listings, and half of the restore
 		if !w.mark(latestVolume).Restoring {
 			t.Fatal("the restore is not in progress")
 		}

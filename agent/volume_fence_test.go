@@ -98,7 +98,7 @@ func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
-		w.advance(time.Second)
+		w.advance(time.Second + w.archive.takes)
 		w.expect("a=Running")
 		scenario(w, w.contact)
 	})

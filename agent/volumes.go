@@ -156,6 +156,9 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 		return err
 	}
 	defer unlock()
+	if err := x.checkBackups(ctx, a, volumes); err != nil {
+		return err
+	}
 	report := &cluster.ReportVolumes{Node: x.cfg.Node}
 	var restored []string
 	for i := range volumes {
@@ -184,6 +187,27 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 		return fmt.Errorf("report volume %s to the cluster: %w", report.Volumes[0].Engine, err)
 	}
 	return x.confirmRestores(ctx, a, restored)
+}
+
+// checkBackups returns an error if one of the volumes must not be created because of its backups. It
+// checks all volumes before any is restored, so that a volume that waits does not waste a restore.
+func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replicaVolume) error {
+	for _, v := range volumes {
+		if x.lister == nil || v.declared == nil || v.declared.Backup == nil && !v.declared.Restores() || !unused(a.records[v.Name]) {
+			continue
+		}
+		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
+		if err == nil {
+			continue
+		}
+		if !errors.Is(err, engine.ErrNotFound) {
+			return fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		if why := x.lister.objection(ctx, a.replica.Deployment, v.declared); why != "" {
+			return x.retryLater(errors.New(why))
+		}
+	}
+	return nil
 }
 
 // prepareVolume makes sure that one volume exists. If it restores the volume, it returns the backup
@@ -227,10 +251,7 @@ func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *Backu
 		r.Restored = saved.At
 	}
 	if saved != nil && a.format >= cluster.FormatLineage {
-		r.Parent, r.AsOf = saved.Name.String(), saved.At
-		if saved.Cluster != v.Labels[engine.LabelCluster] {
-			r.Parent += " of cluster " + saved.Cluster
-		}
+		r.Parent, r.AsOf = saved.parent(v.Labels[engine.LabelCluster]), saved.At
 	}
 	return r
 }

@@ -77,6 +77,10 @@ func (t *tx) apply(e Entry) error {
 		return t.reportCopy(c)
 	case *ReportBackup:
 		return t.reportBackup(c)
+	case *ReportBackupList:
+		return t.reportBackupList(c)
+	case *ReportBackupChoice:
+		return t.reportBackupChoice(c)
 	case *ReportBackupResult:
 		return t.reportBackupResult(c)
 	case keyringCommand:

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -115,7 +116,7 @@ func (r *AuditRecord) describe(c Command) {
 		r.describeMesh(c)
 	case *SetFormat:
 		r.Message = fmt.Sprintf("raft log format raised to %d", c.Format)
-	case *ReportVolumes, *ReportCopy, *ReportFencing, *ReportBackup, *ReportBackupResult:
+	case *ReportVolumes, *ReportCopy, *ReportFencing, *ReportBackup, *ReportBackupResult, *ReportBackupList, *ReportBackupChoice:
 		r.describeVolumes(c)
 	case *RetireEvidence:
 		r.Message = c.describe()
@@ -148,6 +149,11 @@ func (r *AuditRecord) describeVolumes(c Command) {
 		r.describeBackupResult(&c.Result)
 	case *ReportBackup:
 		r.Deployment, r.Node, r.Message = c.Backup.Deployment, c.Node, c.describe()
+	case *ReportBackupList:
+		r.Deployment, r.Node, r.Message = c.Name.Deployment, c.Node, c.describe()
+	case *ReportBackupChoice:
+		r.Deployment, _, _ = strings.Cut(desired.VolumeFrom(c.Engine), "/")
+		r.Node, r.Message = c.Node, c.describe()
 	case *ReportVolumes:
 		r.Node, r.Message = c.Node, c.describe()
 	case *ReportCopy:

@@ -50,6 +50,10 @@ type Backup struct {
 	// repository. It is written from FormatRevocation on.
 	Folder string
 
+	// Listing is set if a node has read the target since the last backup. It is written from
+	// FormatChanges on.
+	Listing BackupListing
+
 	CreateIndex uint64
 	ModifyIndex uint64
 }
@@ -104,6 +108,11 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 	}
 	if b.Folder != "" {
 		if err := t.needFormat(FormatRevocation); err != nil {
+			return err
+		}
+	}
+	if c.format() >= FormatChanges {
+		if err := t.needFormat(FormatChanges); err != nil {
 			return err
 		}
 	}
@@ -172,7 +181,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Problem: w.text(v.Problem), Saved: w.time(v.Saved), Size: v.Size, Added: v.Added, Proved: w.time(v.Proved), Unproved: w.text(v.Unproved),
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Engine: w.text(v.Engine), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
-		Warnings: each(v.Warnings, w.backupWarning), Folder: w.text(v.Folder),
+		Warnings: each(v.Warnings, w.backupWarning), Folder: w.text(v.Folder), Listing: w.backupListing(v.Listing),
 	}
 }
 
@@ -182,6 +191,6 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Problem: m.GetProblem(), Saved: r.time(m.GetSaved()), Size: m.GetSize(), Added: m.GetAdded(), Proved: r.time(m.GetProved()), Unproved: m.GetUnproved(),
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Engine: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
-		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(),
+		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(), Listing: r.backupListing(m.GetListing()),
 	}
 }

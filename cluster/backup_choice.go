@@ -20,7 +20,7 @@ func (v *View) BackupsOf(records []Backup, name DataName) Backup {
 	var found Backup
 	for _, n := range v.BackupNames(records, name.Deployment, name.Volume) {
 		i := slices.IndexFunc(records, func(b Backup) bool { return b.Deployment == n.Deployment && b.Volume == n.Volume })
-		if i >= 0 && v.trusts(&records[i], name) && records[i].Saved.After(found.Saved) {
+		if i >= 0 && v.trusts(&records[i], name) && (found.Deployment == "" || records[i].Saved.After(found.Saved)) {
 			found = records[i]
 		}
 	}
@@ -74,8 +74,8 @@ func RestoreSource(deployment string, v *desired.Volume) DataName {
 // x-jaco-restore names that cluster, or if all backups are from that one cluster, as happens after
 // a cluster was rebuilt.
 //
-// A backup that failed verification is a candidate only if x-jaco-restore names its exact minute. A
-// time with seconds selects the backup that started in that second, if it exists.
+// A backup whose verification is pending or has failed is a candidate only if x-jaco-restore names its
+// exact minute. A time with seconds selects the backup that started in that second, if it exists.
 func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
 	var clusters []string
 	for _, e := range entries {
@@ -100,7 +100,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		count++
 		switch {
 		case r.Exact, !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
-		case e.Verification == VerificationFailed && (r.At.IsZero() || e.At.Before(r.At)):
+		case e.Verification.Doubtful() && (r.At.IsZero() || e.At.Before(r.At)):
 			failed++
 		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
 			if chosen < 0 {
@@ -115,7 +115,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 	}
 	text := fmt.Sprintf("none of the volume's %d backups matches %s", count, r)
 	if failed > 0 {
-		text += fmt.Sprintf(" (%d failed verification; name the exact minute to restore one anyway)", failed)
+		text += fmt.Sprintf(" (%d failed verification or are still being verified; name the exact minute to restore one anyway)", failed)
 	}
 	if others := slices.DeleteFunc(clusters, func(id string) bool { return id == from || id == "" }); len(others) > 0 {
 		text += "; to restore a backup of another cluster, add `cluster: ID` to x-jaco-restore, where ID is one of " + ListNames(others)

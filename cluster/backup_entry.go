@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"hash/fnv"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,17 @@ type DataName struct{ Deployment, Volume string }
 // String returns the name as DEPLOYMENT/VOLUME.
 func (n DataName) String() string { return n.Deployment + "/" + n.Volume }
 
+// Jitter returns the delay that is added to each scheduled backup of the volume, below a limit. It is
+// constant for a volume, so that the interval between backups matches the schedule.
+func (n DataName) Jitter(limit time.Duration) time.Duration {
+	if limit <= 0 {
+		return 0
+	}
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(n.String())) // cannot fail
+	return time.Duration(h.Sum64() % uint64(limit)).Truncate(time.Second)
+}
+
 // Verification is the result of verifying a backup.
 type Verification string
 
@@ -24,10 +36,16 @@ const (
 	VerifiedReadBack   Verification = "read-back" // restored completely, but no check ran
 	VerifiedChecked    Verification = "checked"   // the service started on it and the check passed
 	VerificationFailed Verification = "failed"
+	// VerificationPending is stored with a new backup, until its node has verified it or decided not to.
+	VerificationPending Verification = "pending"
 )
 
 // Passed reports whether the backup was verified successfully.
 func (v Verification) Passed() bool { return v == VerifiedReadBack || v == VerifiedChecked }
+
+// Doubtful reports whether a restore needs the backup's exact time, because the backup has failed
+// verification or may still fail it.
+func (v Verification) Doubtful() bool { return v == VerificationFailed || v == VerificationPending }
 
 // Describe returns the result as human-readable text.
 func (v Verification) Describe() string {
@@ -57,6 +75,8 @@ type BackupEntry struct {
 	Reason string
 	// FormerName is the DEPLOYMENT/VOLUME under which a backup from before a rename is stored.
 	FormerName string
+	// Engine is the Docker name of the volume that was saved. Only ReportBackupList sets it.
+	Engine string
 }
 
 // BackupNames returns the names under which the backups of a volume are stored: the current name
@@ -96,13 +116,13 @@ func (v *View) DeclaredVolume(name DataName) *desired.Volume {
 func (w *encoder) backupEntry(v BackupEntry) *jacov1.BackupEntry {
 	return &jacov1.BackupEntry{
 		At: w.time(v.At), Size: v.Size, Cluster: w.text(v.Cluster), Branch: v.Branch, Verification: w.text(string(v.Verification)),
-		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName),
+		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName), Engine: w.text(v.Engine),
 	}
 }
 
 func (r *decoder) backupEntry(m *jacov1.BackupEntry) BackupEntry {
 	return BackupEntry{
 		At: r.time(m.GetAt()), Size: m.GetSize(), Cluster: m.GetCluster(), Branch: m.GetBranch(), Verification: Verification(m.GetVerification()),
-		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(),
+		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(), Engine: m.GetEngine(),
 	}
 }

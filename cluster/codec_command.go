@@ -68,7 +68,7 @@ func (w *encoder) command(m *jacov1.Entry, c Command) {
 		m.Command = &jacov1.Entry_MoveRepo{MoveRepo: w.moveRepo(c)}
 	case *RequestRun:
 		m.Command = &jacov1.Entry_RequestRun{RequestRun: &jacov1.RequestRun{Request: w.runRequest(c.Request)}}
-	case *ReportVolumes, *ReportBackupResult, *ReportFencing, *ReportCopy, *ReportBackup:
+	case *ReportVolumes, *ReportBackupResult, *ReportFencing, *ReportCopy, *ReportBackup, *ReportBackupList, *ReportBackupChoice:
 		w.volumeCommand(m, c)
 	case keyringCommand:
 		c.encode(w, m)
@@ -129,7 +129,8 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return r.moveRepo(c.MoveRepo)
 	case *jacov1.Entry_RequestRun:
 		return &RequestRun{Request: r.runRequest(c.RequestRun.GetRequest())}
-	case *jacov1.Entry_ReportVolumes, *jacov1.Entry_ReportBackupResult, *jacov1.Entry_ReportFencing, *jacov1.Entry_ReportCopy, *jacov1.Entry_ReportBackup:
+	case *jacov1.Entry_ReportVolumes, *jacov1.Entry_ReportBackupResult, *jacov1.Entry_ReportFencing, *jacov1.Entry_ReportCopy, *jacov1.Entry_ReportBackup,
+		*jacov1.Entry_ReportBackupList, *jacov1.Entry_ReportBackupChoice:
 		return r.volumeCommand(m)
 	case *jacov1.Entry_CertificateDigests:
 		return r.certificateDigests(c.CertificateDigests)

@@ -94,6 +94,10 @@ func (w *encoder) volumeCommand(m *jacov1.Entry, c Command) {
 		m.Command = &jacov1.Entry_ReportFencing{ReportFencing: &jacov1.ReportFencing{Node: c.Node, Volumes: each(c.Volumes, w.text)}}
 	case *ReportCopy:
 		m.Command = &jacov1.Entry_ReportCopy{ReportCopy: w.reportCopy(c)}
+	case *ReportBackupList:
+		m.Command = &jacov1.Entry_ReportBackupList{ReportBackupList: w.reportBackupList(c)}
+	case *ReportBackupChoice:
+		m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: w.reportBackupChoice(c)}
 	case *ReportBackup:
 		m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.Engine), Backup: w.backup(c.Backup)}}
 	}
@@ -111,6 +115,10 @@ func (r *decoder) volumeCommand(m *jacov1.Entry) Command {
 		return &ReportFencing{Node: c.ReportFencing.GetNode(), Volumes: c.ReportFencing.GetVolumes()}
 	case *jacov1.Entry_ReportCopy:
 		return r.reportCopy(c.ReportCopy)
+	case *jacov1.Entry_ReportBackupList:
+		return r.reportBackupList(c.ReportBackupList)
+	case *jacov1.Entry_ReportBackupChoice:
+		return r.reportBackupChoice(c.ReportBackupChoice)
 	case *jacov1.Entry_ReportBackup:
 		return &ReportBackup{Node: c.ReportBackup.GetNode(), Engine: c.ReportBackup.GetEngine(), Backup: r.backup(c.ReportBackup.GetBackup())}
 	}

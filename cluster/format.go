@@ -46,7 +46,8 @@ const (
 	// FormatLogins is the first format whose readers all enforce `auth` on routes. Once it is in force,
 	// an older version can neither join nor open a member's data.
 	FormatLogins = FormatDelivery
-	// FormatChanges verifies claims under signing.RulesChanges.
+	// FormatChanges verifies claims under signing.RulesChanges. It adds ReportBackupList and
+	// ReportBackupChoice.
 	// It also limits the stored request tags per signer, and cancels run and backup tags in a recovery.
 	FormatChanges uint32 = 14
 	// FormatNewest is the newest format that this version can read.
@@ -147,6 +148,8 @@ func FormatOf(c Command) uint32 {
 		return FormatCopies
 	case *ReportBackup:
 		return c.format()
+	case *ReportBackupList, *ReportBackupChoice:
+		return FormatChanges
 	case *ReportBackupResult:
 		return FormatLineage
 	case *RequestRun:
@@ -181,6 +184,8 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ReportBackup) format() uint32 {
 	switch {
+	case c.Backup.Listing != BackupListing{} || slices.ContainsFunc(c.Backup.Entries, func(e BackupEntry) bool { return e.Engine != "" }):
+		return FormatChanges
 	case c.Backup.Folder != "":
 		return FormatRevocation
 	case c.Backup.hasDetails():

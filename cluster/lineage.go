@@ -109,15 +109,6 @@ func Survivor(all []Volume, engine string) *Volume {
 	return last
 }
 
-// MissingAdvice returns the remedies for a copy that is gone from its node. The list all must
-// include the other copies of the volume.
-func (v *Volume) MissingAdvice(view *View, all []Volume) string {
-	if other := Survivor(all, v.Engine); other != nil {
-		return "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover, restore a backup, or " + v.GiveUpAdvice(view)
-	}
-	return "restore the volume on that node, or " + v.GiveUpAdvice(view)
-}
-
 // Redundant reports whether all data in this copy is known to exist elsewhere. Only a redundant
 // copy may be overwritten, or recommended for removal, without a signed request. The list all must
 // include the other copies of the volume. The function available reports whether a node is a member

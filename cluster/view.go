@@ -119,6 +119,9 @@ type Accepted struct {
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
 	Signers    []signing.Approval
+	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
+	// It is zero for a revision from before signing.RulesChanges.
+	RequestedAt time.Time
 	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
 	// applies. Both are empty if the revision has no environment.
 	Folder, Environment string

@@ -71,7 +71,7 @@ func TestNoFieldIsInvented(t *testing.T) {
 	for _, section := range fieldSections() {
 		for _, f := range section.fields {
 			if !known[f.path] && !strings.HasPrefix(f.path, "volumes.*.x-jaco-backup") && !strings.HasPrefix(f.path, "volumes.*.x-jaco-restore") &&
-				!strings.HasPrefix(f.path, "volumes.*.x-jaco-failover") {
+				!strings.HasPrefix(f.path, "volumes.*.x-jaco-failover") && f.path != "volumes.*.x-jaco-ignore-backups" {
 				t.Errorf("%s: compose has no such field", f.path)
 			}
 			if seen[f.path] {

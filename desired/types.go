@@ -473,6 +473,9 @@ type Volume struct {
 	Backup *VolumeBackup `json:",omitempty"`
 	// Restore is nil unless the volume has x-jaco-restore.
 	Restore *VolumeRestore `json:",omitempty"`
+	// IgnoreBackups lets the volume be created although its target has newer backups, up to this time
+	// (x-jaco-ignore-backups).
+	IgnoreBackups time.Time `json:",omitzero"`
 	// Failover configures the automatic restore on another node when the volume's node is lost. If
 	// it is nil, the volume's services wait for the lost node to return.
 	Failover *VolumeFailover `json:",omitempty"`

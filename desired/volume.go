@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -65,6 +66,7 @@ func (b *builder) volume(name string, config types.VolumeConfig) Volume {
 	b.volumeFrom(&v, config)
 	b.volumeBackup(&v)
 	b.volumeRestore(&v, config)
+	b.volumeIgnoreBackups(&v)
 	b.volumeFailover(&v)
 	return v
 }
@@ -182,6 +184,11 @@ func isVolumeReference(text string) bool {
 	return CheckName(deployment) == nil && len(volume) <= MaxName+maxVolumeSuffix && objectName.MatchString(volume)
 }
 
+// EngineName returns the Docker name of a volume of the given deployment.
+func (v *Volume) EngineName(deployment string) string {
+	return cmp.Or(v.Engine, defaultVolumeName(deployment, v.Name))
+}
+
 // takesOver reports whether x-jaco-from names another volume.
 func (v *Volume) takesOver() bool { return v.From != "" && v.From != FromNothing }
 
@@ -201,11 +208,7 @@ func (b *builder) checkDuplicateVolumes(volumes []Volume) {
 	names := map[string]string{} // by engine name
 	for _, v := range volumes {
 		if !v.takesOver() {
-			engine := v.Engine
-			if engine == "" {
-				engine = defaultVolumeName(b.name, v.Name)
-			}
-			names[engine] = v.Name
+			names[v.EngineName(b.name)] = v.Name
 		}
 	}
 	for _, v := range volumes {

@@ -97,6 +97,27 @@ func (r *VolumeRestore) suffix() string {
 	return suffix + "-" + hex.EncodeToString(sum[:4])
 }
 
+// EngineAfter returns the Docker name that the volume with the given name gets from this restore.
+func (r *VolumeRestore) EngineAfter(engine string) string { return BaseVolume(engine) + r.suffix() }
+
+// Setting returns the value of x-jaco-restore for a restore with a time, as a YAML mapping on one line.
+func (r *VolumeRestore) Setting() string {
+	text := `{backup: "` + r.At.UTC().Format("2006-01-02T15:04") + `"`
+	if r.Exact {
+		text = `{backup: "` + r.Started.UTC().Format("2006-01-02T15:04:05.999999999") + `", exact: true`
+	}
+	if r.Target != "" {
+		text += ", from: " + r.Target
+	}
+	if r.Volume != "" {
+		text += ", volume: " + r.Volume
+	}
+	if r.Cluster != "" {
+		text += `, cluster: "` + r.Cluster + `"`
+	}
+	return text + "}"
+}
+
 // Restores reports whether the volume is created from a backup.
 func (v *Volume) Restores() bool { return v.Restore != nil && !v.Restore.Abandoned }
 
@@ -121,6 +142,7 @@ func restoreFields() []field {
 		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of `x-jaco-backup`, or the only target"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
+		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured, note: "a time: creates the volume [although backups up to that time exist](restore.md#a-volume-waits-for-its-backups)"},
 	}
 }
 
@@ -174,6 +196,19 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		need := &b.needs[len(b.needs)-1]
 		need.From, need.Into, need.Backup = source, v.Engine, r.Selects()
 	}
+}
+
+// volumeIgnoreBackups reads x-jaco-ignore-backups.
+func (b *builder) volumeIgnoreBackups(v *Volume) {
+	e := b.extension(v.Name, "x-jaco-ignore-backups")
+	if e == nil || e.value.isNull() {
+		return
+	}
+	_, at, err := parseRestoreTime(e.value.text)
+	if err != nil || at.IsZero() {
+		b.rep.addf(e.line, "volumes."+v.Name+".x-jaco-ignore-backups", `must be a time with seconds, such as "2026-12-19T03:15:02"; copy the line from jaco status`)
+	}
+	v.IgnoreBackups = at
 }
 
 // fields returns the readers for the mapping form of x-jaco-restore. The reader for the key

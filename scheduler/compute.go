@@ -15,6 +15,8 @@ import (
 type Input struct {
 	// ClusterID is used to derive the IDs of new replicas.
 	ClusterID string
+	// Era is the period for which the records are complete.
+	Era cluster.Era
 	// Now is the time to plan for; use TimeOf to obtain it. It is before Logged only if a leader's
 	// clock was wrong, and replicas may then have timestamps in the future (see
 	// timestampCorrector).

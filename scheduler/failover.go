@@ -246,6 +246,9 @@ func (p *pass) startFailover(l *failoverGroup) string {
 		at, _ := p.usableBackup(l, d, p.failoverOf(l, d))
 		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: at}
 		d.used, d.changed = false, true
+		if l.node.since.After(d.UsedAt) {
+			d.UsedAt = l.node.since
+		}
 		if !p.hasLineage() {
 			d.State = cluster.VolumeSuperseded // older versions do not know CopyLost, and ignore only superseded copies
 		}

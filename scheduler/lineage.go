@@ -61,7 +61,7 @@ func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 	}
 	l := cluster.Lineage{Origin: cluster.OriginEmpty, Branch: d.Branch, Path: d.Path}
 	if u.Restores() || !d.Restored.IsZero() {
-		l.Origin = cluster.OriginBackup
+		l.Origin, l.Parent, l.AsOf = cluster.OriginBackup, d.Parent, d.AsOf // see cluster.ReportBackupChoice
 	}
 	if l.Branch == 0 {
 		l.Branch = p.newBranch()

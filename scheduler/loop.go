@@ -327,7 +327,7 @@ func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []clus
 		BackupResults: snap.BackupResults(),
 	}
 	if meta := snap.Meta(); meta != nil {
-		in.ClusterID, in.Pool = meta.ID, meta.Pool
+		in.ClusterID, in.Pool, in.Era = meta.ID, meta.Pool, meta.Era()
 	}
 	return in
 }

@@ -39,6 +39,7 @@ func (p *pass) pinSlotsToData(s *service) {
 			if global {
 				d = p.copyOn(u.Engine, sl.pin)
 			}
+			missing = cmp.Or(missing, p.switchWait(s, u, d))
 			if d != nil && !d.isVacant() {
 				homes = append(homes, d)
 			} else if missing == "" {
@@ -299,13 +300,13 @@ func (p *pass) unavailableReason(d *volumeCopy) string {
 		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; remove it with docker volume rm, or set x-jaco-home to that node to use it",
 			d.Engine, d.Node, d.GivenUp.Short())
 	case n == nil:
-		return fmt.Sprintf("%s, which is no longer a cluster member; let the node join again, or %s", where, d.GiveUpAdvice(p.in.View))
+		return fmt.Sprintf("%s, which is no longer a cluster member; %s", where, p.witness().LostAdvice(&d.Volume))
 	case n.removed:
 		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, d.GiveUpAdvice(p.in.View))
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.Engine, d.Node, sinceText(d.Since), d.MissingAdvice(p.in.View, p.recordsOf(d.Engine)))
+		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.Engine, d.Node, sinceText(d.Since), p.witness().LostAdvice(&d.Volume))
 	}
 	return ""
 }

@@ -83,6 +83,8 @@ type volumePass struct {
 	families map[string][]*volumeCopy
 	// owned caches the results of pass.copiesOwnedBy, by service.
 	owned map[cluster.ServiceKey][]*volumeCopy
+	// witness caches the result of pass.witness.
+	witness *cluster.Witness
 	// fenced caches the results of pass.fencedOn, by node name.
 	fenced map[string][]*cluster.Volume
 	// pending holds the replicas that may still be running although their Down node has promised to

@@ -12,6 +12,7 @@ const (
 	engineTag    = "tag:engine-volume"
 	gapsTag      = "tag:gaps"
 	keepUntilTag = "tag:keep-until"
+	pendingTag   = "tag:verification-pending"
 	reasonTag    = "tag:reason"
 )
 
@@ -22,6 +23,7 @@ type Labels struct {
 	KeepUntil time.Time
 	Reason    string
 	Gaps      int
+	Pending   bool
 }
 
 // tags encodes the labels that are set.
@@ -42,12 +44,15 @@ func (l Labels) tags() map[string]string {
 	if l.Gaps != 0 {
 		tags[gapsTag] = strconv.Itoa(l.Gaps)
 	}
+	if l.Pending {
+		tags[pendingTag] = "true"
+	}
 	return tags
 }
 
 // labelsOf decodes a snapshot's tags. A missing or malformed tag yields the zero value.
 func labelsOf(tags map[string]string) Labels {
-	l := Labels{Engine: tags[engineTag], Reason: tags[reasonTag]}
+	l := Labels{Engine: tags[engineTag], Reason: tags[reasonTag], Pending: tags[pendingTag] != ""}
 	if branch, err := strconv.ParseUint(tags[branchTag], 10, 64); err == nil {
 		l.Branch = branch
 	}

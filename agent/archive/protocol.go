@@ -23,6 +23,7 @@ const (
 	restoreStream   task = "restore-stream"
 	exportFiles     task = "export-files"
 	probe           task = "probe"
+	listFolders     task = "list-folders"
 	compare         task = "compare"
 	remove          task = "remove"
 	setVerification task = "set-verification"
@@ -36,7 +37,7 @@ type request struct {
 	Place        Place
 	Source       Source
 	ID           string
-	Directory    string // the directory to save, restore into or compare
+	Directory    string // the directory to save, restore into or compare; for listFolders, a folder of the target
 	Draft        bool   // see Input.Draft
 	Repair       bool
 	At           time.Time
@@ -58,6 +59,7 @@ type answer struct {
 	Error     string // "" on success
 	Snapshots []Snapshot
 	Target    TargetInfo // set by probe
+	Folders   []Folder   // set by listFolders
 }
 
 // failure is an error that a worker reported.

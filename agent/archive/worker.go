@@ -150,6 +150,10 @@ func (w *worker) do(ctx context.Context, a *answer) (err error) {
 		a.Target, err = w.target.probe(ctx, false)
 		return err
 	}
+	if w.Task == listFolders {
+		a.Folders, err = w.target.folders(ctx, w.Directory)
+		return err
+	}
 	repository, err := w.open(ctx, (w.Task == saveFiles || w.Task == saveStream) && !w.Place.mustExist())
 	if err != nil {
 		return err

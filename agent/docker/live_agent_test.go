@@ -62,12 +62,13 @@ func (s liveSnapshot) HadCommit(signing.Hash) (bool, error)            { return 
 func (s liveSnapshot) RunRequest(cluster.RunID) (cluster.RunRequest, bool) {
 	return cluster.RunRequest{}, false
 }
-func (liveSnapshot) RunRequests() []cluster.RunRequest              { return nil }
-func (liveSnapshot) BackupResults() []cluster.BackupResult          { return nil }
-func (liveSnapshot) Backups() []cluster.Backup                      { return nil }
-func (liveSnapshot) Services() []cluster.Service                    { return nil }
-func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return nil }
-func (liveSnapshot) DeploymentStatusesVersion() cluster.Version     { return cluster.Version{} }
+func (liveSnapshot) RunRequests() []cluster.RunRequest                 { return nil }
+func (liveSnapshot) BackupResults() []cluster.BackupResult             { return nil }
+func (liveSnapshot) Witness(*cluster.View, time.Time) *cluster.Witness { return &cluster.Witness{} }
+func (liveSnapshot) Backups() []cluster.Backup                         { return nil }
+func (liveSnapshot) Services() []cluster.Service                       { return nil }
+func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus    { return nil }
+func (liveSnapshot) DeploymentStatusesVersion() cluster.Version        { return cluster.Version{} }
 
 func (liveSnapshot) DeploymentStatus(string) (cluster.DeploymentStatus, bool) {
 	return cluster.DeploymentStatus{}, false
@@ -108,6 +109,8 @@ func (s *liveState) Record(_ context.Context, events []cluster.Event) error {
 func (s *liveState) Volumes(context.Context, *cluster.ReportVolumes) error           { return nil }
 func (s *liveState) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
 func (s *liveState) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
+func (s *liveState) BackupList(context.Context, *cluster.ReportBackupList) error     { return nil }
+func (s *liveState) BackupChoice(context.Context, *cluster.ReportBackupChoice) error { return nil }
 func (s *liveState) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
 
 func (s *liveState) Fencing(context.Context, *cluster.ReportFencing) error { return nil }

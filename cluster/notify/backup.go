@@ -15,7 +15,7 @@ import (
 func backupFact(b *status.Backup) (fact, bool) {
 	name := b.Deployment + "/" + b.Volume
 	f := fact{subject: "backup/" + name, notice: notice{Kind: desired.NoticeBackup, Deployment: b.Deployment, Node: b.Node}}
-	if b.State == status.BackupWaits {
+	if b.State == status.BackupWaits || b.State == status.BackupQueued {
 		return f, false
 	}
 	if b.State == status.BackupOK && len(b.Warnings) > 0 {

@@ -195,6 +195,14 @@ func mayPropose(node string, entry cluster.Entry) error {
 		if command.Node != node {
 			return forbidden("node %s cannot report on the backups of node %q", node, command.Node)
 		}
+	case *cluster.ReportBackupList:
+		if command.Node != node {
+			return forbidden("node %s cannot list backups as node %q", node, command.Node)
+		}
+	case *cluster.ReportBackupChoice:
+		if command.Node != node {
+			return forbidden("node %s cannot choose a backup for node %q", node, command.Node)
+		}
 	case *cluster.ReportBackupResult:
 		if command.Result.Node != node {
 			return forbidden("node %s cannot report on the backups of node %q", node, command.Result.Node)

@@ -37,6 +37,37 @@ type Backup struct {
 	Warnings []cluster.BackupWarning `json:"warnings"`
 	// Entries lists the backups of all clusters in the repository, newest first.
 	Entries []BackupEntry `json:"entries"`
+	// Lost is set if no member of the cluster has the volume's data.
+	Lost *LostVolume `json:"lost,omitempty"`
+}
+
+// LostVolume describes how to restore a volume whose data no member has.
+type LostVolume struct {
+	// Listed is false until JACO has read the volume's backups from the target.
+	Listed bool `json:"listed"`
+	// Restore is the value of x-jaco-restore that restores the newest good backup, in YAML's flow style.
+	// It is "" if no backup is known.
+	Restore string `json:"restore"`
+	// BackupAt and Verification describe that backup. If no backup is good, it is the newest backup.
+	BackupAt     *time.Time           `json:"backup_at"`
+	Verification cluster.Verification `json:"verification"`
+	// Remove lists the volume's settings that would keep the restore from running.
+	Remove []string `json:"remove"`
+	// Locked is the folder of a repository that no known password opens and that may hold a newer
+	// backup, or "".
+	Locked string `json:"locked"`
+	Advice string `json:"advice"`
+}
+
+func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostVolume {
+	if !w.IsLost(deployment, v) {
+		return nil
+	}
+	advice := w.RestoreAdvice(deployment, v.Name)
+	return &LostVolume{
+		Listed: !advice.Unknown, Restore: advice.Restore, BackupAt: optionalTime(advice.Backup.At), Verification: advice.Backup.Verification,
+		Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text,
+	}
 }
 
 // BackupEntry describes one backup. It is the JSON form of cluster.BackupEntry.
@@ -61,6 +92,7 @@ const (
 	BackupFailed   BackupState = "failed"   // the last run failed
 	BackupOverdue  BackupState = "overdue"  // a backup that was due has not been made
 	BackupUnproved BackupState = "unproved" // the last verification failed or could not run
+	BackupQueued   BackupState = "queued"   // a backup is due, and waits for another backup to finish
 	BackupWaits    BackupState = "waits"    // there is no backup yet, and none is overdue
 	BackupOK       BackupState = "ok"
 )
@@ -77,16 +109,24 @@ func backupStatuses(in Input) []Backup {
 		return out
 	}
 	view, records := in.View.InForce(in.Snapshot.DeploymentStatuses()), in.Snapshot.Backups()
+	var queue []dueBackup
+	witness := in.Snapshot.Witness(in.View, in.Now)
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
 		}
 		for i := range a.Desired.Volumes {
 			if v := &a.Desired.Volumes[i]; v.Backup != nil {
-				out = append(out, volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name)))
+				s, due := volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name))
+				s.Lost = lostVolume(witness, name, v)
+				if !due.IsZero() && !due.After(in.Now) {
+					queue = append(queue, dueBackup{len(out), due})
+				}
+				out = append(out, s)
 			}
 		}
 	}
+	markQueued(out, queue)
 	if b := in.View.Cluster.Backup; b != nil && b.Cluster != nil {
 		for node, votes := range in.Soft.Voters {
 			if votes {
@@ -100,7 +140,8 @@ func backupStatuses(in Input) []Backup {
 	return out
 }
 
-func volumeBackupStatus(in Input, view *cluster.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string) Backup {
+// volumeBackupStatus also returns when the volume's next scheduled backup is or was due, or zero.
+func volumeBackupStatus(in Input, view *cluster.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string) (s Backup, due time.Time) {
 	record, found := in.Snapshot.Backup(deployment, v.Name)
 	if !found || !record.Describes(engine) {
 		record = cluster.Backup{}
@@ -113,7 +154,36 @@ func volumeBackupStatus(in Input, view *cluster.View, records []cluster.Backup, 
 	if holder := cluster.LiveCopy(in.Snapshot.VolumeCopies(engine), engine); holder != nil {
 		record.Node, since = holder.Node, latestTime(since, holder.CreatedAt)
 	}
-	return backupStatus(in, &record, v.Backup, since)
+	if next := v.Backup.Schedule.Next(since); record.Node != "" && record.Problem == "" && !next.IsZero() && !v.Backup.Schedule.SkipMissed {
+		due = next.Add(cluster.DataName{Deployment: deployment, Volume: v.Name}.Jitter(v.Backup.Jitter))
+	}
+	return backupStatus(in, &record, v.Backup, since), due
+}
+
+// dueBackup is an element of a list of Backup, whose next backup has been due since the given time.
+type dueBackup struct {
+	index int
+	since time.Time
+}
+
+// markQueued finds the backups that wait for another backup. A node makes one backup at a time for each
+// target, and starts with the backup that has been due the longest.
+func markQueued(all []Backup, queue []dueBackup) {
+	slices.SortFunc(queue, func(a, b dueBackup) int {
+		x, y := &all[a.index], &all[b.index]
+		return cmp.Or(a.since.Compare(b.since), cmp.Compare(x.Deployment, y.Deployment), cmp.Compare(x.Volume, y.Volume))
+	})
+	first := map[[2]string]*Backup{}
+	for _, due := range queue {
+		b := &all[due.index]
+		lane := [2]string{b.Node, b.Target}
+		if ahead := first[lane]; ahead == nil {
+			first[lane] = b
+		} else if b.State == BackupOK || b.State == BackupWaits {
+			b.State, b.Next = BackupQueued, optionalTime(due.since)
+			b.Reason = fmt.Sprintf("waiting for the backup of %s/%s, because node %s makes one backup at a time to target %s", ahead.Deployment, ahead.Volume, b.Node, b.Target)
+		}
+	}
 }
 
 // inheritBackups fills in the backups from before a volume was renamed. It is used for a volume
@@ -211,6 +281,14 @@ func backupWarnings(in Input) []string {
 		}
 		for _, w := range s.OtherWarnings() {
 			others = append(others, fmt.Sprintf("backup of %s/%s: %s", s.Deployment, s.Volume, w))
+		}
+	}
+	records := in.Snapshot.Backups()
+	for _, v := range in.Snapshot.Volumes() {
+		if declared := in.View.DeclaredVolume(cluster.DataName{Deployment: v.Deployment, Volume: v.Name}); v.Binds() && declared != nil &&
+			declared.EngineName(v.Deployment) == v.Engine && isFromFailedBackup(&v, records) {
+			out = append(out, fmt.Sprintf("volume %s/%s was restored from the backup of %s, which failed verification: check the data, or restore another backup (see jaco status backups %[1]s)",
+				v.Deployment, v.Name, v.AsOf.UTC().Format(time.RFC3339)))
 		}
 	}
 	out = append(out, others...)

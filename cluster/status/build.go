@@ -82,6 +82,7 @@ type Soft struct {
 // never null in JSON.
 func Build(in Input) *Status {
 	uses := newVolumeUses(VolumeInput{
+		Backups: in.Snapshot.Backups(), Era: in.Snapshot.Meta().Era(), Now: in.Now,
 		View: in.View, Nodes: in.Snapshot.Nodes(), Replicas: in.Snapshot.Replicas(), Volumes: in.Snapshot.Volumes(), Format: in.Snapshot.Format(),
 		Deployments: in.Snapshot.DeploymentStatuses(),
 	})

@@ -16,6 +16,7 @@ type volumeCopies struct {
 	accepted *cluster.View // includes rolled-back revisions; nil if not known yet
 	view     *cluster.View // the desired state with rollbacks applied
 	statuses []cluster.DeploymentStatus
+	witness  *cluster.Witness
 	declared map[string]bool // Docker names of the volumes that the running revisions declare
 	// families maps the desired.BaseVolume of each declared volume to its deployment and compose
 	// name. It is built on first use.
@@ -30,6 +31,10 @@ func newVolumeCopies(u *volumeUses) *volumeCopies {
 	}
 	for i := range u.Nodes {
 		c.nodes[u.Nodes[i].Name] = u.Nodes[i].State
+	}
+	c.witness = &cluster.Witness{
+		View: u.View, Records: u.Backups, Volumes: u.all, Cluster: u.Era, Format: u.Format, Now: u.Now,
+		IsMember: func(node string) bool { return c.nodes[node] != "" },
 	}
 	if c.view == nil {
 		return c
@@ -98,7 +103,9 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 	case v.FailingOver():
 		text = "a failover is restoring a backup on another node; the service returns to this copy if this copy's node comes back first"
 	case v.State == cluster.VolumeMissing:
-		text = "the volume is missing from its node: " + v.MissingAdvice(c.accepted, c.byEngine[v.Engine])
+		text = "the volume is missing from its node: " + c.witness.LostAdvice(v)
+	case s.Live && c.nodes[v.Node] == "":
+		text = c.witness.LostAdvice(v)
 	case s.Removable && v.State == cluster.VolumeCopying:
 		text = "an unfinished copy of data that exists elsewhere; " + remove
 	case s.Removable:
@@ -107,8 +114,43 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 		if text = c.rollbackReason(v); text == "" {
 			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + v.GiveUpAdvice(c.accepted)
 		}
+	default:
+		text = c.origin(v)
 	}
 	return cluster.JoinReasons(nodeProblem, text)
+}
+
+// origin describes the first data of a copy that replaces other data, or returns "".
+func (c *volumeCopies) origin(v *cluster.Volume) string {
+	if v.Origin == cluster.OriginBackup && !v.AsOf.IsZero() {
+		text := fmt.Sprintf("restored from the backup of %s made at %s UTC", v.Parent, v.AsOf.UTC().Format(time.DateTime))
+		if v.State == cluster.VolumePlanned {
+			text = "being " + text
+		}
+		if isFromFailedBackup(v, c.witness.Records) {
+			text += ", which failed verification"
+		}
+		return text
+	}
+	if v.Origin != cluster.OriginEmpty || c.accepted == nil {
+		return ""
+	}
+	for _, g := range slices.Backward(c.accepted.GiveUps) {
+		if g.Volume == v.Engine && g.ClaimIndex <= v.Heard {
+			return "started empty after commit " + g.Commit.Short() + " gave up the earlier data"
+		}
+	}
+	return ""
+}
+
+// isFromFailedBackup reports whether a copy was restored from a backup that has failed verification.
+func isFromFailedBackup(v *cluster.Volume, records []cluster.Backup) bool {
+	return v.Origin == cluster.OriginBackup && slices.ContainsFunc(records, func(b cluster.Backup) bool {
+		return b.Deployment+"/"+b.Volume == v.Parent &&
+			slices.ContainsFunc(b.Entries, func(e cluster.BackupEntry) bool {
+				return e.At.Equal(v.AsOf) && e.Verification == cluster.VerificationFailed
+			})
+	})
 }
 
 // rollbackReason describes a copy that a rollback would return to, or returns "".

@@ -64,6 +64,10 @@ type VolumeInput struct {
 	// Format is the log format. Before FormatVolumes the log has no volume records, so volumes are
 	// inferred from replicas.
 	Format uint32
+	// Backups and Era are used for the advice on lost volumes, as of Now.
+	Backups []cluster.Backup
+	Era     cluster.Era
+	Now     time.Time
 }
 
 // volumes returns the recorded volumes or, before FormatVolumes, the volumes inferred from

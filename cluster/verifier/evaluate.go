@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -193,6 +194,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		e.compiled[unitKey(name, unit)] = result
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
 		pin.Folder, pin.Environment, pin.Promotion = unit.Folder, unit.Environment, unit.Promotion
+		pin.RequestedAt = e.requestedAt(src, unit)
 		privileges := e.privileges(name)
 		pin.HostGateway = slices.Contains(privileges, desired.PrivilegeHostGateway)
 		if result.deployment != nil {
@@ -202,6 +204,20 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		e.Units[name] = before.next(pin)
 	}
 	return nil
+}
+
+// requestedAt returns the value of Pin.RequestedAt. It reads only a commit that the verdict has
+// verified, because an older commit may have been retired.
+func (e *Evaluation) requestedAt(src signing.Source, unit signing.Unit) time.Time {
+	if e.Rules < signing.RulesChanges {
+		return time.Time{}
+	}
+	if slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.Commit == unit.Revision }) {
+		if c, err := signing.ReadCommit(src, unit.Revision); err == nil {
+			return c.Committer.Time.UTC()
+		}
+	}
+	return unit.At
 }
 
 // compileUnit compiles a deployment folder, or parses cluster.yaml. If the content is invalid, the

@@ -187,6 +187,8 @@ type Pin struct {
 	// to check the approval against a later trust policy (see signing.Unit).
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
+	// RequestedAt is cluster.Accepted.RequestedAt.
+	RequestedAt time.Time `json:"requested_at,omitzero"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
 	// Standing is set if the current policy would not approve the revision.

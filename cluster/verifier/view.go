@@ -110,6 +110,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 		return accepted, nil
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
+	accepted.RequestedAt = pin.RequestedAt
 	accepted.Signers, accepted.Desired, accepted.Outdated = pin.Signers, result.deployment, pin.outdated()
 	accepted.Folder, accepted.Environment, accepted.HostGateway = pin.Folder, pin.Environment, pin.HostGateway
 	accepted.Privileges, accepted.HostRoots = pin.grants(result.deployment)

@@ -561,6 +561,7 @@ func (p *planner) nextView() *cluster.View {
 	}
 	for name, d := range p.next {
 		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
+		a.RequestedAt = p.Now
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
 			previous := *old
 			previous.Invalid = nil

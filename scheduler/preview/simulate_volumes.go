@@ -10,6 +10,7 @@ import (
 // volumeRecords holds the simulated volume records.
 type volumeRecords struct {
 	format      uint32
+	era         cluster.Era
 	inventories []cluster.Inventory
 	backups     []cluster.Backup
 	volumes     map[string]cluster.Volume // by VolumeKey
@@ -17,7 +18,7 @@ type volumeRecords struct {
 }
 
 func newRecords(in scheduler.Input) volumeRecords {
-	v := volumeRecords{format: in.Format, inventories: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
+	v := volumeRecords{format: in.Format, era: in.Era, inventories: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
 		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
 	}
@@ -26,7 +27,7 @@ func newRecords(in scheduler.Input) volumeRecords {
 
 // addTo adds the volume records to a scheduler input.
 func (v *volumeRecords) addTo(in *scheduler.Input) {
-	in.Format, in.Inventories, in.Backups = v.format, v.inventories, v.backups
+	in.Format, in.Era, in.Inventories, in.Backups = v.format, v.era, v.inventories, v.backups
 	for _, r := range v.volumes {
 		in.Volumes = append(in.Volumes, r)
 	}

@@ -130,6 +130,9 @@ func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, name agent.Dat
 		}
 		b := s.addLocked(s.cluster, name, began, s.engine.written[volume])
 		b.Engine, b.Branch, b.KeepUntil, b.Reason = from.Engine, from.Branch, from.KeepUntil, from.Reason
+		if from.Pending {
+			b.Verification = cluster.VerificationPending
+		}
 		b.bad, s.spoilNext = s.spoilNext, false
 		saved = b.BackupInfo
 		return nil
@@ -148,6 +151,10 @@ func (s saver) List(ctx context.Context, _ *desired.BackupTarget, name agent.Dat
 	})
 	slices.SortStableFunc(all, func(a, b agent.BackupInfo) int { return a.At.Compare(b.At) })
 	return all, err
+}
+
+func (s saver) Locked(context.Context, *desired.BackupTarget, agent.DataName) ([]agent.LockedRepository, error) {
+	return nil, nil
 }
 
 func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, to agent.Destination) error {

@@ -40,7 +40,7 @@ func tone(state string) string {
 		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, string(cluster.VolumeHeld), string(cluster.VerdictAccepted), "ready":
 		return "good"
 	case string(status.HealthProgressing), string(status.AxisOutOfSync), string(cluster.Assigned), string(cluster.Preparing), string(cluster.Starting),
-		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
+		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued), string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
 		string(cluster.SyncFetching), string(cluster.VerdictPending), status.CertificatePending, "":
 		return "busy"
 	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect), string(status.BackupUnproved), status.CertificateExpiring,

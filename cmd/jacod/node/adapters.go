@@ -311,6 +311,16 @@ func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) err
 	return r.member.propose(ctx, report)
 }
 
+// BackupList implements agent.Reporter.
+func (r *reporter) BackupList(ctx context.Context, report *cluster.ReportBackupList) error {
+	return r.member.propose(ctx, report)
+}
+
+// BackupChoice implements agent.Reporter.
+func (r *reporter) BackupChoice(ctx context.Context, report *cluster.ReportBackupChoice) error {
+	return r.member.propose(ctx, report)
+}
+
 // BackupResult implements agent.Reporter.
 func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
 	return r.member.propose(ctx, report)

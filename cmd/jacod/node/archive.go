@@ -109,7 +109,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
 		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
-		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps},
+		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
 	})
 	if err != nil {
 		return agent.BackupInfo{}, targetError(to, err)
@@ -136,10 +136,25 @@ func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.
 	for i := range all {
 		out = append(out, savedData(&all[i]))
 	}
-	if err = cmp.Or(r.checkPasswords(), targetError(at, err)); err != nil && a.Isolated() {
+	if unknown := r.checkPasswords(); unknown != nil && err == nil || errors.Is(err, archive.ErrPassword) {
+		err = markedError{cmp.Or(unknown, targetError(at, err)), agent.ErrNoPassword}
+	} else {
+		err = targetError(at, err)
+	}
+	if err != nil && a.Isolated() {
 		err = markedError{err, agent.ErrListIncomplete}
 	}
 	return out, err
+}
+
+// Locked implements agent.Archive.
+func (a *archiver) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.LockedRepository, error) {
+	r, err := a.locate(ctx, at, of, false)
+	if err != nil {
+		return nil, err
+	}
+	locked, err := r.locked(ctx, a.client)
+	return locked, targetError(at, err)
 }
 
 // find parses the ID of a backup, and returns the repositories of the backup's volume.
@@ -204,7 +219,7 @@ func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget
 		return targetError(at, a.askVoter(ctx, r, rpc.BackupRequest{Action: rpc.BackupSetVerification, IDs: []string{text}, Verification: v}, io.Discard))
 	}
 	return targetError(at, r.open(ctx, a.client, id.repository, func(place archive.Place) error {
-		return a.client.SetVerification(ctx, place, id.snapshot, string(v))
+		return a.client.SetVerification(ctx, place, id.snapshot, storedVerification(v))
 	}))
 }
 
@@ -282,9 +297,24 @@ func savedData(s *archive.Snapshot) agent.BackupInfo {
 	return agent.BackupInfo{
 		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
-		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Verification: cluster.Verification(s.Verification), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
+		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Verification: verificationOf(s), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
 		Gaps: s.Labels.Gaps,
 	}
+}
+
+// verificationSkipped is the stored form of cluster.NotVerified. It ends the pending state of a backup.
+const verificationSkipped = "skipped"
+
+func storedVerification(v cluster.Verification) string { return cmp.Or(string(v), verificationSkipped) }
+
+func verificationOf(s *archive.Snapshot) cluster.Verification {
+	switch {
+	case s.Verification == verificationSkipped:
+		return cluster.NotVerified
+	case s.Verification == "" && s.Labels.Pending:
+		return cluster.VerificationPending
+	}
+	return cluster.Verification(s.Verification)
 }
 
 // targetError adds the target's name to an error and wraps the matching error of package agent.

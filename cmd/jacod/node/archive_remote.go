@@ -155,7 +155,7 @@ func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant clu
 		case rpc.BackupReadStream:
 			return a.client.RestoreStream(ctx, place, ids[0].snapshot, w)
 		default:
-			return a.client.SetVerification(ctx, place, ids[0].snapshot, string(request.Verification))
+			return a.client.SetVerification(ctx, place, ids[0].snapshot, storedVerification(request.Verification))
 		}
 	}))
 }

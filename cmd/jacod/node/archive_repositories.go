@@ -214,6 +214,25 @@ func (r *repositories) list(ctx context.Context, client *archive.Client, keys []
 	return all, failed
 }
 
+// locked returns the deployment's repositories that none of the passwords belongs to. It returns none if
+// this node has no passwords for the deployment.
+func (r *repositories) locked(ctx context.Context, client *archive.Client) ([]agent.LockedRepository, error) {
+	if len(r.own) == 0 {
+		return nil, nil
+	}
+	folders, err := client.Folders(ctx, r.top, path.Dir(r.own[0].Folder))
+	if errors.Is(err, archive.ErrNoRepository) {
+		return nil, nil
+	}
+	var locked []agent.LockedRepository
+	for _, f := range folders {
+		if !slices.ContainsFunc(r.own, func(p archive.Place) bool { return p.Folder == f.Path }) {
+			locked = append(locked, agent.LockedRepository{Folder: f.Path, Changed: f.Changed})
+		}
+	}
+	return locked, err
+}
+
 func sortSnapshots(all []archive.Snapshot) {
 	slices.SortStableFunc(all, func(a, b archive.Snapshot) int { return a.At.Compare(b.At) })
 }

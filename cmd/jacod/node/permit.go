@@ -58,6 +58,10 @@ func (m *member) permit(node string, command cluster.Command) error {
 		if c.Backup.Deployment != cluster.StateBackup {
 			return permitBackup(snapshot, view, node, c.Engine, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
 		}
+	case *cluster.ReportBackupList:
+		if !snapshot.MayListBackups(view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
+			return fmt.Errorf("%w: node %s may not report the backups of %s", rpc.ErrForbidden, node, c.Name)
+		}
 	case *cluster.ReportBackupResult:
 		return permitBackup(snapshot, view, node, c.Engine, c.Result.DataName)
 	case *cluster.ReportBackupKeyRead:

@@ -34,7 +34,7 @@ func quotaOf(kind cluster.CommandKind) quota {
 		return quota{maxSize: 4 * mib, entryBurst: 20_000, byteBurst: 32 * mib, entryRate: 20, byteRate: 32 * kib}
 	case cluster.KindReportVolumes, cluster.KindReportFencing:
 		return quota{maxSize: 8 * mib, entryBurst: 20_000, byteBurst: 32 * mib, entryRate: 5, byteRate: 8 * kib}
-	case cluster.KindReportBackup, cluster.KindReportBackupResult, cluster.KindReportCopy:
+	case cluster.KindReportBackup, cluster.KindReportBackupResult, cluster.KindReportBackupList, cluster.KindReportBackupChoice, cluster.KindReportCopy:
 		return quota{maxSize: 256 * kib, entryBurst: 5000, byteBurst: 32 * mib, entryRate: 5, byteRate: 16 * kib}
 	case cluster.KindRecordEvents:
 		return quota{maxSize: 2 * mib, entryBurst: 5000, byteBurst: 8 * mib, entryRate: 2, byteRate: 2 * kib}

@@ -62,6 +62,8 @@ func (stubAgentDeps) Record(context.Context, []cluster.Event) error             
 func (stubAgentDeps) Volumes(context.Context, *cluster.ReportVolumes) error           { return nil }
 func (stubAgentDeps) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
 func (stubAgentDeps) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
+func (stubAgentDeps) BackupList(context.Context, *cluster.ReportBackupList) error     { return nil }
+func (stubAgentDeps) BackupChoice(context.Context, *cluster.ReportBackupChoice) error { return nil }
 func (stubAgentDeps) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
 
 func (stubAgentDeps) Fencing(context.Context, *cluster.ReportFencing) error  { return nil }

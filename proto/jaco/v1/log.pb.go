@@ -267,6 +267,8 @@ type Entry struct {
 	//	*Entry_ReportBackupKeyRead
 	//	*Entry_RevokeToken
 	//	*Entry_RetireEvidence
+	//	*Entry_ReportBackupList
+	//	*Entry_ReportBackupChoice
 	//	*Entry_ObjectDigests
 	//	*Entry_CertificateDigests
 	Command       isEntry_Command `protobuf_oneof:"command"`
@@ -595,6 +597,24 @@ func (x *Entry) GetRetireEvidence() *RetireEvidence {
 	return nil
 }
 
+func (x *Entry) GetReportBackupList() *ReportBackupList {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_ReportBackupList); ok {
+			return x.ReportBackupList
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetReportBackupChoice() *ReportBackupChoice {
+	if x != nil {
+		if x, ok := x.Command.(*Entry_ReportBackupChoice); ok {
+			return x.ReportBackupChoice
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetObjectDigests() *ObjectDigests {
 	if x != nil {
 		if x, ok := x.Command.(*Entry_ObjectDigests); ok {
@@ -746,6 +766,15 @@ type Entry_RetireEvidence struct {
 	RetireEvidence *RetireEvidence `protobuf:"bytes,45,opt,name=retire_evidence,json=retireEvidence,proto3,oneof"`
 }
 
+type Entry_ReportBackupList struct {
+	// From format 14 on.
+	ReportBackupList *ReportBackupList `protobuf:"bytes,46,opt,name=report_backup_list,json=reportBackupList,proto3,oneof"`
+}
+
+type Entry_ReportBackupChoice struct {
+	ReportBackupChoice *ReportBackupChoice `protobuf:"bytes,47,opt,name=report_backup_choice,json=reportBackupChoice,proto3,oneof"`
+}
+
 type Entry_ObjectDigests struct {
 	// Replaces put_objects in the audit log. It never appears in the raft log.
 	ObjectDigests *ObjectDigests `protobuf:"bytes,15,opt,name=object_digests,json=objectDigests,proto3,oneof"`
@@ -815,6 +844,10 @@ func (*Entry_ReportBackupKeyRead) isEntry_Command() {}
 func (*Entry_RevokeToken) isEntry_Command() {}
 
 func (*Entry_RetireEvidence) isEntry_Command() {}
+
+func (*Entry_ReportBackupList) isEntry_Command() {}
+
+func (*Entry_ReportBackupChoice) isEntry_Command() {}
 
 func (*Entry_ObjectDigests) isEntry_Command() {}
 
@@ -5991,7 +6024,9 @@ type Backup struct {
 	// From format 9 on: possible problems with the newest backup.
 	Warnings []*BackupWarning `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// From format 10 on: the folder in the target that holds the newest backup.
-	Folder        string `protobuf:"bytes,21,opt,name=folder,proto3" json:"folder,omitempty"`
+	Folder string `protobuf:"bytes,21,opt,name=folder,proto3" json:"folder,omitempty"`
+	// From format 14 on: set if a node has read the target since the last backup.
+	Listing       *BackupListing `protobuf:"bytes,22,opt,name=listing,proto3" json:"listing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6173,6 +6208,249 @@ func (x *Backup) GetFolder() string {
 	return ""
 }
 
+func (x *Backup) GetListing() *BackupListing {
+	if x != nil {
+		return x.Listing
+	}
+	return nil
+}
+
+// BackupListing describes a node's attempt to list the backups of a volume.
+type BackupListing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset if no attempt has succeeded.
+	At      *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	Problem string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The newest repository that no known password opens, and the time of its last change.
+	Locked        string                 `protobuf:"bytes,3,opt,name=locked,proto3" json:"locked,omitempty"`
+	LockedAt      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=locked_at,json=lockedAt,proto3" json:"locked_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupListing) Reset() {
+	*x = BackupListing{}
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupListing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupListing) ProtoMessage() {}
+
+func (x *BackupListing) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
+func (*BackupListing) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *BackupListing) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *BackupListing) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *BackupListing) GetLocked() string {
+	if x != nil {
+		return x.Locked
+	}
+	return ""
+}
+
+func (x *BackupListing) GetLockedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LockedAt
+	}
+	return nil
+}
+
+// ReportBackupList records the backups that a target has of a volume that no node holds. From format
+// 14 on.
+type ReportBackupList struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Node       string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Deployment string                 `protobuf:"bytes,2,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Volume     string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	// The volume's name on the engine, according to the compose file.
+	Engine        string         `protobuf:"bytes,4,opt,name=engine,proto3" json:"engine,omitempty"`
+	Target        string         `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
+	Entries       []*BackupEntry `protobuf:"bytes,6,rep,name=entries,proto3" json:"entries,omitempty"`
+	Listing       *BackupListing `protobuf:"bytes,7,opt,name=listing,proto3" json:"listing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportBackupList) Reset() {
+	*x = ReportBackupList{}
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportBackupList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportBackupList) ProtoMessage() {}
+
+func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
+func (*ReportBackupList) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *ReportBackupList) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReportBackupList) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *ReportBackupList) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *ReportBackupList) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
+func (x *ReportBackupList) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ReportBackupList) GetEntries() []*BackupEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *ReportBackupList) GetListing() *BackupListing {
+	if x != nil {
+		return x.Listing
+	}
+	return nil
+}
+
+// ReportBackupChoice records the backup that a node is about to restore. From format 14 on.
+type ReportBackupChoice struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Node   string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Engine string                 `protobuf:"bytes,2,opt,name=engine,proto3" json:"engine,omitempty"`
+	// The name under which the backup is stored, and its time.
+	Parent        string                 `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
+	AsOf          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=as_of,json=asOf,proto3" json:"as_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportBackupChoice) Reset() {
+	*x = ReportBackupChoice{}
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportBackupChoice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportBackupChoice) ProtoMessage() {}
+
+func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
+func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *ReportBackupChoice) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReportBackupChoice) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
+func (x *ReportBackupChoice) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *ReportBackupChoice) GetAsOf() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AsOf
+	}
+	return nil
+}
+
 // BackupWarning explains why restoring a backup may not yield a working service.
 type BackupWarning struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -6188,7 +6466,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6200,7 +6478,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6213,7 +6491,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6263,14 +6541,16 @@ type BackupEntry struct {
 	KeepUntil    *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
 	Reason       string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// DEPLOYMENT/VOLUME, for a backup from before a rename.
-	FormerName    string `protobuf:"bytes,8,opt,name=former_name,json=formerName,proto3" json:"former_name,omitempty"`
+	FormerName string `protobuf:"bytes,8,opt,name=former_name,json=formerName,proto3" json:"former_name,omitempty"`
+	// From format 14 on: the name on the engine of the volume that was saved.
+	Engine        string `protobuf:"bytes,9,opt,name=engine,proto3" json:"engine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6562,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6575,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6354,6 +6634,13 @@ func (x *BackupEntry) GetFormerName() string {
 	return ""
 }
 
+func (x *BackupEntry) GetEngine() string {
+	if x != nil {
+		return x.Engine
+	}
+	return ""
+}
+
 type Service struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deployment  string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
@@ -6387,7 +6674,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6686,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6699,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Service) GetDeployment() string {
@@ -6537,7 +6824,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6549,7 +6836,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6562,7 +6849,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -6589,7 +6876,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +6888,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +6901,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -6648,7 +6935,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6660,7 +6947,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6673,7 +6960,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Rollout) GetState() string {
@@ -6746,7 +7033,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6758,7 +7045,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6771,7 +7058,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SlotMove) GetState() string {
@@ -6826,7 +7113,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6838,7 +7125,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6851,7 +7138,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -6892,7 +7179,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6904,7 +7191,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6917,7 +7204,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7008,7 +7295,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7020,7 +7307,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7033,7 +7320,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *KeptService) GetService() string {
@@ -7068,7 +7355,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7080,7 +7367,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7093,7 +7380,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7143,7 +7430,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7155,7 +7442,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7168,7 +7455,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -7289,7 +7576,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7301,7 +7588,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7601,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Event) GetType() string {
@@ -7400,7 +7687,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +7699,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +7712,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -7461,7 +7748,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7473,7 +7760,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7486,7 +7773,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7522,7 +7809,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7534,7 +7821,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7547,7 +7834,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SealedItem) GetName() string {
@@ -7597,7 +7884,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7609,7 +7896,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7622,7 +7909,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7705,7 +7992,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7717,7 +8004,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7730,7 +8017,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -7789,7 +8076,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7801,7 +8088,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7814,7 +8101,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -7872,7 +8159,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7884,7 +8171,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7897,7 +8184,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -7926,7 +8213,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7938,7 +8225,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7951,7 +8238,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Inventory) GetNode() string {
@@ -7988,7 +8275,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8000,7 +8287,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8013,7 +8300,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -8064,7 +8351,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8076,7 +8363,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8089,7 +8376,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8145,7 +8432,7 @@ var File_jaco_v1_log_proto protoreflect.FileDescriptor
 
 const file_jaco_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x99\x10\n" +
+	"\x11jaco/v1/log.proto\x12\ajaco.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x11\n" +
 	"\x05Entry\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
 	"\x05actor\x18\x02 \x01(\v2\x0e.jaco.v1.ActorR\x05actor\x129\n" +
@@ -8189,7 +8476,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\rrotate_secret\x18* \x01(\v2\x15.jaco.v1.RotateSecretH\x00R\frotateSecret\x12S\n" +
 	"\x16report_backup_key_read\x18+ \x01(\v2\x1c.jaco.v1.ReportBackupKeyReadH\x00R\x13reportBackupKeyRead\x129\n" +
 	"\frevoke_token\x18, \x01(\v2\x14.jaco.v1.RevokeTokenH\x00R\vrevokeToken\x12B\n" +
-	"\x0fretire_evidence\x18- \x01(\v2\x17.jaco.v1.RetireEvidenceH\x00R\x0eretireEvidence\x12?\n" +
+	"\x0fretire_evidence\x18- \x01(\v2\x17.jaco.v1.RetireEvidenceH\x00R\x0eretireEvidence\x12I\n" +
+	"\x12report_backup_list\x18. \x01(\v2\x19.jaco.v1.ReportBackupListH\x00R\x10reportBackupList\x12O\n" +
+	"\x14report_backup_choice\x18/ \x01(\v2\x1b.jaco.v1.ReportBackupChoiceH\x00R\x12reportBackupChoice\x12?\n" +
 	"\x0eobject_digests\x18\x0f \x01(\v2\x16.jaco.v1.ObjectDigestsH\x00R\robjectDigests\x12N\n" +
 	"\x13certificate_digests\x18\x0e \x01(\v2\x1b.jaco.v1.CertificateDigestsH\x00R\x12certificateDigestsB\t\n" +
 	"\acommand\"/\n" +
@@ -8675,7 +8964,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fReportBackup\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12'\n" +
-	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\xd6\x05\n" +
+	"\x06backup\x18\x03 \x01(\v2\x0f.jaco.v1.BackupR\x06backup\"\x88\x06\n" +
 	"\x06Backup\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -8702,13 +8991,34 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"repository\x12\x14\n" +
 	"\x05place\x18\x13 \x01(\tR\x05place\x122\n" +
 	"\bwarnings\x18\x14 \x03(\v2\x16.jaco.v1.BackupWarningR\bwarnings\x12\x16\n" +
-	"\x06folder\x18\x15 \x01(\tR\x06folder\"\xa1\x01\n" +
+	"\x06folder\x18\x15 \x01(\tR\x06folder\x120\n" +
+	"\alisting\x18\x16 \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\xa6\x01\n" +
+	"\rBackupListing\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06locked\x18\x03 \x01(\tR\x06locked\x127\n" +
+	"\tlocked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blockedAt\"\xf0\x01\n" +
+	"\x10ReportBackupList\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x02 \x01(\tR\n" +
+	"deployment\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x16\n" +
+	"\x06engine\x18\x04 \x01(\tR\x06engine\x12\x16\n" +
+	"\x06target\x18\x05 \x01(\tR\x06target\x12.\n" +
+	"\aentries\x18\x06 \x03(\v2\x14.jaco.v1.BackupEntryR\aentries\x120\n" +
+	"\alisting\x18\a \x01(\v2\x16.jaco.v1.BackupListingR\alisting\"\x89\x01\n" +
+	"\x12ReportBackupChoice\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
+	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x16\n" +
+	"\x06parent\x18\x03 \x01(\tR\x06parent\x12/\n" +
+	"\x05as_of\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04asOf\"\xa1\x01\n" +
 	"\rBackupWarning\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x126\n" +
-	"\bbaseline\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bbaseline\"\x97\x02\n" +
+	"\bbaseline\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bbaseline\"\xaf\x02\n" +
 	"\vBackupEntry\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
@@ -8719,7 +9029,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"keep_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeepUntil\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1f\n" +
 	"\vformer_name\x18\b \x01(\tR\n" +
-	"formerName\"\xca\x04\n" +
+	"formerName\x12\x16\n" +
+	"\x06engine\x18\t \x01(\tR\x06engine\"\xca\x04\n" +
 	"\aService\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -8942,7 +9253,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -9010,33 +9321,36 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*BackupResult)(nil),          // 63: jaco.v1.BackupResult
 	(*ReportBackup)(nil),          // 64: jaco.v1.ReportBackup
 	(*Backup)(nil),                // 65: jaco.v1.Backup
-	(*BackupWarning)(nil),         // 66: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 67: jaco.v1.BackupEntry
-	(*Service)(nil),               // 68: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 69: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 70: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 71: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 72: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 73: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 74: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 75: jaco.v1.KeptService
-	(*Expectation)(nil),           // 76: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 77: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 78: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 79: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 80: jaco.v1.Notification
-	(*SealedItem)(nil),            // 81: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 82: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 83: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 84: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 85: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 86: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 87: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 88: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 89: google.protobuf.Timestamp
+	(*BackupListing)(nil),         // 66: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 67: jaco.v1.ReportBackupList
+	(*ReportBackupChoice)(nil),    // 68: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 69: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 70: jaco.v1.BackupEntry
+	(*Service)(nil),               // 71: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 72: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 73: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 74: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 75: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 76: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 77: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 78: jaco.v1.KeptService
+	(*Expectation)(nil),           // 79: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 80: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 81: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 82: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 83: jaco.v1.Notification
+	(*SealedItem)(nil),            // 84: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 85: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 86: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 87: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 88: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 89: jaco.v1.Inventory
+	(*SnapshotHead)(nil),          // 90: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 91: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 92: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	89,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	92,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
@@ -9068,130 +9382,138 @@ var file_jaco_v1_log_proto_depIdxs = []int32{
 	46,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	35,  // 32: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	23,  // 33: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	38,  // 34: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	48,  // 35: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	48,  // 36: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	52,  // 37: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	48,  // 38: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	81,  // 39: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	60,  // 40: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	16,  // 41: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	89,  // 42: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	89,  // 43: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	22,  // 44: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	82,  // 45: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	22,  // 46: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	22,  // 47: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	22,  // 48: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	24,  // 49: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	83,  // 50: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	37,  // 51: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	53,  // 52: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	55,  // 53: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	54,  // 54: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	54,  // 55: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	76,  // 56: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	57,  // 57: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	68,  // 58: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	73,  // 59: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	74,  // 60: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	30,  // 61: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	50,  // 62: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	31,  // 63: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	51,  // 64: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	77,  // 65: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	78,  // 66: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	81,  // 67: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	36,  // 68: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 69: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 70: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	47,  // 71: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	89,  // 72: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	39,  // 73: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	89,  // 74: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	40,  // 75: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	40,  // 76: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	41,  // 77: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	42,  // 78: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	40,  // 79: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	81,  // 80: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	41,  // 81: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	81,  // 82: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	89,  // 83: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	89,  // 84: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	89,  // 85: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	89,  // 86: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	89,  // 87: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	89,  // 88: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	89,  // 89: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	89,  // 90: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	89,  // 91: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	89,  // 92: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	89,  // 93: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	89,  // 94: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	89,  // 95: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	54,  // 96: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	54,  // 97: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	89,  // 98: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 99: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	89,  // 100: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	89,  // 101: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	89,  // 102: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	89,  // 103: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	59,  // 104: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	58,  // 105: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	89,  // 106: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	89,  // 107: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	89,  // 108: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	89,  // 109: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	89,  // 110: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	89,  // 111: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 112: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	89,  // 113: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	63,  // 114: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	89,  // 115: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	89,  // 116: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	65,  // 117: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	89,  // 118: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	89,  // 119: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	89,  // 120: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	89,  // 121: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	89,  // 122: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	67,  // 123: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	66,  // 124: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	89,  // 125: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	89,  // 126: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	89,  // 127: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	71,  // 128: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	89,  // 129: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	70,  // 130: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	69,  // 131: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	89,  // 132: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	89,  // 133: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	72,  // 134: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	89,  // 135: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	75,  // 136: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 137: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 138: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	89,  // 139: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	58,  // 140: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	79,  // 141: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	80,  // 142: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	89,  // 143: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	83,  // 144: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	89,  // 145: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	89,  // 146: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	89,  // 147: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	89,  // 148: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	89,  // 149: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	89,  // 150: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	151, // [151:151] is the sub-list for method output_type
-	151, // [151:151] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	67,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	68,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	35,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	23,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	38,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	48,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	48,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	52,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	48,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	84,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	60,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	16,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	92,  // 44: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	92,  // 45: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	22,  // 46: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	85,  // 47: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	22,  // 48: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	22,  // 49: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	22,  // 50: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	24,  // 51: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	86,  // 52: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	37,  // 53: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	53,  // 54: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	55,  // 55: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	54,  // 56: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	54,  // 57: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	79,  // 58: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	57,  // 59: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	71,  // 60: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	76,  // 61: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	77,  // 62: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	30,  // 63: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	50,  // 64: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	31,  // 65: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	51,  // 66: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	80,  // 67: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	81,  // 68: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	84,  // 69: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	36,  // 70: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 71: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 72: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	47,  // 73: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	92,  // 74: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	39,  // 75: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	92,  // 76: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	40,  // 77: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	40,  // 78: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	41,  // 79: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	42,  // 80: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	40,  // 81: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	84,  // 82: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	41,  // 83: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	84,  // 84: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	92,  // 85: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	92,  // 86: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	92,  // 87: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	92,  // 88: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	92,  // 89: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	92,  // 90: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	92,  // 91: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	92,  // 92: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	92,  // 93: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	92,  // 94: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	92,  // 95: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	92,  // 96: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	92,  // 97: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	54,  // 98: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	54,  // 99: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	92,  // 100: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 101: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	92,  // 102: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	92,  // 103: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	92,  // 104: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	92,  // 105: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	59,  // 106: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	58,  // 107: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	92,  // 108: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	92,  // 109: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	92,  // 110: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	92,  // 111: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	92,  // 112: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	92,  // 113: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	61,  // 114: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	92,  // 115: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	63,  // 116: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	92,  // 117: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	92,  // 118: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	65,  // 119: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	92,  // 120: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	92,  // 121: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	92,  // 122: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	92,  // 123: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	92,  // 124: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	70,  // 125: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	69,  // 126: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	66,  // 127: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	92,  // 128: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	92,  // 129: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	70,  // 130: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	66,  // 131: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	92,  // 132: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	92,  // 133: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	92,  // 134: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	92,  // 135: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	74,  // 136: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	92,  // 137: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	73,  // 138: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	72,  // 139: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	92,  // 140: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	92,  // 141: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	75,  // 142: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	92,  // 143: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	78,  // 144: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 145: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 146: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	92,  // 147: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	58,  // 148: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	82,  // 149: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	83,  // 150: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	92,  // 151: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	86,  // 152: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	92,  // 153: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	92,  // 154: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	92,  // 155: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	92,  // 156: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	92,  // 157: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	92,  // 158: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	159, // [159:159] is the sub-list for method output_type
+	159, // [159:159] is the sub-list for method input_type
+	159, // [159:159] is the sub-list for extension type_name
+	159, // [159:159] is the sub-list for extension extendee
+	0,   // [0:159] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -9230,6 +9552,8 @@ func file_jaco_v1_log_proto_init() {
 		(*Entry_ReportBackupKeyRead)(nil),
 		(*Entry_RevokeToken)(nil),
 		(*Entry_RetireEvidence)(nil),
+		(*Entry_ReportBackupList)(nil),
+		(*Entry_ReportBackupChoice)(nil),
 		(*Entry_ObjectDigests)(nil),
 		(*Entry_CertificateDigests)(nil),
 	}
@@ -9239,7 +9563,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   86,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

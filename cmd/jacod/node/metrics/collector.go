@@ -129,7 +129,7 @@ func headRefused(sync *status.Sync) bool {
 func (c *statusCollector) collectBackups(s *status.Status, gauge func(*prometheus.Desc, float64, ...string)) {
 	for i := range s.Backups {
 		b := &s.Backups[i]
-		gauge(descBackup, boolValue(b.State == status.BackupOK), b.Deployment, b.Volume)
+		gauge(descBackup, boolValue(b.State == status.BackupOK || b.State == status.BackupQueued && b.SavedAt != nil), b.Deployment, b.Volume)
 		gauge(descBackupState, 1, b.Deployment, b.Volume, string(b.State))
 		if b.SavedAt != nil {
 			gauge(descBackupSaved, float64(b.SavedAt.Unix()), b.Deployment, b.Volume)

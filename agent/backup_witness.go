@@ -1,0 +1,231 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const (
+	// relistDelay is the shortest time between two listings of a volume that waits for its backups.
+	relistDelay = 15 * time.Second
+	// maxRelistDelay limits the growth of that time on a voter.
+	maxRelistDelay = 10 * time.Minute
+)
+
+// backupLister lists the backups of volumes that no node holds, and reports them to the cluster. See
+// cluster.Witness for their use.
+type backupLister struct {
+	node, cluster string
+	archive       Archive
+	state         State
+	views         Views
+	reporter      Reporter
+
+	mu     sync.Mutex               // guards the field below
+	recent map[string]recentListing // by Docker volume name
+}
+
+// recentListing is the result of backupLister.read.
+type recentListing struct {
+	report *cluster.ReportBackupList
+	at     time.Time
+	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
+}
+
+// newBackupLister returns nil if the agent cannot read backups.
+func newBackupLister(a *Agent) *backupLister {
+	if a.Archive == nil {
+		return nil
+	}
+	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
+}
+
+// objection returns why this node must not create a volume yet, or "". It relies on its own listing of
+// the target, and not on the cluster's record.
+func (l *backupLister) objection(ctx context.Context, deployment string, v *desired.Volume) string {
+	view, snapshot := l.views.View(), l.state.Read()
+	if snapshot.Format() < cluster.FormatChanges {
+		return ""
+	}
+	name, w := DataName{Deployment: deployment, Volume: v.Name}, snapshot.Witness(view, time.Now())
+	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
+		v = newest // its settings may have changed without a new replica
+	}
+	if target, err := backupTargetOf(view, v); err == nil && w.Applies(deployment, v) {
+		report := l.readCached(ctx, w, target, name, v.EngineName(deployment))
+		_ = l.report(ctx, report, w.Cluster) // the objection below does not depend on it, and the next attempt repeats it
+		if report.Listing.At.IsZero() {
+			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup", v.Name, report.Listing.Problem)
+		}
+		record, _ := snapshot.Backup(deployment, v.Name)
+		w.Records = slices.Insert(w.Records, 0, report.Update(record))
+	}
+	why := w.Objection(deployment, v)
+	if why == "" {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.recent, v.EngineName(deployment))
+	}
+	return why
+}
+
+// backupTargetOf returns the target of a volume's own backups.
+func backupTargetOf(view *cluster.View, v *desired.Volume) (*desired.BackupTarget, error) {
+	if v.Backup == nil {
+		return nil, errors.New("the volume has no x-jaco-backup")
+	}
+	return view.Cluster.BackupTarget(v.Backup.Target)
+}
+
+// readCached is like read, but reuses a result for relistDelay.
+func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) *cluster.ReportBackupList {
+	l.mu.Lock()
+	maps.DeleteFunc(l.recent, func(_ string, r recentListing) bool {
+		return time.Since(r.at) >= relistDelay || r.claim != w.View.Claim
+	})
+	recent, found := l.recent[engine]
+	l.mu.Unlock()
+	if found {
+		return recent.report
+	}
+	report := l.read(ctx, w, target, name, engine)
+	if ctx.Err() == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.recent[engine] = recentListing{report, time.Now(), w.View.Claim}
+	}
+	return report
+}
+
+// read lists the backups of a volume. A failure is returned in the report's Listing.
+func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) *cluster.ReportBackupList {
+	report := &cluster.ReportBackupList{Node: l.node, Name: name, Engine: engine, Target: target.Name}
+	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
+	if errors.Is(err, ErrNoPassword) {
+		err = nil // Locked reports that repository
+	}
+	var locked []LockedRepository
+	for _, stored := range w.View.BackupNames(nil, name.Deployment, name.Volume) {
+		if err == nil {
+			var more []LockedRepository
+			more, err = l.archive.Locked(ctx, target, stored)
+			locked = append(locked, more...)
+		}
+	}
+	if err != nil {
+		report.Listing.Problem = problemText(err)
+		return report
+	}
+	report.Listing.At = time.Now()
+	for _, r := range locked {
+		if w.IsOwn(r.Changed) && r.Changed.After(report.Listing.LockedAt) {
+			report.Listing.Locked, report.Listing.LockedAt = r.Folder, r.Changed
+		}
+	}
+	known := w.View.BackupsOf(w.Records, name)
+	var all []cluster.BackupEntry
+	for _, b := range saved {
+		if b.Cluster == l.cluster {
+			b.completeFrom(&known)
+		}
+		e := b.entry(name, l.cluster)
+		e.Engine = b.Engine
+		all = append(all, e)
+	}
+	var limited cluster.Backup
+	limited.SetEntries(all, report.Listing.At)
+	report.Entries = limited.Entries
+	return report
+}
+
+// report proposes a listing, unless it would add nothing to the cluster's record. Only the first
+// failure is proposed, because other nodes may be able to reach the target.
+func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupList, era cluster.Era) error {
+	record, _ := l.state.Read().Backup(report.Name.Deployment, report.Name.Volume)
+	old, now := record.Listing, report.Listing
+	current := old.At.After(era.Since)
+	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
+	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
+		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
+		return ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return l.reporter.BackupList(ctx, report)
+}
+
+// relisting is the time of the next listing of a lost volume, and the delay after that.
+type relisting struct {
+	at    time.Time
+	delay time.Duration
+}
+
+// run keeps the records of lost volumes up to date while this node is a voter. Only a voter can read
+// the backups of a volume that no node holds.
+func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter func() bool) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-ready:
+	}
+	var claim uint64
+	var next map[string]relisting
+	for {
+		state, views := l.state.Changed(), l.views.Changed()
+		var wake <-chan time.Time
+		if view := l.views.View(); view != nil && hasBackups(view) && l.state.Read().Format() >= cluster.FormatChanges && voter() {
+			if claim != view.Claim {
+				claim, next = view.Claim, nil
+			}
+			var at time.Time
+			if next, at = l.listLost(ctx, l.state.Read().Witness(view, time.Now()), next); !at.IsZero() {
+				wake = time.After(time.Until(at))
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-state:
+		case <-views:
+		case <-wake:
+		}
+	}
+}
+
+// listLost lists the backups of the lost volumes that are due. The maps are keyed by Docker volume
+// name. The time is that of the next listing, or zero.
+func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before map[string]relisting) (after map[string]relisting, wake time.Time) {
+	after = map[string]relisting{}
+	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
+		d := w.View.Deployments[deployment].Desired
+		if d == nil {
+			continue
+		}
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			target, err := backupTargetOf(w.View, v)
+			if err != nil || !w.IsLost(deployment, v) {
+				continue
+			}
+			engine := v.EngineName(deployment)
+			next := before[engine]
+			if !next.at.After(time.Now()) {
+				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
+				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engine), w.Cluster) != nil {
+					next.delay = relistDelay
+				}
+				next.at = time.Now().Add(next.delay)
+			}
+			after[engine], wake = next, earliest(wake, next.at)
+		}
+	}
+	return after, wake
+}

@@ -1,0 +1,391 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Witness decides from the backups in a target whether a volume may be created, and which backup
+// replaces a lost volume. The target outlives the cluster's state, so it can show that data exists
+// which the state has never recorded. The scheduler, the agent and status all use this type.
+type Witness struct {
+	View    *View // includes rolled-back revisions
+	Records []Backup
+	Volumes []Volume
+	// IsMember reports whether a node is in the cluster.
+	IsMember func(node string) bool
+	Cluster  Era
+	Format   uint32
+	Now      time.Time
+}
+
+// Era describes the period for which the cluster's state is complete.
+type Era struct {
+	ID string // the cluster's id
+	// Since is when the cluster was created, or last recovered or restored.
+	Since     time.Time
+	Recovered bool
+}
+
+// Era returns the cluster's current Era. The receiver may be nil.
+func (m *Meta) Era() Era {
+	if m == nil {
+		return Era{}
+	}
+	return Era{ID: m.ID, Since: m.ActionsValidFrom(), Recovered: !m.ActionsFrom.IsZero()}
+}
+
+// Witness returns the Witness of the snapshot.
+func (s *Snapshot) Witness(view *View, now time.Time) *Witness {
+	isMember := func(name string) bool { _, found := find(s, nodes(), name); return found }
+	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Meta().Era(), Format: s.Format(), Now: now}
+}
+
+// IsOwn reports whether data that this cluster cannot identify may be its own, or that of a cluster
+// that it replaces. The parameter is the time of the data's last change. Another running cluster that
+// shares the target keeps changing its data.
+func (w *Witness) IsOwn(changed time.Time) bool {
+	return changed.Before(w.Cluster.Since) && (w.Cluster.Recovered || len(w.View.Environments) == 0)
+}
+
+// Applies reports whether the creation of a volume needs a check. It needs none if another copy exists,
+// because the new copy then belongs to a failover or to one more replica.
+func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
+	engine := v.EngineName(deployment)
+	return w.Format >= FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
+		!slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && (o.Binds() || o.FailingOver()) })
+}
+
+// Objection returns why a volume must not be created, empty or from its x-jaco-restore line, and what
+// to do instead. It returns "" if the volume may be created. The result is as current as w.Records.
+func (w *Witness) Objection(deployment string, v *desired.Volume) string {
+	if !w.Applies(deployment, v) {
+		return ""
+	}
+	record := w.record(DataName{deployment, v.Name})
+	problem, newest, covered := w.unwantedStart(deployment, v, &record)
+	if isLockedAfter(v, &record, covered) {
+		return fmt.Sprintf("volume %s waits, because %s; to continue without that data, add `%s` %s",
+			v.Name, passwordAdvice(&record), ignoreLine(record.Listing.LockedAt), w.place(deployment, v.Name))
+	}
+	if problem == "" {
+		return ""
+	}
+	remedies := []string{w.RestoreAdvice(deployment, v.Name).Text}
+	if !newest.IsZero() {
+		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
+	}
+	return "volume " + v.Name + " " + problem + "; " + cmp.Or(JoinReasons(remedies...), "write the time of another backup, or remove the line")
+}
+
+// unwantedStart returns why the volume's first data would be wrong, or "". The result "newest" is the
+// value of x-jaco-ignore-backups that overrides the problem, or zero. The result "covered" is the time up
+// to which other backups of the volume do not matter.
+func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *Backup) (problem string, newest, covered time.Time) {
+	entries := w.ownEntries(record)
+	if len(entries) > 0 && entries[0].At.Truncate(time.Second).After(v.IgnoreBackups) {
+		newest = entries[0].At
+	}
+	switch {
+	case !v.Restores() && newest.IsZero():
+		return "", newest, covered
+	case !v.Restores():
+		return "would start empty, although target " + record.Target + " has backups of it", newest, covered
+	case w.wasRestored(record, v.EngineName(deployment)):
+		return "was already restored with its x-jaco-restore line, and JACO uses each line only once", time.Time{}, w.Now
+	case v.Restore.Volume != "" || v.Restore.Cluster != "" && v.Restore.Cluster != w.Cluster.ID:
+		return "", time.Time{}, w.Now
+	}
+	all := record.Listed()
+	i, err := ChooseRestore(all, w.View.RestoreOf(v, w.Cluster.ID), w.Cluster.ID, w.Now)
+	if err != nil {
+		return "", time.Time{}, covered
+	}
+	// A line from before a recovery may have failed or been rolled back in the lost part of the log.
+	asked := w.askedAt(deployment, v)
+	if !newest.IsZero() && asked.Before(w.Cluster.Since) && slices.ContainsFunc(entries, func(e BackupEntry) bool {
+		return e.At.After(asked) && e.At.After(all[i].At) && !e.Verification.Doubtful()
+	}) {
+		return "has an x-jaco-restore line that is older than its newest backup", newest, all[i].At
+	}
+	return "", time.Time{}, all[i].At
+}
+
+func ignoreLine(at time.Time) string {
+	return fmt.Sprintf("x-jaco-ignore-backups: %q", at.UTC().Format(backupTimeFormat))
+}
+
+// record returns the backup record of a volume. A listing covers the volume's former names too.
+func (w *Witness) record(name DataName) Backup {
+	at := slices.IndexFunc(w.Records, func(b Backup) bool { return b.Deployment == name.Deployment && b.Volume == name.Volume })
+	if at < 0 || !w.View.trusts(&w.Records[at], name) {
+		return w.View.BackupsOf(w.Records, name)
+	}
+	if own := w.Records[at]; !own.Listing.At.IsZero() {
+		return own
+	}
+	record := w.View.BackupsOf(w.Records, name)
+	record.Listing = w.Records[at].Listing
+	return record
+}
+
+// ownEntries returns this cluster's backups in a record, newest first. If there are none, it returns
+// the backups of the cluster that this cluster may replace.
+func (w *Witness) ownEntries(record *Backup) []BackupEntry {
+	all := record.Listed()
+	of := func(cluster string) []BackupEntry {
+		return slices.DeleteFunc(slices.Clone(all), func(e BackupEntry) bool { return e.Cluster != cluster })
+	}
+	if own := of(""); len(own) > 0 || len(w.View.Environments) > 0 {
+		return own
+	}
+	for _, e := range all {
+		if other := of(e.Cluster); w.IsOwn(other[0].At) {
+			return other
+		}
+	}
+	return nil
+}
+
+// wasRestored reports whether a restored volume has existed. Its name on the engine identifies the
+// x-jaco-restore line.
+func (w *Witness) wasRestored(record *Backup, engine string) bool {
+	return record.Engine == engine ||
+		slices.ContainsFunc(w.ownEntries(record), func(e BackupEntry) bool { return e.Engine == engine }) ||
+		slices.ContainsFunc(w.View.GiveUps, func(g GiveUp) bool { return g.Volume == engine }) ||
+		slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && o.Begun && o.State != VolumePlanned })
+}
+
+// askedAt returns the date of the oldest known revision that has had a volume's x-jaco-restore line
+// ever since.
+func (w *Witness) askedAt(deployment string, v *desired.Volume) (asked time.Time) {
+	found := false
+	for a := w.View.Deployments[deployment]; a != nil && a.Desired != nil; a = a.Previous {
+		if o := volumeOf(a.Desired, v.Name); o != nil && o.Engine == v.Engine {
+			asked, found = a.RequestedAt, true
+		} else if found {
+			break
+		}
+	}
+	return asked
+}
+
+// RestoreAdvice describes the edit that restores the newest good backup of a volume.
+type RestoreAdvice struct {
+	// Restore is the value for x-jaco-restore, in YAML's flow style. It is "" if there is no such backup,
+	// or if the list of backups is not known yet.
+	Restore string
+	Backup  BackupEntry
+	// Remove lists the volume's settings that would keep the restore from running.
+	Remove []string
+	// Locked is a repository that no known password opens and that may hold a newer backup, or "".
+	Locked string
+	// Unknown is set if the target has to be read first.
+	Unknown bool
+	// Text is the advice as a part of a message. It is "" if the volume has no backup.
+	Text string
+}
+
+// RestoreAdvice returns the edit for a volume of a deployment's newest revision.
+func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
+	name := DataName{deployment, volume}
+	v := w.View.DeclaredVolume(name)
+	if v == nil || v.Backup == nil && !v.Restores() {
+		return RestoreAdvice{}
+	}
+	own, line := w.record(name), desired.VolumeRestore{}
+	if text := w.unknownBackups(v, &own); text != "" {
+		return RestoreAdvice{Unknown: true, Text: text}
+	}
+	source, entries := own, w.ownEntries(&own)
+	if len(entries) == 0 && v.Restores() && v.Restore.Volume != "" {
+		source, line.Volume = w.record(RestoreSource(deployment, v)), v.Restore.Volume
+		entries, line.Cluster = w.ownEntries(&source), v.Restore.Cluster
+	}
+	if len(entries) == 0 {
+		return lockedAdvice(v, &own, RestoreAdvice{})
+	}
+	advice := RestoreAdvice{Backup: entries[0]}
+	if i, err := ChooseRestore(entries, &desired.VolumeRestore{}, w.Cluster.ID, w.Now); err == nil {
+		advice.Backup = entries[i]
+	}
+	line.Target, line.Cluster = source.Target, cmp.Or(advice.Backup.Cluster, line.Cluster)
+	advice.Restore = w.unusedLine(v.EngineName(deployment), &own, line, source.Listed(), advice.Backup)
+	advice.Remove = w.obstacles(v)
+	advice.Text = "to restore the backup of " + advice.Backup.At.UTC().Format(time.DateTime) + " UTC"
+	if advice.Backup.Verification.Doubtful() {
+		advice.Text += " (verification: " + advice.Backup.Verification.Describe() + ")"
+	}
+	advice.Text += ", set `x-jaco-restore: " + advice.Restore + "` " + w.place(deployment, volume)
+	if len(advice.Remove) > 0 {
+		advice.Text += " and remove its " + strings.Join(advice.Remove, " and ")
+	}
+	return lockedAdvice(v, &own, advice)
+}
+
+// lockedAdvice asks for a missing password first, if its repository may hold a newer backup.
+func lockedAdvice(v *desired.Volume, record *Backup, advice RestoreAdvice) RestoreAdvice {
+	if isLockedAfter(v, record, advice.Backup.At) {
+		advice.Locked, advice.Text = record.Listing.Locked, JoinReasons(passwordAdvice(record), advice.Text)
+	}
+	return advice
+}
+
+// isLockedAfter reports whether a repository that no known password opens may hold a backup that is newer
+// than the given time, and that the compose file does not ignore.
+func isLockedAfter(v *desired.Volume, record *Backup, at time.Time) bool {
+	changed := record.Listing.LockedAt.Truncate(time.Second)
+	return changed.After(at) && changed.After(v.IgnoreBackups)
+}
+
+func passwordAdvice(record *Backup) string {
+	return fmt.Sprintf("no known password opens the repository %s at target %s, which may hold newer data: add its password to backup.targets.%[2]s.previous_passwords in %s",
+		record.Listing.Locked, record.Target, desired.ClusterFile)
+}
+
+// unknownBackups returns a message if a volume's record may lack the newest backup, or "".
+func (w *Witness) unknownBackups(v *desired.Volume, record *Backup) string {
+	l := record.Listing
+	switch {
+	case w.Format < FormatChanges || v.Backup == nil || l.At.After(w.Cluster.Since):
+		return ""
+	case l.Problem == "":
+		return "JACO is reading the backup target"
+	case record.Ended.After(w.Cluster.Since):
+		return "" // the voters cannot reach the target, but the volume's node has reported its backups
+	}
+	return "the backups cannot be listed: " + l.Problem
+}
+
+// unusedLine returns a value for x-jaco-restore that selects a backup and has not been used yet. If the
+// exact time has been used, a later minute selects the same backup.
+func (w *Witness) unusedLine(engine string, own *Backup, r desired.VolumeRestore, all []BackupEntry, backup BackupEntry) string {
+	r.At, r.Started, r.Exact = backup.At.UTC().Truncate(time.Minute), ExactTime(all, backup.At), true
+	for range maxKeptBackups {
+		next := r.EngineAfter(engine)
+		i, err := ChooseRestore(all, &r, w.Cluster.ID, w.Now)
+		if err == nil && all[i].At.Equal(backup.At) && !w.wasRestored(own, next) {
+			break
+		}
+		if r.Exact {
+			r.Started, r.Exact = time.Time{}, false
+		} else {
+			r.At = r.At.Add(time.Minute)
+		}
+	}
+	return r.Setting()
+}
+
+// backupTimeFormat is the format of a backup's time in a compose file.
+const backupTimeFormat = "2006-01-02T15:04:05"
+
+// ExactTime returns the shortest time that identifies a backup among others.
+func ExactTime(all []BackupEntry, at time.Time) time.Time {
+	if slices.ContainsFunc(all, func(e BackupEntry) bool { return e.At.Unix() == at.Unix() && !e.At.Equal(at) }) {
+		return at.UTC()
+	}
+	return at.UTC().Truncate(time.Second)
+}
+
+// obstacles returns the settings of a volume that must be removed for a restore.
+func (w *Witness) obstacles(v *desired.Volume) []string {
+	var settings []string
+	if v.Engine != "" && v.FromEngine() == "" && !v.Restores() {
+		settings = append(settings, "name")
+	}
+	for setting, blocks := range map[string]bool{
+		"external": v.External, "driver_opts": v.Driver == "" && len(v.Options) > 0,
+		"x-jaco-home": v.Home != "", "x-jaco-node": v.Node != "" && !w.IsMember(v.Node),
+	} {
+		if blocks {
+			settings = append(settings, setting)
+		}
+	}
+	slices.Sort(settings)
+	return settings
+}
+
+// place tells the user where the settings of a volume go.
+func (w *Witness) place(deployment, volume string) string {
+	if a := w.View.Deployments[deployment]; a != nil && a.Environment != "" {
+		return fmt.Sprintf("under volumes.%s in an override file in deployments/%s/env/%s/", volume, a.Folder, a.Environment)
+	}
+	folder, _ := w.View.Locate(deployment)
+	return fmt.Sprintf("under volumes.%s in deployments/%s/compose.yaml", volume, folder)
+}
+
+// LostAdvice returns the remedies for a copy that is missing, or whose node has left the cluster. The
+// remedy that keeps the newest data comes first.
+func (w *Witness) LostAdvice(lost *Volume) string {
+	var restore RestoreAdvice
+	if name, found := w.View.nameOf(lost.Engine); found {
+		restore = w.RestoreAdvice(name.Deployment, name.Volume)
+	}
+	remedies := []string{restore.Text}
+	if other := Survivor(w.Volumes, lost.Engine); other != nil && w.IsMember(other.Node) {
+		text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
+		remedies = slices.Insert(remedies, count(restore.Unknown || restore.Backup.At.After(other.Since)), text)
+	}
+	if w.IsMember(lost.Node) {
+		remedies = append(remedies, "restore the volume on that node")
+	} else {
+		remedies = append(remedies, "let the node join again")
+	}
+	if restore.Text == "" { // with backups, the service would still wait after a Give-Up
+		remedies = append(remedies, "to start empty, "+lost.GiveUpAdvice(w.View))
+	}
+	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
+}
+
+func count(is bool) int {
+	if is {
+		return 1
+	}
+	return 0
+}
+
+// nameOf returns the volume of a newest revision that continues the data of a Docker volume.
+func (v *View) nameOf(engine string) (name DataName, found bool) {
+	if v == nil {
+		return name, false
+	}
+	for deployment, a := range v.Deployments {
+		if a.Desired == nil {
+			continue
+		}
+		for _, o := range a.Desired.Volumes {
+			if o.Backup == nil && !o.Restores() || found && deployment > name.Deployment {
+				continue
+			}
+			if desired.BaseVolume(o.EngineName(deployment)) == desired.BaseVolume(engine) {
+				name, found = DataName{deployment, o.Name}, true
+			}
+		}
+	}
+	return name, found
+}
+
+// IsLost reports whether no member has the data of a declared volume, although the data has existed or
+// may have existed before a recovery.
+func (w *Witness) IsLost(deployment string, v *desired.Volume) bool {
+	engine := v.EngineName(deployment)
+	if live := LiveCopy(w.Volumes, engine); live != nil && w.IsMember(live.Node) {
+		return false
+	}
+	lost := w.Cluster.Recovered || w.record(DataName{deployment, v.Name}).Deployment != ""
+	for i := range w.Volumes {
+		switch o := &w.Volumes[i]; {
+		case o.Engine != engine:
+		case o.FailingOver() && w.IsMember(o.Node):
+			return false
+		case o.State != VolumePlanned:
+			lost = true
+		}
+	}
+	return lost
+}

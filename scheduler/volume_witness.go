@@ -1,0 +1,48 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// witness returns the cluster.Witness of the pass.
+func (p *pass) witness() *cluster.Witness {
+	if p.volumes.witness == nil {
+		w := &cluster.Witness{View: p.accepted, Records: p.in.Backups, Cluster: p.in.Era, Format: p.in.Format, Now: p.now}
+		w.IsMember = func(name string) bool { return p.node(name) != nil }
+		for _, d := range p.allCopies() {
+			w.Volumes = append(w.Volumes, d.Volume)
+		}
+		p.volumes.witness = w
+	}
+	return p.volumes.witness
+}
+
+// switchWait returns why a slot must not switch to other data yet, or "". The parameter d is the slot's
+// copy of the volume, or nil.
+func (p *pass) switchWait(s *service, u volumeUse, d *volumeCopy) string {
+	if d != nil && d.used && d.State != cluster.VolumePlanned {
+		return ""
+	}
+	if v := p.declaration(u.Engine); v != nil && (v.Backup != nil || v.Restores()) && (d == nil || d.isVacant() || d.State == cluster.VolumePlanned) {
+		if why := p.witness().Objection(s.key.Deployment, v); why != "" {
+			return why
+		}
+	}
+	if d != nil && d.used {
+		return ""
+	}
+	// The writes of a run that outlives the switch would go to data that is no longer live.
+	replaced := slices.DeleteFunc(slices.Clone(p.family(u.Engine)), func(o *volumeCopy) bool {
+		return !p.isReady(o.Node) || o.Engine == u.Engine && (u.Home == "" || o.Node == u.Home) || o.Engine != u.Engine && p.declared(o.Engine)
+	})
+	if len(replaced) == 0 {
+		return ""
+	}
+	if run := p.runUsing(replaced); run != nil {
+		return fmt.Sprintf("volume %s is waiting for job %s/%s to finish on node %s, because the job uses the current data", u.Name, run.Deployment, run.Service, run.Node)
+	}
+	return ""
+}
