@@ -50,6 +50,19 @@ func repositoryKey(place archive.Place) string {
 	return path.Base(place.Folder)
 }
 
+// RepositoryReader reads the repositories in a backup target. archive.Client implements it.
+type RepositoryReader interface {
+	Probe(ctx context.Context, place archive.Place) (archive.TargetInfo, error)
+	Folders(ctx context.Context, place archive.Place, parent string) ([]archive.Folder, error)
+	Snapshots(ctx context.Context, place archive.Place, source archive.Source) ([]archive.Snapshot, error)
+	RestoreFiles(ctx context.Context, place archive.Place, id, directory string) error
+}
+
+// newRepositoryReader returns a reader that keeps its caches in a directory.
+func newRepositoryReader(directory string) RepositoryReader {
+	return archive.New(thisProgram, directory, archive.Config{})
+}
+
 // repositories holds the locations and passwords with which this node opens the backup repositories
 // of one volume.
 type repositories struct {
@@ -150,7 +163,7 @@ func (r *repositories) holds(key string) bool {
 
 // open passes the location and password of a repository to the callback. The repository must be one
 // that this node can open itself.
-func (r *repositories) open(ctx context.Context, client *archive.Client, key string, use func(archive.Place) error) error {
+func (r *repositories) open(ctx context.Context, client RepositoryReader, key string, use func(archive.Place) error) error {
 	if key != sharedRepository {
 		at := slices.IndexFunc(r.own, func(p archive.Place) bool { return repositoryKey(p) == key })
 		if at < 0 {
@@ -191,7 +204,7 @@ func (r *repositories) keys() []string {
 
 // list returns the matching snapshots in the given repositories, oldest first and with IDs in the
 // form of backupID. If a repository cannot be read, it returns the others along with an error.
-func (r *repositories) list(ctx context.Context, client *archive.Client, keys []string) ([]archive.Snapshot, error) {
+func (r *repositories) list(ctx context.Context, client RepositoryReader, keys []string) ([]archive.Snapshot, error) {
 	var all []archive.Snapshot
 	var failed error
 	for _, key := range keys {
@@ -216,7 +229,7 @@ func (r *repositories) list(ctx context.Context, client *archive.Client, keys []
 
 // locked returns the deployment's repositories that none of the passwords belongs to. It returns none if
 // this node has no passwords for the deployment.
-func (r *repositories) locked(ctx context.Context, client *archive.Client) ([]agent.LockedRepository, error) {
+func (r *repositories) locked(ctx context.Context, client RepositoryReader) ([]agent.LockedRepository, error) {
 	if len(r.own) == 0 {
 		return nil, nil
 	}

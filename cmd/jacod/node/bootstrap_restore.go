@@ -105,7 +105,7 @@ func stateRepositories(t *desired.BackupTarget) (*repositories, error) {
 // fetchState restores the requested backup into a directory. It also returns notes for the
 // operator.
 func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
-	client := archive.New(thisProgram, filepath.Join(d.config.DataDir, "backup"), archive.Config{})
+	client := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
 	var lines []string
 	all, err := r.list(ctx, client, r.keys())
 	switch {

@@ -46,6 +46,8 @@ type Machine struct {
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	// Archive returns the store for backups.
 	Archive func(ArchiveConfig) agent.Archive
+	// Repositories returns the reader for `jaco bootstrap restore`, with its caches in a directory.
+	Repositories func(directory string) RepositoryReader
 	// Memory returns a file store at path that is kept in memory and never written to disk.
 	Memory func(path string) agent.LineFiles
 	// Routes lists the host routes that overlap a prefix, except JACO's own.
@@ -84,6 +86,7 @@ func ThisMachine() Machine {
 		Edge:         edgefeed.Dial,
 		Certificates: rpc.ServeStorage,
 		Archive:      newArchiver,
+		Repositories: newRepositoryReader,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
 		Random:       rand.Float64,
 		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"), ShuttingDown: host.MachineStops,
