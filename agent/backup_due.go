@@ -24,6 +24,7 @@ type backupInput struct {
 	format       uint32
 	volumes      []cluster.Volume
 	hasFullState bool // the node has all of the cluster's state
+	keys         cluster.Keyring
 	last         func(DataName) cluster.Backup
 
 	holds   map[string]*cluster.BackupHold // by deployment
@@ -39,7 +40,7 @@ type backupRun struct {
 	accepted *cluster.Accepted
 	target   *desired.BackupTarget
 	before   cluster.Backup
-	branch   uint64 // the volume's Branch, which identifies its history of writes
+	branch   uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
 	// markPending is set if the backup is stored as cluster.VerificationPending at first.
 	markPending bool
 	due         time.Time // when a scheduled backup was due
@@ -61,6 +62,9 @@ func (k *backupKeeper) readInputLocked() backupInput {
 	statuses := snapshot.DeploymentStatuses()
 	in.view, in.volumes = view.InForce(statuses), snapshot.Volumes()
 	in.hasFullState = k.Cluster != nil && k.Cluster.Complete()
+	if in.hasFullState {
+		in.keys = k.Cluster.Keys()
+	}
 	in.last = func(name DataName) cluster.Backup {
 		known, _ := snapshot.Backup(name.Deployment, name.Volume)
 		if a := in.view.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
@@ -183,10 +187,14 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 		since = missed
 	}
 	at := schedule.Next(since)
-	if at.IsZero() {
+	switch {
+	case r.hasNewKeys():
+		since, at = never, never
+	case at.IsZero():
 		return at
+	default:
+		at = at.Add(late)
 	}
-	at = at.Add(late)
 	if r.before.Problem == "" || !r.before.Ended.After(at) || isInFuture(r.before.Ended, now) {
 		return at
 	}

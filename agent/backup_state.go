@@ -2,7 +2,10 @@ package agent
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -14,6 +17,8 @@ import (
 type ClusterState interface {
 	// Complete reports whether this node has the complete state, as only a voter does.
 	Complete() bool
+	// Keys returns the record of the cluster's key rotations. Call it only if Complete is true.
+	Keys() cluster.Keyring
 	// Save writes a consistent copy of the state to a directory, and passes that directory to the
 	// callback, with the number of history files that the copy lacks.
 	Save(ctx context.Context, save func(directory string, gaps int) error) error
@@ -37,7 +42,33 @@ func stateBackup(in *backupInput) (backupRun, bool) {
 	}
 	r := backupRun{name: DataName{Deployment: cluster.StateBackup, Volume: in.node}, volume: &desired.Volume{Backup: settings.Cluster}, target: target}
 	r.before = in.last(r.name)
+	if in.format >= cluster.FormatChanges {
+		r.branch = keysFingerprint(&in.keys, settings.Targets)
+	}
 	return r, true
+}
+
+// keysFingerprint returns a number that changes with the cluster's keys and the passwords of its backup
+// targets. It is computed from public values only.
+func keysFingerprint(keys *cluster.Keyring, targets []desired.BackupTarget) uint64 {
+	text := fmt.Appendf(nil, "%d %d", len(keys.CAs), keys.Secret.Index)
+	for i := range targets {
+		if t := &targets[i]; t.Password != "" {
+			text = fmt.Appendf(text, " %q %q", t.Name, t.Password)
+		}
+	}
+	sum := sha256.Sum256(text)
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// hasNewKeys reports whether a key or a password has changed since the last backup of the cluster's state.
+// A cluster that is restored from that backup could not read newer secrets and backups.
+func (r *backupRun) hasNewKeys() bool {
+	if !r.isStateBackup() || r.branch == 0 {
+		return false
+	}
+	last := slices.IndexFunc(r.before.Entries, func(e cluster.BackupEntry) bool { return e.Cluster == "" && e.At.Equal(r.before.Saved) })
+	return last >= 0 && r.before.Entries[last].Branch != r.branch
 }
 
 // isStateBackup reports whether a run backs up the cluster's state.

@@ -17,11 +17,14 @@ type fakeCluster struct {
 	archive *fakeArchive
 	votes   bool
 	gaps    atomic.Int64
+	keys    cluster.Keyring
 }
 
 var _ ClusterState = (*fakeCluster)(nil)
 
 func (c *fakeCluster) Complete() bool { return c.votes }
+
+func (c *fakeCluster) Keys() cluster.Keyring { return c.keys }
 
 func (c *fakeCluster) Save(_ context.Context, save func(string, int) error) error {
 	c.archive.write("state", "entry 78")
@@ -92,5 +95,39 @@ func TestStateBackups(t *testing.T) {
 		if b := own(); b.Unproved != "it is damaged" {
 			t.Errorf("after a day with a damaged target, want a failed verification: %+v", b)
 		}
+	})
+}
+
+// TestNewKeysStartStateBackup changes each key while the agent is stopped. Each change must cause exactly
+// one backup.
+func TestNewKeysStartStateBackup(t *testing.T) {
+	view := backedUp(nil)
+	view.Cluster.Backup.Cluster = &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "0 0 29 2 *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 9}, Every: 1}
+	inWorld(t, "", func(w *world) {
+		w.kill()
+		w.archive = newFakeArchive()
+		w.clusterState = &fakeCluster{archive: w.archive, votes: true}
+		w.state.format = cluster.FormatNewest
+		w.state.accept(view)
+		for _, step := range []struct {
+			name    string
+			change  func()
+			backups int
+		}{
+			{"the first start", func() {}, 1},
+			{"a restart", func() {}, 1},
+			{"a new secret", func() { w.clusterState.keys.Secret.Index = 70 }, 2},
+			{"a new CA", func() { w.clusterState.keys.CAs = make([]cluster.CA, 1) }, 3},
+			{"a new password", func() { view.Cluster.Backup.Targets[0].Password = "encrypted" }, 4},
+		} {
+			step.change()
+			w.start()
+			w.advance(time.Hour)
+			w.kill()
+			if kept := w.state.backups[DataName{Deployment: cluster.StateBackup, Volume: "node-1"}].Kept; len(kept) != step.backups {
+				t.Errorf("after %s there are %d backups, want %d", step.name, len(kept), step.backups)
+			}
+		}
+		w.start()
 	})
 }

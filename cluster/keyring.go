@@ -15,6 +15,8 @@ const (
 	SealedUnitSecret = "unit-secret" // the secrets from which the keys of deployments and cluster.yaml are derived, newest first
 	// SealedBackupPasswords holds the default backup passwords of retired secrets.
 	SealedBackupPasswords = "backup-passwords"
+	// SealedRestorePasswords holds the passwords that operators passed to `jaco bootstrap restore`.
+	SealedRestorePasswords = "restore-passwords"
 )
 
 // Keyring records the rotations of the cluster's own keys. It is empty until the first rotation,

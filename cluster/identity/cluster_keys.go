@@ -2,6 +2,7 @@ package identity
 
 import (
 	"crypto/ed25519"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -170,4 +171,39 @@ func (i *Identity) BackupPasswords(s *cluster.Snapshot) ([]string, error) {
 		return nil, err
 	}
 	return append(passwords, strings.Fields(string(retired))...), nil
+}
+
+// RestorePasswords returns the backup passwords with which the cluster has been restored.
+func (i *Identity) RestorePasswords(s *cluster.Snapshot) (passwords []string, err error) {
+	item, found := s.Sealed(cluster.SealedRestorePasswords)
+	if !found {
+		return nil, nil
+	}
+	plaintext, err := i.Open(item)
+	if err != nil {
+		return nil, err
+	}
+	if json.Unmarshal(plaintext, &passwords) != nil { // the error could quote a password
+		return nil, fmt.Errorf("%w: the secret %s is not a list of passwords", cluster.ErrCorrupt, item.Name)
+	}
+	return passwords, nil
+}
+
+// SealRestorePasswords adds passwords to the result of RestorePasswords, and encrypts the list to this
+// node only.
+func (i *Identity) SealRestorePasswords(s *cluster.Snapshot, passwords []string) (cluster.SealedItem, error) {
+	all, err := i.RestorePasswords(s)
+	if err != nil {
+		return cluster.SealedItem{}, err
+	}
+	for _, password := range passwords {
+		if !slices.Contains(all, password) {
+			all = append(all, password)
+		}
+	}
+	plaintext, err := json.Marshal(all)
+	if err != nil {
+		return cluster.SealedItem{}, err
+	}
+	return Seal(cluster.SealedRestorePasswords, plaintext, SealKeys(s, []string{i.Node()}))
 }

@@ -12,6 +12,7 @@ type BackupKey struct {
 	Target   string
 	Password string
 	Previous []string // passwords that may open older backups
+	Problem  string   // why the passwords cannot be decrypted, or ""
 }
 
 // String implements fmt.Stringer.
@@ -35,13 +36,17 @@ func (s *Server) BackupKeys(ctx context.Context, _ *jacov1.BackupKeysRequest) (*
 	}
 	out := &jacov1.BackupKeysResponse{}
 	for _, k := range keys {
+		if k.Problem != "" {
+			out.Failed = append(out.Failed, &jacov1.BackupKeyFailure{Target: k.Target, Problem: k.Problem})
+			continue
+		}
 		out.Keys = append(out.Keys, &jacov1.BackupKey{Target: k.Target, Password: k.Password, PreviousPasswords: k.Previous})
 	}
 	return out, nil
 }
 
-// BackupKeys returns the passwords of all backup targets, sorted by name. The caller must be root,
-// and the local node must be a voter.
+// BackupKeys returns the passwords of all backup targets, sorted by name. Targets with a Problem come last.
+// The caller must be root, and the local node must be a voter.
 func (c *Client) BackupKeys(ctx context.Context) ([]BackupKey, error) {
 	in, err := c.api.BackupKeys(ctx, &jacov1.BackupKeysRequest{})
 	if err != nil {
@@ -49,7 +54,10 @@ func (c *Client) BackupKeys(ctx context.Context) ([]BackupKey, error) {
 	}
 	var keys []BackupKey
 	for _, k := range in.GetKeys() {
-		keys = append(keys, BackupKey{k.GetTarget(), k.GetPassword(), k.GetPreviousPasswords()})
+		keys = append(keys, BackupKey{Target: k.GetTarget(), Password: k.GetPassword(), Previous: k.GetPreviousPasswords()})
+	}
+	for _, k := range in.GetFailed() {
+		keys = append(keys, BackupKey{Target: k.GetTarget(), Problem: k.GetProblem()})
 	}
 	return keys, nil
 }

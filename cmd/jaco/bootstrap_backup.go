@@ -96,7 +96,12 @@ func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *
 	if len(keys) == 0 {
 		return errors.New("cluster.yaml has no backup.targets (docs/backup.md)")
 	}
+	var problems []error
 	for _, k := range keys {
+		if k.Problem != "" {
+			problems = append(problems, fmt.Errorf("cannot print the password of target %s: %s", k.Target, k.Problem))
+			continue
+		}
 		passwords := []string{k.Password}
 		if flags.all {
 			passwords = append(passwords, k.Previous...)
@@ -114,7 +119,7 @@ func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *
 			}
 		}
 	}
-	return nil
+	return errors.Join(problems...)
 }
 
 // printRepository prints the folder and the password of a deployment's repository.

@@ -204,7 +204,11 @@ func (m *fakeMember) Recover(_ context.Context, _ string, request *rpc.RecoverRe
 
 // BackupKeys implements rpc.Member.
 func (m *fakeMember) BackupKeys(context.Context, string) ([]rpc.BackupKey, error) {
-	return []rpc.BackupKey{{Target: "main", Password: "abc"}, {Target: "nas", Password: "def", Previous: []string{"old"}}}, nil
+	keys := []rpc.BackupKey{{Target: "main", Password: "abc"}, {Target: "nas", Password: "def", Previous: []string{"old"}}}
+	if m.currentState() == "undecryptable" {
+		keys[0] = rpc.BackupKey{Target: "main", Problem: "wrong recipient"}
+	}
+	return keys, nil
 }
 
 // Reanchor implements rpc.Member. It accepts only commitB.

@@ -143,6 +143,7 @@ var states = map[string]func(*status.Status){
 		d := shop(s)
 		d.Name, d.Folder, d.Environment = "shop--staging", "shop", "staging"
 	},
+	"undecryptable": func(*status.Status) {}, // see fakeMember.BackupKeys
 	"leaderless": func(s *status.Status) {
 		s.Cluster.Leader, s.Cluster.Quorum = "", false
 		s.Cluster.Warnings = []string{"no leader: the cluster cannot make changes until 1 more of the voters node-2 is reachable"}

@@ -20,6 +20,9 @@ type Recovery struct {
 	// Restored is the time of the backup from which the log was restored, or zero if it was not
 	// restored.
 	Restored time.Time `json:"restored,omitzero"`
+	// Passwords holds the passwords of the restore's target file, encrypted to this node. It is cleared
+	// once the raft log has them.
+	Passwords []byte `json:"passwords,omitempty"`
 	// Servers are the nodes that remain in the raft configuration, including this node. Lost are
 	// the nodes that are cut off.
 	Servers []rpc.MemberKey `json:"servers"`

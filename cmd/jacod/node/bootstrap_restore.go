@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
@@ -26,6 +27,7 @@ type restoreJob struct {
 	directory string // holds the verified copy of the state
 	about     savedState
 	operator  string
+	passwords []string  // from the target file
 	notes     *[]string // preflight warnings; set before done receives a value
 	done      chan error
 }
@@ -56,7 +58,7 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		}
 		chosen, lines, err := d.fetchState(ctx, found, request, directory)
 		if errors.Is(err, archive.ErrPassword) {
-			err = fmt.Errorf("%w (the password that `jaco bootstrap backup key` printed)", err)
+			err = fmt.Errorf("%w: %s", err, passwordAdvice)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", found.top, err)
@@ -72,7 +74,7 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: about, operator: operator, notes: &notes, done: make(chan error, 1)}
+		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.targetPasswords, notes: &notes, done: make(chan error, 1)}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -108,17 +110,33 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 	client := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
 	var lines []string
 	all, err := r.list(ctx, client, r.keys())
+	var locked []agent.LockedRepository
+	if err == nil || errors.Is(err, archive.ErrPassword) {
+		var unlisted error
+		if locked, unlisted = r.locked(ctx, client); unlisted != nil {
+			err = unlisted
+		}
+	}
 	switch {
+	case len(all) == 0 && len(locked) > 0:
+		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s", describeLocked(locked), passwordAdvice)
 	case len(all) == 0 && err != nil:
 		return archive.Snapshot{}, nil, err
 	case len(all) == 0:
-		return archive.Snapshot{}, nil, errors.New("found no backup of the cluster state with this password: use the target named by backup.cluster in cluster.yaml, and the password that `jaco bootstrap backup key` printed most recently")
+		return archive.Snapshot{}, nil, errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
 	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
 		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
 	}
 	chosen, err := chooseState(all, d.config.Name, request)
-	if err != nil {
+	locked = slices.DeleteFunc(locked, func(l agent.LockedRepository) bool { return l.Changed.Before(chosen.At) })
+	switch {
+	case err != nil && len(locked) > 0:
+		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), passwordAdvice)
+	case err != nil:
 		return chosen, nil, err
+	case len(locked) > 0:
+		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). Unless it belongs to another cluster, stop and %s.",
+			describeLocked(locked), passwordAdvice))
 	}
 	newer := map[string]time.Time{}
 	for _, s := range all {
@@ -136,6 +154,17 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
 		return client.RestoreFiles(ctx, place, id.snapshot, directory)
 	})
+}
+
+// passwordAdvice is the remedy for a repository of state backups that the target file cannot open.
+const passwordAdvice = "add every password that `jaco bootstrap backup key` has printed to previous_passwords in the target file"
+
+func describeLocked(locked []agent.LockedRepository) string {
+	var texts []string
+	for _, l := range locked {
+		texts = append(texts, fmt.Sprintf("repository %s, last changed at %s", l.Folder, l.Changed.UTC().Format(time.DateTime)))
+	}
+	return strings.Join(texts, "; ")
 }
 
 // chooseState selects the requested backup from a list of state backups, which must be sorted by
@@ -235,10 +264,15 @@ func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(m.loadSavedState(filepath.Join(job.directory, stateFile), job.about.Log), m.Close()); err != nil {
+	var passwords cluster.SealedItem
+	if err = m.loadSavedState(filepath.Join(job.directory, stateFile), job.about.Log); err == nil {
+		passwords, err = m.identity.SealRestorePasswords(m.state.Read(), job.passwords)
+	}
+	if err := errors.Join(err, m.Close()); err != nil {
 		return err
 	}
 	info.Recovery = d.restoreOrder(&job, before)
+	info.Recovery.Passwords = passwords.Ciphertext
 	info.Peers, *job.notes = info.Recovery.Servers, notes
 	return errors.Join(datadir.SaveMembership(dataDir, info), datadir.EndInit(dataDir))
 }

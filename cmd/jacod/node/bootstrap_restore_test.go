@@ -105,7 +105,7 @@ func TestRestoreRefuses(t *testing.T) {
 		want   string
 	}{
 		"another node":     {node: "n9", want: "found no backup of node n9, only of n1: set name in jacod.yaml"},
-		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "the password that `jaco bootstrap backup key` printed most recently"},
+		"a wrong password": {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + folder + "\npassword: wrong") }, want: "has printed to previous_passwords in the target file"},
 		"no target":        {change: func(r *rpc.RestoreRequest) { r.Target = nil }, want: "must have exactly one of path, s3 and sftp"},
 		"another place":    {change: func(r *rpc.RestoreRequest) { r.Target = []byte("path: " + t.TempDir() + "\npassword: x") }, want: "use the target named by backup.cluster in cluster.yaml"},
 		"another cluster":  {change: func(r *rpc.RestoreRequest) { r.Cluster = "c0ffee" }, want: "found no backup of the cluster state: "},

@@ -126,7 +126,8 @@ func decryptWith(key *identity.UnitKey, encrypted string) ([]byte, error) {
 }
 
 // TargetPasswords implements BackupSecrets. The result always includes the cluster's default
-// passwords, so that earlier backups stay readable after a password is set for the target.
+// passwords, so that earlier backups stay readable after a password is set for the target. It also
+// includes the passwords of a restore, because a restored state may be older than a password.
 func (s *clusterSecrets) TargetPasswords(ctx context.Context, t *desired.BackupTarget) ([]string, error) {
 	key, err := s.key(ctx)
 	if err != nil {
@@ -157,7 +158,11 @@ func (s *clusterSecrets) TargetPasswords(ctx context.Context, t *desired.BackupT
 		}
 		previous = append(previous, string(plaintext))
 	}
-	for _, password := range slices.Concat(previous, defaults) {
+	restored, err := s.member.identity.RestorePasswords(s.member.state.Read())
+	if err != nil && s.member.isolatesSecrets() { // before that format, non-voters get here too
+		return nil, err
+	}
+	for _, password := range slices.Concat(previous, defaults, restored) {
 		if !slices.Contains(passwords, password) {
 			passwords = append(passwords, password)
 		}
@@ -260,11 +265,14 @@ func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc
 				m.info.Node, strings.Join(consensus.Voters(m.consensus.Servers()), ", "))
 		}
 		if err != nil {
-			return nil, err
+			keys = append(keys, rpc.BackupKey{Target: t.Name, Problem: err.Error()})
+			continue
 		}
 		keys = append(keys, rpc.BackupKey{Target: t.Name, Password: passwords[0], Previous: passwords[1:]})
 	}
-	m.reportBackupKeyRead(ctx, before)
+	if !slices.ContainsFunc(keys, func(k rpc.BackupKey) bool { return k.Problem != "" }) {
+		m.reportBackupKeyRead(ctx, before)
+	}
 	m.logger.Info("an operator read the backup passwords", "operator", operator)
 	return keys, nil
 }

@@ -226,6 +226,12 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	if order == nil || order.Recorded {
 		return nil
 	}
+	if len(order.Passwords) > 0 {
+		item := cluster.SealedItem{Name: cluster.SealedRestorePasswords, Recipients: []string{m.info.Node}, Ciphertext: order.Passwords}
+		if err := m.proposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
+			return fmt.Errorf("store the passwords of the backup target: %w", err)
+		}
+	}
 	lost := m.lostMembers(order)
 	if err := m.recordRecovered(ctx, order, lost); err != nil {
 		return err
@@ -242,7 +248,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	m.logger.Warn("the cluster was recovered on this node", "epoch", order.Epoch)
 	return m.updateSaved(func(saved *datadir.Membership) {
 		done := *saved.Recovery
-		done.Recorded = true
+		done.Recorded, done.Passwords = true, nil
 		saved.Recovery = &done
 	})
 }

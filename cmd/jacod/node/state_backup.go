@@ -61,6 +61,9 @@ func (k stateKeeper) Complete() bool {
 	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
 }
 
+// Keys implements agent.ClusterState.
+func (k stateKeeper) Keys() cluster.Keyring { return k.member.state.Read().Meta().Keys }
+
 // Save implements agent.ClusterState.
 func (k stateKeeper) Save(ctx context.Context, save func(directory string, gaps int) error) error {
 	return withDirectory(k.member.config.DataDir, "save", func(directory string) error {

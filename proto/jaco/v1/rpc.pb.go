@@ -4781,8 +4781,10 @@ func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
 }
 
 type BackupKeysResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keys          []*BackupKey           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Keys  []*BackupKey           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// A separate list, so that an older client never prints an empty password.
+	Failed        []*BackupKeyFailure `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4824,6 +4826,66 @@ func (x *BackupKeysResponse) GetKeys() []*BackupKey {
 	return nil
 }
 
+func (x *BackupKeysResponse) GetFailed() []*BackupKeyFailure {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+// BackupKeyFailure names a target whose passwords cannot be decrypted.
+type BackupKeyFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
+	Problem       string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupKeyFailure) Reset() {
+	*x = BackupKeyFailure{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupKeyFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupKeyFailure) ProtoMessage() {}
+
+func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
+func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *BackupKeyFailure) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *BackupKeyFailure) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 type BackupKey struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Target   string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
@@ -4836,7 +4898,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +4910,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +4923,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -4893,7 +4955,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4905,7 +4967,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4918,7 +4980,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 type LogEndResponse struct {
@@ -4938,7 +5000,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5012,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5025,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5018,7 +5080,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5030,7 +5092,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5043,7 +5105,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5068,7 +5130,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5142,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5155,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -5432,9 +5494,13 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\"\x13\n" +
-	"\x11BackupKeysRequest\"<\n" +
+	"\x11BackupKeysRequest\"o\n" +
 	"\x12BackupKeysResponse\x12&\n" +
-	"\x04keys\x18\x01 \x03(\v2\x12.jaco.v1.BackupKeyR\x04keys\"n\n" +
+	"\x04keys\x18\x01 \x03(\v2\x12.jaco.v1.BackupKeyR\x04keys\x121\n" +
+	"\x06failed\x18\x02 \x03(\v2\x19.jaco.v1.BackupKeyFailureR\x06failed\"D\n" +
+	"\x10BackupKeyFailure\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\tR\x06target\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"n\n" +
 	"\tBackupKey\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12-\n" +
@@ -5525,7 +5591,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5611,142 +5677,144 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*RestoreResponse)(nil),             // 81: jaco.v1.RestoreResponse
 	(*BackupKeysRequest)(nil),           // 82: jaco.v1.BackupKeysRequest
 	(*BackupKeysResponse)(nil),          // 83: jaco.v1.BackupKeysResponse
-	(*BackupKey)(nil),                   // 84: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 85: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 86: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 87: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 88: jaco.v1.CutOffResponse
-	nil,                                 // 89: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 90: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 91: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 92: jaco.v1.CopyResponse
+	(*BackupKeyFailure)(nil),            // 84: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 85: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 86: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 87: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 88: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 89: jaco.v1.CutOffResponse
+	nil,                                 // 90: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 91: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 92: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 93: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	90, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	90, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	89, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	90, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	90, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	90, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	91, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	91, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	90, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	91, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	91, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	91, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
 	63, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
 	70, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
 	71, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
 	71, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	90, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	90, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	84, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	90, // 15: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	90, // 16: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	90, // 17: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
-	2,  // 18: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
-	5,  // 19: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
-	7,  // 20: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
-	9,  // 21: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
-	12, // 22: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
-	14, // 23: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	30, // 24: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
-	16, // 25: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
-	20, // 26: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
-	22, // 27: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	24, // 28: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	26, // 29: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	28, // 30: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	32, // 31: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
-	18, // 32: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	76, // 33: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	74, // 34: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	78, // 35: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	82, // 36: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	80, // 37: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	42, // 38: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	44, // 39: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	46, // 40: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	50, // 41: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
-	7,  // 42: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	52, // 43: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
-	20, // 44: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	54, // 45: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	91, // 46: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	24, // 47: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	57, // 48: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	57, // 49: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	26, // 50: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	61, // 51: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	32, // 52: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	34, // 53: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	36, // 54: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	38, // 55: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	40, // 56: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	72, // 57: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	48, // 58: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	85, // 59: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	87, // 60: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
-	22, // 61: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	56, // 62: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	57, // 63: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	61, // 64: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	64, // 65: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	66, // 66: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	68, // 67: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 68: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 69: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 70: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 71: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 72: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	13, // 73: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	15, // 74: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	31, // 75: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	17, // 76: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	21, // 77: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	23, // 78: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	25, // 79: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	27, // 80: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	29, // 81: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	33, // 82: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	19, // 83: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	77, // 84: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	75, // 85: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	79, // 86: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	83, // 87: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	81, // 88: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	43, // 89: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	45, // 90: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	47, // 91: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	51, // 92: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 93: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	53, // 94: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	21, // 95: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	55, // 96: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	92, // 97: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	25, // 98: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	58, // 99: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	59, // 100: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	27, // 101: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	62, // 102: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	33, // 103: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	35, // 104: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	37, // 105: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	39, // 106: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	41, // 107: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	73, // 108: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	49, // 109: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	86, // 110: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	88, // 111: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	23, // 112: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	60, // 113: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	58, // 114: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	62, // 115: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	65, // 116: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	67, // 117: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	69, // 118: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 119: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	69, // [69:120] is the sub-list for method output_type
-	18, // [18:69] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	91, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	91, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	85, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	84, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	91, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	91, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	91, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	2,  // 19: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
+	5,  // 20: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
+	7,  // 21: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
+	9,  // 22: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
+	12, // 23: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
+	14, // 24: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
+	30, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	16, // 26: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
+	20, // 27: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
+	22, // 28: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
+	24, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	26, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	28, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	32, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	18, // 33: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
+	76, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	74, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	78, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	82, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	80, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	42, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	44, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	46, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	50, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	7,  // 43: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
+	52, // 44: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	20, // 45: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
+	54, // 46: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	92, // 47: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	24, // 48: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	57, // 49: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	57, // 50: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	26, // 51: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	61, // 52: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	32, // 53: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	34, // 54: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	36, // 55: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	38, // 56: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	40, // 57: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	72, // 58: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	48, // 59: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	86, // 60: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	88, // 61: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	22, // 62: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
+	56, // 63: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	57, // 64: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	61, // 65: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	64, // 66: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	66, // 67: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	68, // 68: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 69: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 70: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 71: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 72: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 73: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	13, // 74: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	15, // 75: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	31, // 76: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	17, // 77: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	21, // 78: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	23, // 79: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	25, // 80: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	27, // 81: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	29, // 82: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	33, // 83: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	19, // 84: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	77, // 85: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	75, // 86: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	79, // 87: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	83, // 88: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	81, // 89: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	43, // 90: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	45, // 91: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	47, // 92: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	51, // 93: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 94: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	53, // 95: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	21, // 96: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	55, // 97: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	93, // 98: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	25, // 99: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	58, // 100: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	59, // 101: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	27, // 102: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	62, // 103: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	33, // 104: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	35, // 105: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	37, // 106: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	39, // 107: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	41, // 108: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	73, // 109: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	49, // 110: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	87, // 111: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	89, // 112: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	23, // 113: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	60, // 114: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	58, // 115: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	62, // 116: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	65, // 117: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	67, // 118: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	69, // 119: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 120: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	70, // [70:121] is the sub-list for method output_type
+	19, // [19:70] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_rpc_proto_init() }
@@ -5761,7 +5829,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   4,
 		},
