@@ -50,6 +50,8 @@ type View struct {
 	Prune []PrunedVolume
 	// Approved maps signing.TrustUnit, and each unit that has content, to the commit that was approved last.
 	Approved map[string]signing.Hash
+	// OwnClusterFile is set if the approved cluster settings come from clusters/ENVIRONMENT.yaml.
+	OwnClusterFile bool
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.

@@ -342,7 +342,13 @@ func TestMoveDoesNotHideStolenKey(t *testing.T) {
 	}
 	list, err := trust.Reapprovals(b, b.at, changeOptions(nil))
 	if err != nil || len(list) != 1 || list[0].Unit != "blog" || !list[0].Suspect {
-		t.Errorf("reapprovals %+v, %v; want blog as suspect", list, err)
+		t.Fatalf("reapprovals %+v, %v; want blog as suspect", list, err)
+	}
+	// A late tag for the last change is no review of the whole content.
+	b.runCommand("alice", Pending{Eligible: []string{"alice"}, Command: tagCommand("blog", list[0].Revision, 2, "Approve blog")})
+	b.sync()
+	if list, err = trust.Reapprovals(b, b.at, changeOptions(nil)); err != nil || len(list) != 1 {
+		t.Errorf("after a tag for one change: reapprovals %+v, %v", list, err)
 	}
 }
 
@@ -362,5 +368,17 @@ func TestCopiedTrailerGrantsNothing(t *testing.T) {
 		b.tip = g.shell(copying + " && git push -q origin main")
 		g.load()
 		b.want(want)
+	}
+}
+
+func TestTagOfPullRequestDoesNotSwitchFilesOn(t *testing.T) {
+	const staging, prod = "deployments/tool/env/staging/.env", "deployments/tool/env/prod/.env"
+	for _, change := range []edits{{prod: "p"}, {staging: gone}} {
+		b := newBranch(t, "environments: [staging, prod]")
+		b.at.Environments = []string{"prod"}
+		b.add("bob", edits{"deployments/tool/compose.yaml": "evil", staging: "s"})
+		b.approve("alice", "all@prod", b.commit("carol", "Pull request", change, b.tip))
+		b.add("hub", change)
+		b.want("tool= tool?")
 	}
 }

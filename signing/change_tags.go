@@ -193,17 +193,28 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 		}
 		s.from, bases = content, []Hash{base}
 	}
-	moves, err := m.movesUnapproved(s.who, bases, named)
-	return !moves, err
+	hides, err := m.hidesLines(s.who, bases, named)
+	return !hides, err
 }
 
-// movesUnapproved is like step.movesUnapproved, for the diffs from the bases to a tagged commit.
-func (m *tagMatcher) movesUnapproved(who Approval, bases []Hash, tagged Hash) (bool, error) {
+// hidesLines reports whether a diff from one of the bases to a tagged commit may lack lines that would
+// run. Such a diff moves unapproved files, or makes files start to apply.
+func (m *tagMatcher) hidesLines(who Approval, bases []Hash, tagged Hash) (bool, error) {
 	if m.heads == nil {
 		return false, nil
 	}
 	h := m.step.verifier.history
 	for _, base := range bases {
+		commits, contents := []Hash{tagged, base}, make([]unitContent, 2)
+		for i, id := range commits {
+			var err error
+			if contents[i], err = m.heads.contentAt(id); err != nil {
+				return false, err
+			}
+		}
+		if switched, err := m.heads.switchesFiles(commits, contents); err != nil || switched && !contents[0].tree.IsZero() {
+			return switched, err
+		}
 		surfaces, settled, err := h.comparedWith(tagged, []Hash{base})
 		if err != nil {
 			return false, err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -272,9 +273,12 @@ func (s *step) reapprove(name string, trust *Trust, state unitState) (unitState,
 }
 
 // approvesOneChange reports whether a tag is about one change of a unit, and not about all of its
-// content: the tag names a base, or it has approved the unit's revision.
+// content: the tag names a base, has the name that status prints for a change, or has approved the
+// unit's revision.
 func approvesOneChange(o *tagOffer, state unitState) bool {
-	return len(namedBases(o.tag)) > 0 || slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
+	_, number, _ := strings.Cut(o.tag.Name, "/"+o.tag.Object.Short()+"-")
+	_, notPrinted := strconv.Atoi(number)
+	return notPrinted == nil || len(namedBases(o.tag)) > 0 || slices.ContainsFunc(state.signers, func(a Approval) bool { return a.Commit == o.id })
 }
 
 // reapprovalSite returns the site of a unit, given its state after the step.

@@ -64,6 +64,13 @@ func reviewCommand(view *cluster.View, p signing.Pending) string {
 	case p.Unit == signing.ClusterUnit:
 		paths = "cluster.yaml clusters"
 	}
-	return fmt.Sprintf("git fetch origin && git -C \"$(git rev-parse --show-toplevel)\" diff --no-renames --text %s %s -- %s",
-		cmp.Or(hashText(view.Approved[p.Unit]), emptyTree), p.Revision, paths)
+	diff := func(base, paths string) string {
+		return fmt.Sprintf(`git -C "$(git rev-parse --show-toplevel)" diff --no-renames --text %s %s -- %s`, base, p.Revision, paths)
+	}
+	command := "git fetch origin && " + diff(cmp.Or(hashText(view.Approved[p.Unit]), emptyTree), paths)
+	if p.Unit == signing.ClusterUnit && view.OwnClusterFile {
+		// Without the environment's own file, cluster.yaml applies again, and nobody has approved its lines.
+		command += fmt.Sprintf(" && { git cat-file -e %s:%s 2>/dev/null || %s; }", p.Revision, signing.ClusterFilePath(view.Environments[0]), diff(emptyTree, "cluster.yaml"))
+	}
+	return command
 }

@@ -40,4 +40,16 @@ func TestReviewCommandShowsEveryWaitingLine(t *testing.T) {
 			t.Errorf("the review lacks a line:\n%s", diff)
 		}
 	}
+
+	view = &cluster.View{Environments: []string{"prod"}, OwnClusterFile: true}
+	view.Approved = map[string]signing.Hash{signing.ClusterUnit: commit("mkdir clusters; echo own > clusters/prod.yaml; echo unused > cluster.yaml")}
+	for _, step := range []struct {
+		script  string
+		applies bool
+	}{{"echo edited > clusters/prod.yaml", false}, {"rm clusters/prod.yaml", true}} {
+		diff := sh(reviewCommand(view, signing.Pending{Unit: signing.ClusterUnit, Revision: commit(step.script), Command: "git tag"}))
+		if strings.Contains(diff, "+unused") != step.applies {
+			t.Errorf("after %q, the review is:\n%s", step.script, diff)
+		}
+	}
 }

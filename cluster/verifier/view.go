@@ -27,6 +27,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			view.Approved[name] = unit.Revision
 		}
 	}
+	view.OwnClusterFile = record.Position.Units[signing.ClusterUnit].Environment != ""
 	view.TokenOwners = v.viewOwners(&record)
 	for name, unit := range record.Units {
 		if name == signing.ClusterUnit {
