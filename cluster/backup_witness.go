@@ -71,7 +71,7 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 	problem, newest, covered := w.unwantedStart(deployment, v, &record)
 	if isLockedAfter(v, &record, covered) {
 		return fmt.Sprintf("volume %s waits, because %s; to continue without that data, add `%s` %s",
-			v.Name, passwordAdvice(&record), ignoreLine(record.Listing.LockedAt), w.place(deployment, v.Name))
+			v.Name, passwordAdvice(&record), ignoreLine(record.Listing.LockedAt), w.View.VolumePlace(deployment, v.Name))
 	}
 	if problem == "" {
 		return ""
@@ -221,9 +221,13 @@ func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
 	if advice.Backup.Verification.Doubtful() {
 		advice.Text += " (verification: " + advice.Backup.Verification.Describe() + ")"
 	}
-	advice.Text += ", set `x-jaco-restore: " + advice.Restore + "` " + w.place(deployment, volume)
+	value := advice.Restore
+	if v.Restore != nil && w.View.definition(deployment).Environment != "" {
+		value = "!override " + value // a mapping would be merged with a mapping in the shared file
+	}
+	advice.Text += ", set `x-jaco-restore: " + value + "` " + w.View.VolumePlace(deployment, volume)
 	if len(advice.Remove) > 0 {
-		advice.Text += " and remove its " + strings.Join(advice.Remove, " and ")
+		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}
 	return lockedAdvice(v, &own, advice)
 }
@@ -308,15 +312,6 @@ func (w *Witness) obstacles(v *desired.Volume) []string {
 	}
 	slices.Sort(settings)
 	return settings
-}
-
-// place tells the user where the settings of a volume go.
-func (w *Witness) place(deployment, volume string) string {
-	if a := w.View.Deployments[deployment]; a != nil && a.Environment != "" {
-		return fmt.Sprintf("under volumes.%s in an override file in deployments/%s/env/%s/", volume, a.Folder, a.Environment)
-	}
-	folder, _ := w.View.Locate(deployment)
-	return fmt.Sprintf("under volumes.%s in deployments/%s/compose.yaml", volume, folder)
 }
 
 // LostAdvice returns the remedies for a copy that is missing, or whose node has left the cluster. The

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"strings"
+	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -30,16 +30,37 @@ func (v *View) RestoreOf(volume *desired.Volume, self string) *desired.VolumeRes
 	return &r
 }
 
-// TakeOverAdvice returns the compose file of a deployment, and the line for that file that takes
-// over a volume. All environments share the file, so the line names the volume's folder if that
-// identifies the volume. The parameter environments lists the cluster's environments.
-func TakeOverAdvice(environments []string, deployment, engine string) (file, line string) {
-	folder, environment := signing.SplitUnitName(environments, deployment)
-	file, line = "deployments/"+folder+"/compose.yaml", TakeOverLine(engine)
-	if source, volume, found := strings.Cut(desired.VolumeFrom(engine), "/"); found && desired.BaseVolume(engine) == engine {
-		if sourceFolder, sourceEnvironment := signing.SplitUnitName(environments, source); sourceEnvironment == environment {
-			line = "x-jaco-from: " + sourceFolder + "/" + volume
-		}
+// definition returns a deployment's newest revision for use in advice. If there is none, it returns a
+// deployment that has only a name.
+func (v *View) definition(deployment string) *desired.Deployment {
+	if v != nil && v.Deployments[deployment] != nil && v.Deployments[deployment].Desired != nil {
+		return v.Deployments[deployment].Desired
 	}
-	return file, line
+	return &desired.Deployment{Name: deployment}
+}
+
+// VolumePlace tells the user where to put a setting of a deployment's volume.
+func (v *View) VolumePlace(deployment, volume string) string {
+	return v.definition(deployment).VolumePlace(volume)
+}
+
+// TakeOverLine returns the line with which a volume of a deployment takes over a Docker volume.
+func (v *View) TakeOverLine(deployment, engine string) string {
+	return v.definition(deployment).TakeOverLine(engine)
+}
+
+// RemovalAdvice tells the user how to remove settings from a volume of a deployment.
+func (v *View) RemovalAdvice(deployment string, settings []string) string {
+	return v.definition(deployment).RemovalAdvice(settings)
+}
+
+// FolderPath returns the folder that a deployment needs in the repository, with a final slash.
+func (v *View) FolderPath(deployment string) string {
+	folder, environment := v.Locate(deployment)
+	if folder != deployment || environment != "" && slices.ContainsFunc(v.Environments[1:], func(other string) bool {
+		return v.Deployments[signing.UnitName(v.Environments, folder, other)] != nil
+	}) {
+		folder += "/" + desired.EnvironmentPath(environment, "")
+	}
+	return "deployments/" + folder + "/"
 }

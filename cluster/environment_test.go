@@ -8,15 +8,17 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-func TestRenamingStaysInTheEnvironment(t *testing.T) {
+func TestRenamingWithEnvironments(t *testing.T) {
 	for _, c := range []struct {
 		before, after []string
 		want          []string
 	}{
 		{[]string{"old:1 data", "old--staging:2 data"}, []string{"new:3 data", "new--staging:4 data"}, []string{"new old", "new--staging old--staging"}},
 		{[]string{"old--staging:1 data"}, []string{"new:1 data"}, nil},
+		{[]string{"a--staging:1 data", "b--staging:1 data"}, []string{"a--qa:2 data", "b--qa:2 data"}, []string{"a--qa a--staging", "b--qa b--staging"}},
+		{[]string{"old:1 data", "old--staging:2 data"}, []string{"new:3 data", "new--qa:4 data"}, []string{"new old", "new--qa old--staging"}},
 	} {
-		r := Renaming{Environments: []string{"prod", "staging"}}
+		r := Renaming{Environments: []string{"prod", "staging", "qa"}}
 		var old, next map[string]*desired.Deployment
 		r.Before, old = fleetOf(c.before...)
 		r.After, next = fleetOf(c.after...)
@@ -24,9 +26,6 @@ func TestRenamingStaysInTheEnvironment(t *testing.T) {
 		var got []string
 		for _, l := range r.Left(nil) {
 			got = append(got, l.Deployment+" "+l.From)
-			if advice := l.Advice(r.Environments); !strings.Contains(advice, "in deployments/new/compose.yaml, add `x-jaco-from: old/data`") {
-				t.Errorf("advice for %s: %s", l.Deployment, advice)
-			}
 		}
 		if strings.Join(got, "; ") != strings.Join(c.want, "; ") {
 			t.Errorf("%q to %q: got %q, want %q", c.before, c.after, got, c.want)

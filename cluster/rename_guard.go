@@ -1,16 +1,21 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Renaming detects deployment folders that a claim renames. Git does not record renames, and
-// volumes are named after their deployment. Without this check, a renamed database would start with
-// an empty volume while its data remains under the old name.
+// Renaming detects deployment folders and environments that a claim renames. Git does not record
+// renames, and volumes are named after their deployment. Without this check, a renamed database would
+// start with an empty volume while its data remains under the old name.
+//
+// A rename is detected when it appears on the branch. The removal and the addition may be approved
+// later, in any order.
 type Renaming struct {
 	// Before and After hold the approval state of each deployment folder (and of cluster.yaml)
 	// before and after the claim.
@@ -19,25 +24,56 @@ type Renaming struct {
 	// the deployment does not run or its definition is unknown.
 	Old, New func(deployment string) *desired.Deployment
 	Commit   signing.Hash
-	// Environments lists the cluster's environments. A rename stays within one environment.
+	// Environments lists the cluster's environments.
 	Environments []string
+	// Distance returns the number of the claim's commits that have both deployments or neither. It is 0
+	// if one commit removes and adds them. Nil means that the claim has one commit.
+	Distance func(removed, added string) int
+	// Rules is the version of the approval rules. Nodes that predate signing.RulesChanges cannot read
+	// the optional fields of a LeftVolume.
+	Rules signing.Rules
 }
 
-// maxLeftVolumes limits View.LeftVolumes. The oldest entries are dropped first.
+// maxLeftVolumes limits the renames in View.LeftVolumes. The oldest entries are dropped first.
 const maxLeftVolumes = 1000
 
 // Left returns the new value of View.LeftVolumes after the claim. The parameter known is the
 // previous value. A new deployment that does not run yet could declare any volume, so all its
 // candidate volumes stay listed until it runs.
 func (r Renaming) Left(known []LeftVolume) []LeftVolume {
-	all := append(slices.Clone(known), r.found(known)...)
+	all := slices.Clone(known)
+	for _, l := range r.found(known) {
+		if !slices.ContainsFunc(all, func(o LeftVolume) bool { return o.Deployment == l.Deployment && o.Engine == l.Engine }) {
+			all = append(all, l)
+		}
+	}
+	for i, l := range all {
+		if d := r.New(l.Deployment); l.BeganEmpty && d != nil && volumeOf(d, l.Volume) != nil {
+			all[i].BeganEmpty = volumeOf(d, l.Volume).From == desired.FromNothing
+		}
+	}
 	all = slices.DeleteFunc(all, r.settled)
-	return all[max(0, len(all)-maxLeftVolumes):]
+	return append(all[max(0, len(all)-maxLeftVolumes):], r.spared(known)...)
+}
+
+// spared returns an entry for each volume that must survive the approval of a waiting removal.
+func (r Renaming) spared(known []LeftVolume) (spared []LeftVolume) {
+	for _, name := range slices.Sorted(maps.Keys(r.After)) {
+		if u := r.After[name]; name == signing.ClusterUnit || u.Tree.IsZero() || !folderOf(u).IsZero() || r.New(name) == nil {
+			continue
+		}
+		for _, v := range r.New(name).Volumes {
+			if v.Prune && r.mayBeRenamed(known, name, v.Name) {
+				spared = append(spared, LeftVolume{Volume: v.Name, From: name})
+			}
+		}
+	}
+	return spared
 }
 
 // Keeps reports whether a volume that a deployment no longer uses must be kept despite
 // x-jaco-prune. There are two such cases:
-//   - The deployment's folder may have been renamed.
+//   - The deployment's folder or environment may have been renamed.
 //   - The compose file still declares the volume's name, and sets x-jaco-from or x-jaco-restore on
 //     it either before or after the claim.
 func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
@@ -48,53 +84,110 @@ func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
 	if d, old := r.New(deployment), r.Old(deployment); d != nil && volumeOf(d, volume) != nil && (switches(d) || old != nil && switches(old)) {
 		return true
 	}
-	mayDeclare := func(name, volume string) bool { return r.New(name) == nil || volumeOf(r.New(name), volume) != nil }
-	if went := missingFolders(r.Before, r.After); slices.Contains(went, deployment) {
-		came := missingFolders(r.After, r.Before)
-		return slices.ContainsFunc(came, func(name string) bool { return mayDeclare(name, volume) })
+	return r.mayBeRenamed(known, deployment, volume)
+}
+
+// mayBeRenamed reports whether a removed deployment's volume may belong to an added deployment. A wrong
+// "no" deletes data, so it considers more deployments than Renaming.found does.
+func (r Renaming) mayBeRenamed(known []LeftVolume, deployment, volume string) bool {
+	if !folderOf(r.After[deployment]).IsZero() {
+		return false
 	}
-	return slices.ContainsFunc(known, func(l LeftVolume) bool {
-		return l.From == deployment && l.Volume == volume && mayDeclare(l.Deployment, l.Volume)
+	mayDeclare := func(name string) bool { return r.New(name) == nil || volumeOf(r.New(name), volume) != nil }
+	return slices.ContainsFunc(r.added(), func(name string) bool {
+		return (r.together(deployment, name) || r.sameSource(deployment, name)) && mayDeclare(name)
+	}) || slices.ContainsFunc(known, func(l LeftVolume) bool {
+		return l.From == deployment && l.Volume == volume && (l.Deployment == "" || mayDeclare(l.Deployment))
 	})
 }
 
-// found returns the volumes that renames in this claim may leave behind. For each added deployment,
-// it lists the volumes of every removed deployment that could be its former name.
-//
-// A removed folder with identical content is taken as the former name. Without such a match, every
-// removed folder is a candidate, except folders that are identical to another added folder.
-func (r Renaming) found(known []LeftVolume) []LeftVolume {
-	went, came := missingFolders(r.Before, r.After), missingFolders(r.After, r.Before)
-	gone, moved := map[signing.Hash][]string{}, map[signing.Hash]bool{}
-	for _, name := range went {
-		gone[folderOf(r.Before[name])] = append(gone[folderOf(r.Before[name])], name)
-	}
-	for _, name := range came {
-		moved[folderOf(r.After[name])] = true
-	}
-	others := slices.DeleteFunc(slices.Clone(went), func(name string) bool { return moved[folderOf(r.Before[name])] })
-	var out []LeftVolume
-	for _, deployment := range came {
-		likely := r.inEnvironmentOf(deployment, gone[folderOf(r.After[deployment])])
-		if len(likely) == 0 {
-			likely = r.inEnvironmentOf(deployment, others)
+// removed returns the sorted names of the deployments that were approved before the claim, or were on
+// the branch, and are not on the branch after it.
+func (r Renaming) removed() (names []string) {
+	for name, u := range r.Before {
+		if name != signing.ClusterUnit && !lastContent(u).IsZero() && folderOf(r.After[name]).IsZero() {
+			names = append(names, name)
 		}
-		for _, from := range likely {
-			if len(out) < maxLeftVolumes {
-				out = append(out, r.volumesLeft(known, from, deployment)...)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// added returns the sorted names of the deployments that are on the branch after the claim, and were
+// not approved or not on the branch before it.
+func (r Renaming) added() (names []string) {
+	for name, u := range r.After {
+		if before := r.Before[name]; name != signing.ClusterUnit && !folderOf(u).IsZero() && (before.Tree.IsZero() || folderOf(before).IsZero()) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// together reports whether both the removal and the addition appear on the branch with this claim.
+func (r Renaming) together(removed, added string) bool {
+	return !folderOf(r.Before[removed]).IsZero() && folderOf(r.Before[added]).IsZero()
+}
+
+// sameSource reports whether two deployments are environments of one folder, or have identical content
+// in one environment.
+func (r Renaming) sameSource(removed, added string) bool {
+	folder, environment := signing.SplitUnitName(r.Environments, removed)
+	newFolder, newEnvironment := signing.SplitUnitName(r.Environments, added)
+	return folder == newFolder || environment == newEnvironment && lastContent(r.Before[removed]) == folderOf(r.After[added])
+}
+
+// found returns the volumes that renames may leave behind. For each added deployment, it lists the
+// volumes of every removed deployment that could be its former name.
+func (r Renaming) found(known []LeftVolume) []LeftVolume {
+	removed, added := r.removed(), r.added()
+	unmatched := slices.DeleteFunc(slices.Clone(removed), func(from string) bool {
+		return slices.ContainsFunc(added, func(name string) bool { return r.sameSource(from, name) })
+	})
+	var out []LeftVolume
+	for _, deployment := range added {
+		names := slices.DeleteFunc(slices.Clone(removed), func(from string) bool { return !r.sameSource(from, deployment) })
+		certain := len(names) > 0
+		if !certain {
+			names = r.guesses(deployment, unmatched, added)
+		}
+		for _, from := range names {
+			if len(out) >= maxLeftVolumes {
+				return out
+			}
+			left, distance := r.volumesLeft(known, from, deployment), 0
+			if len(left) > 0 && !certain && r.Distance != nil && r.Rules >= signing.RulesChanges {
+				distance = r.Distance(from, deployment)
+			}
+			for i := 0; i < len(left) && distance <= 1; i++ {
+				left[i].Uncertain = distance > 0
+				out = append(out, left[i])
 			}
 		}
 	}
 	return out
 }
 
-// inEnvironmentOf returns the names that are in the same environment as a deployment.
-func (r Renaming) inEnvironmentOf(deployment string, names []string) []string {
-	_, want := signing.SplitUnitName(r.Environments, deployment)
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		_, environment := signing.SplitUnitName(r.Environments, name)
-		return environment != want
-	})
+// guesses returns the deployments that this claim removes in the environment of a deployment that it
+// adds. If there are none, it returns those of the environments in which no deployment is added.
+func (r Renaming) guesses(deployment string, removed, added []string) []string {
+	environmentOf := func(name string) string { _, e := signing.SplitUnitName(r.Environments, name); return e }
+	var same, other []string
+	for _, from := range removed {
+		switch environment := environmentOf(from); {
+		case !r.together(from, deployment):
+		case environment == environmentOf(deployment):
+			same = append(same, from)
+		case environment != r.Environments[0] && environmentOf(deployment) != r.Environments[0] &&
+			!slices.ContainsFunc(added, func(name string) bool { return environmentOf(name) == environment }):
+			other = append(other, from)
+		}
+	}
+	if same != nil {
+		return same
+	}
+	return other
 }
 
 // volumesLeft returns one LeftVolume for each non-external volume of a removed deployment. The
@@ -111,6 +204,7 @@ func (r Renaming) volumesLeft(known []LeftVolume, from, deployment string) []Lef
 			continue
 		}
 		left := LeftVolume{Deployment: deployment, Volume: v.Name, From: from, Engine: old.EngineVolume(v.Name), Commit: r.Commit}
+		left.BeganEmpty = v.From == desired.FromNothing && r.Rules >= signing.RulesChanges
 		// If the folder was renamed twice, the data is still under the first name.
 		for _, l := range known {
 			if l.Deployment == from && l.Volume == v.Name {
@@ -133,6 +227,13 @@ func (r Renaming) settled(l LeftVolume) bool {
 		return false
 	}
 	v := volumeOf(d, l.Volume)
+	if v != nil && l.BeganEmpty && v.From == desired.FromNothing {
+		return false
+	}
+	if v != nil && v.FromEngine() != "" && crossesEnvironments(r.Environments, l) {
+		// An inherited x-jaco-from now refers to a volume of the new environment.
+		return desired.BaseVolume(v.FromEngine()) == desired.BaseVolume(l.Engine)
+	}
 	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
 		return false // x-jaco-restore was carried over with the folder, but the backups have the old name
 	}
@@ -148,34 +249,42 @@ func folderOf(u signing.Unit) signing.Hash {
 	return u.Waits
 }
 
-// missingFolders returns the sorted names of the deployments that have a folder in the first map
-// but not in the second.
-func missingFolders(there, here map[string]signing.Unit) []string {
-	var names []string
-	for name, unit := range there {
-		if name != signing.ClusterUnit && !folderOf(unit).IsZero() && folderOf(here[name]).IsZero() {
-			names = append(names, name)
+// lastContent returns folderOf, or the approved content of a deployment whose removal waits.
+func lastContent(u signing.Unit) signing.Hash { return cmp.Or(folderOf(u), u.Tree) }
+
+func crossesEnvironments(environments []string, l LeftVolume) bool {
+	_, from := signing.SplitUnitName(environments, l.From)
+	_, to := signing.SplitUnitName(environments, l.Deployment)
+	return from != to
+}
+
+// Advice explains why the volume is blocked, and which line unblocks it. It never leads the cluster's
+// first environment, which is production, to the data of another environment.
+func (l LeftVolume) Advice(view *View) string {
+	d := view.definition(l.Deployment)
+	text := fmt.Sprintf("volume %s would start empty, but deployment %s, which had a volume of that name, was removed when this deployment was added; %s, ",
+		l.Volume, l.From, d.VolumePlace(l.Volume))
+	empty := "`x-jaco-from: " + desired.FromNothing + "` to start empty"
+	if l.BeganEmpty {
+		empty = "set `x-jaco-from: !reset null`, push, and then set " + empty
+		if d.Environment == "" {
+			empty = "remove x-jaco-from, push, and then add `x-jaco-from: " + desired.FromNothing + "` again to start empty"
 		}
 	}
-	slices.Sort(names)
-	return names
-}
-
-// Advice explains why the volume is blocked, and which line in the deployment's compose file
-// unblocks it. The parameter lists the cluster's environments.
-func (l LeftVolume) Advice(environments []string) string {
-	file, line := TakeOverAdvice(environments, l.Deployment, l.Engine)
-	return fmt.Sprintf("volume %s would start empty, but the same commit removed deployment %s, which had a volume of that name; "+
-		"under volumes.%s in %s, add `%s` to keep the data, or `x-jaco-from: %s` to start empty",
-		l.Volume, l.From, l.Volume, file, line, desired.FromNothing)
-}
-
-// TakeOverLine returns the line with which a volume in a compose file takes over an existing volume.
-func TakeOverLine(engine string) string {
-	if from := desired.VolumeFrom(engine); from != "" {
-		return "x-jaco-from: " + from
+	keep := "set `" + d.TakeOverLine(l.Engine) + "` to keep the data, or "
+	switch folder, _ := signing.SplitUnitName(view.Environments, l.Deployment); {
+	case !crossesEnvironments(view.Environments, l):
+		return text + keep + empty
+	case folder == l.Deployment && l.BeganEmpty:
+		return text + empty
+	case folder == l.Deployment:
+		return text + "set " + empty + "; the old data belongs to another environment (docs/environments.md)"
 	}
-	return "name: " + engine
+	var granted []string
+	if a := view.Deployments[l.Deployment]; a != nil {
+		granted = a.Privileges
+	}
+	return text + keep + empty + "; the data of another environment needs a privilege first, and " + d.VolumeGrantAdvice(granted, l.Engine)
 }
 
 // volumeOf returns the deployment's volume with the given declared name, or nil.

@@ -103,7 +103,7 @@ func TestManyLeftVolumes(t *testing.T) {
 // data.
 func TestLeftVolumeAdvice(t *testing.T) {
 	for engine, want := range map[string]string{"jaco_old_data": "`x-jaco-from: old/data`", "pg": "`name: pg`"} {
-		text := LeftVolume{Deployment: "new", Volume: "data", From: "old", Engine: engine}.Advice(nil)
+		text := LeftVolume{Deployment: "new", Volume: "data", From: "old", Engine: engine}.Advice(&View{})
 		for _, part := range []string{want, "deployments/new/compose.yaml", "volumes.data", "`x-jaco-from: none`"} {
 			if !strings.Contains(text, part) {
 				t.Errorf("%q does not say %s", text, part)

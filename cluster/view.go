@@ -103,14 +103,21 @@ type GiveUpProblem struct {
 	At     time.Time    `json:"at"` // time of the claim that introduced Commit
 }
 
-// LeftVolume is a volume that was probably left behind by renaming a deployment's folder: one claim
-// removed the volume's deployment, and added another deployment with a volume of the same name.
+// LeftVolume is a volume that was probably left behind by renaming a deployment's folder or environment:
+// the volume's deployment was removed, and another deployment with a volume of the same name was added.
 type LeftVolume struct {
+	// Deployment is the added deployment. It is "" in an entry that only suspends x-jaco-prune for a
+	// removal that is not approved yet.
 	Deployment string       `json:"deployment"`
 	Volume     string       `json:"volume"` // the declared name in both deployments
 	From       string       `json:"from"`   // the removed deployment
 	Engine     string       `json:"engine"` // the engine name of the removed deployment's volume
 	Commit     signing.Hash `json:"commit"`
+	// Uncertain is set if two commits made the change, and the folders' contents differ.
+	Uncertain bool `json:"uncertain,omitempty"`
+	// BeganEmpty is set if the removed deployment had `x-jaco-from: none`. The added deployment may have
+	// inherited that line, so it is no decision to start empty.
+	BeganEmpty bool `json:"began_empty,omitempty"`
 }
 
 // Accepted is one revision of a deployment, as a node accepted it.

@@ -112,7 +112,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 		return nil, err
 	}
 	d.Ignored, d.Size = rep.sortedNotes(), c.size
-	d.NearLimits = b.nearLimits(d)
+	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(c.listed)
 	return d, nil
 }
 
@@ -140,6 +140,7 @@ func (c *compilation) read() (over *overlay, file string, tree *value, err error
 	if len(files) == 0 {
 		return nil, "", nil, c.rep.err()
 	}
+	c.listed = files
 	c.readVariables(over)
 	tree = c.readCompose(files, over)
 	if c.budget.exceeded() {
@@ -158,6 +159,7 @@ type compilation struct {
 	folder          string // differs from name in a further environment
 	environmentName string // "" without environments
 	prefix          string
+	listed          []string // the compose files, without those that they include
 	size            Size
 	rep             *report // collects the problems of the whole folder
 	budget          *budget

@@ -18,6 +18,7 @@ type source struct {
 	file      string            // path inside the repository
 	directory string            // base of its relative paths, relative to the folder
 	variables map[string]string // values for its ${VAR} references
+	override  bool              // see compilation.isOverrideFile
 }
 
 // An encoded line number also identifies its compose file, similar to a go/token.Pos: the upper
@@ -187,8 +188,10 @@ func (m *composer) read(name, directory string, variables map[string]string, sec
 	m.check.find = func(name string) (string, bool) { v, ok := variables[name]; return v, ok }
 	m.check.service = m.checkService
 	m.check.walk(tree, "", "")
-	if !slices.Contains(composeFiles(), name) {
-		m.refuseTakeOvers(tree, rep, m.fsys.resolve(name) != name)
+	override := m.isOverrideFile(name)
+	(*rep.sources)[len(*rep.sources)-1].override = override
+	if !override && !slices.Contains(composeFiles(), name) {
+		m.refuseTakeOvers(tree, rep)
 	}
 	m.adoptJobs(tree, rep)
 	return tree
@@ -207,17 +210,16 @@ func (m *composer) checkService(v *value, path, name string) {
 }
 
 // refuseTakeOvers refuses x-jaco-from, which takes over another volume's data. It is called for
-// every compose file that does not have one of the default names (see composeFiles). A takeover is
-// authorized by the approvers of the default compose file, and other files may have different
-// approvers. An environment's own file may set the value none, because the environment may have no
-// data to take over.
-func (m *composer) refuseTakeOvers(tree *value, rep *report, ofEnvironment bool) {
+// every shared compose file that does not have one of the default names (see composeFiles). A takeover
+// is authorized by the approvers of the default compose file, and other files may have different
+// approvers. An environment's file may have the line, because it could replace the default file anyway.
+func (m *composer) refuseTakeOvers(tree *value, rep *report) {
 	volumes := tree.child("volumes")
 	if volumes == nil {
 		return
 	}
 	for _, e := range volumes.entries {
-		if from := e.value.get("x-jaco-from"); from != nil && (!ofEnvironment || from.value.text != FromNothing) {
+		if from := e.value.get("x-jaco-from"); from != nil {
 			rep.addf(from.line, "volumes."+e.key+".x-jaco-from", "must be in %s itself, because the approvers of that file must approve the takeover", composeFiles()[0])
 		}
 	}

@@ -25,6 +25,7 @@ const (
 	mergeNames                // mappings that may be written as a list of keys
 	mergeSameDriver           // mappings that are merged only if their drivers match
 	mergeMappings             // mappings are merged; if the shapes differ, the later value wins
+	mergeRestore              // mappings for which a scalar is short for {backup: SCALAR}; a later scalar wins
 )
 
 // ruleOf returns the merge rule for a path in the notation of field.path.
@@ -44,6 +45,8 @@ func ruleOf(path string) mergeRule {
 		return mergeSameDriver
 	case "services.*.ulimits.*":
 		return mergeMappings
+	case "volumes.*.x-jaco-restore":
+		return mergeRestore
 	}
 	return mergeByShape
 }
@@ -72,6 +75,10 @@ func (m *merger) merge(earlier, later *value, path, name string) *value {
 		earlier, later = byName(earlier, path), byName(later, path)
 	case later.isNull():
 		return earlier
+	case ruleOf(path) == mergeRestore && later.shape == scalar:
+		return later
+	case ruleOf(path) == mergeRestore && earlier.shape == scalar && !earlier.isNull():
+		earlier = nest("backup", earlier)
 	case ruleOf(path) == mergeSameDriver && earlier.shape == mapping && later.shape == mapping:
 		if one, other := earlier.child("driver"), later.child("driver"); one != nil && other != nil && one.text != other.text {
 			return later

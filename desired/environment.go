@@ -187,6 +187,23 @@ func (c *compilation) localReference(reference string) string {
 	return deployment + suffix + "/" + volume
 }
 
+// takeOverSource resolves the value of an x-jaco-from entry. An override file belongs to one environment,
+// so it may name another environment: shop--staging/data, or shop--/data for the cluster's first.
+func (c *compilation) takeOverSource(reference string, at *entry) string {
+	deployment, volume, _ := strings.Cut(reference, "/")
+	if at == nil || !c.sourceOf(at.value.line).override || !strings.Contains(deployment, environmentSeparator) {
+		return c.localReference(reference)
+	}
+	return strings.TrimSuffix(deployment, environmentSeparator) + "/" + volume
+}
+
+// isMisplaced reports whether a shared file names the volume of one particular environment.
+func (d *Deployment) isMisplaced(n Need) bool {
+	written := strings.TrimSuffix(n.From, environmentSeparator+d.furtherEnvironment())
+	return d.Environment != "" && strings.Contains(written, environmentSeparator) &&
+		!strings.HasPrefix(n.File, path.Join(d.Path(), environmentsFolder)+"/")
+}
+
 // merge applies an environment's jaco.yaml to the shared jaco.yaml.
 func (o *overlay) merge(own *overlay) {
 	o.files, o.environment, o.profiles = cmp.Or(own.files, o.files), cmp.Or(own.environment, o.environment), cmp.Or(own.profiles, o.profiles)

@@ -78,8 +78,37 @@ func TestEnvironmentOverridesSharedVolumeHistory(t *testing.T) {
 	if got := staging.EngineVolume("data"); got != "jaco_shop--staging_data" || len(staging.Ignored) > 0 {
 		t.Errorf("staging has the volume %s and the notes %v", got, staging.Ignored)
 	}
-	folder["env/staging/override.yaml"].Data = []byte("volumes: {data: {x-jaco-from: other/data}}\n")
-	if _, err := compileIn(folder, "shop--staging", "staging"); err == nil {
-		t.Error("an override file took over a volume")
+	for from, want := range map[string]string{
+		"other/data": "jaco_other--staging_data", "shop--qa/data": "jaco_shop--qa_data", "shop--/data": "jaco_shop_data",
+	} {
+		folder["env/staging/override.yaml"].Data = []byte("volumes: {data: {x-jaco-restore: !reset null, x-jaco-from: " + from + "}}\n")
+		staging = mustCompileIn(t, folder, "shop--staging", "staging")
+		if got := staging.EngineVolume("data"); got != want || staging.Needs[1].Privilege != "volume:"+want {
+			t.Errorf("%s: volume %s with the needs %v, want %s", from, got, staging.Needs, want)
+		}
+		if line := staging.TakeOverLine(want); from != "other/data" && line != "x-jaco-from: "+from {
+			t.Errorf("the line for %s is %s", want, line)
+		}
+	}
+}
+
+func TestOverrideOfRestore(t *testing.T) {
+	const timed = `{backup: "2026-12-19T03:15", from: far}`
+	for _, c := range []struct{ shared, own, want, target string }{
+		{"latest", timed, "2026-12-19T03:15Z", "far"},
+		{"latest", "{from: far}", "latest", "far"},
+		{timed, "latest", "latest", ""},
+		{timed, "none", "none", ""},
+		{timed, "{backup: latest}", "latest", "far"},
+		{timed, "!override {backup: latest}", "latest", ""},
+		{timed, "null", "2026-12-19T03:15Z", "far"},
+	} {
+		d := mustCompileIn(t, files(
+			"compose.yaml", "services: {db: {image: db, volumes: [data:/data]}}\nvolumes: {data: {x-jaco-restore: "+c.shared+"}}\n",
+			"env/prod/jaco.yaml", "files: [compose.yaml, override.yaml]\n",
+			"env/prod/override.yaml", "volumes: {data: {x-jaco-restore: "+c.own+"}}\n"), "shop", "prod")
+		if r := d.Volumes[0].Restore; r.String() != c.want || r.Target != c.target {
+			t.Errorf("%s over %s: got %s from %q", c.own, c.shared, r, r.Target)
+		}
 	}
 }

@@ -155,7 +155,11 @@ func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 		}
 		who = ": " + missing
 	}
-	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, "or "+d.grantAdvice(o.Privileges),
+	advice := "or " + d.grantAdvice(o.Privileges)
+	if d.isMisplaced(n) {
+		advice = "all environments share this file: move the line to an override file of the environment that needs the data (docs/environments.md)"
+	}
+	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice,
 		"refused: %s, which needs approval from signers who may also approve that deployment%s", n.Why, who)
 }
 

@@ -19,6 +19,8 @@ type Deployment struct {
 	Size Size `json:"-"`
 	// NearLimits lists the limits that the deployment has almost reached.
 	NearLimits limit.Warnings `json:"-"`
+	// Settings is set by Compile. Read it with SettingsFile.
+	Settings SettingsFile `json:"-"`
 
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses

@@ -148,7 +148,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 		text = fmt.Sprint(wish)
 	}
 	if isVolumeReference(text) {
-		text = b.localReference(text)
+		text = b.takeOverSource(text, b.extension(v.Name, "x-jaco-from"))
 	}
 	deployment, volume, _ := strings.Cut(text, "/")
 	switch {

@@ -273,21 +273,34 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	case p.volumes.unreported != "":
 		return p.inventoryWait(u.Engine)
 	}
-	if u.From != "" && !u.Restores() && p.lostCopy(u.Engine) == nil && !slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
-		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or remove it to start with an empty volume", u.Engine, u.From)
+	if why := p.renameWait(s, u); why != "" {
+		return why
 	}
+	if u.From != "" && !u.Restores() && p.lostCopy(u.Engine) == nil && !slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
+		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
+			u.Engine, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
+	}
+	return ""
+}
+
+// renameWait returns why a volume must not be created after its deployment was renamed, or "".
+func (p *pass) renameWait(s *service, u volumeUse) string {
 	for _, l := range p.in.View.LeftVolumes {
 		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
 			continue
 		}
-		if d := p.lastUsed(l.Engine); d != nil {
-			l.Engine = d.Engine
-			where := "the data is on node " + d.Node
-			if !d.UsedAt.IsZero() {
-				where += ", last used " + timestamp(d.UsedAt)
-			}
-			return fmt.Sprintf("volume %s has not been created: %s (%s)", u.Engine, l.Advice(p.in.View.Environments), where)
+		d := p.lastUsed(l.Engine)
+		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
+			continue
 		}
+		l.Engine = d.Engine
+		where := "the data is on node " + d.Node
+		if p.node(d.Node) == nil {
+			where += ", which is no longer a cluster member"
+		} else if !d.UsedAt.IsZero() {
+			where += ", last used " + timestamp(d.UsedAt)
+		}
+		return fmt.Sprintf("volume %s has not been created (%s): %s", u.Engine, where, l.Advice(p.accepted))
 	}
 	return ""
 }

@@ -129,7 +129,7 @@ func waits() map[string]dataWaitCase {
 				m.found("n2", "jaco_store_data", "db", 1)
 				m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", Engine: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
-			"volume jaco_shop_data has not been created: volume data would start empty, but the same commit removed deployment store",
+			"volume jaco_shop_data has not been created (the data is on node n2, last used 2026-03-01 12:00:00 UTC): volume data would start empty, but deployment store",
 			func(m *sim) {
 				m.view.LeftVolumes = nil
 				m.options("shop", desired.Volume{Name: "data", From: "store/data", Engine: "jaco_store_data"})

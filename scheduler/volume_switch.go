@@ -54,12 +54,14 @@ func (p *pass) staleCopy(s *service, u volumeUse, d *volumeCopy) string {
 		return ""
 	}
 	stale := fmt.Sprintf("%s (last used %s), although %s has newer data", d.Engine, timestamp(d.UsedAt), live.Engine)
+	deployment, place := s.key.Deployment, p.accepted.VolumePlace(s.key.Deployment, u.Name)
 	if latest {
 		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s; to restore again, write the time of a backup (see jaco status backups %s); "+
-			"to return to that volume, replace the line with `x-jaco-from: %s`", stale, s.key.Deployment, desired.VolumeFrom(d.Engine))
+			"to return to that volume, write `%s` %s, and %s", stale, deployment, p.accepted.TakeOverLine(deployment, d.Engine), place,
+			p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}))
 	}
-	return fmt.Sprintf("would switch back to %s; write `x-jaco-from: %s` to continue with the newer data, or `x-jaco-restore: none` to return to the older data",
-		stale, desired.VolumeFrom(live.Engine))
+	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data, or `x-jaco-restore: none` to return to the older data",
+		stale, place, p.accepted.TakeOverLine(deployment, live.Engine))
 }
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in
@@ -110,8 +112,8 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	if old == nil {
 		return ""
 	}
-	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; under volumes.%s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
-		u.Path, old.Engine, old.Node, u.Name, cluster.TakeOverLine(old.Engine), desired.FromNothing)
+	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+		u.Path, old.Engine, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.Engine), desired.FromNothing)
 }
 
 // missingBackup returns an explanation if a restore is certain to find no backup, or else "". This

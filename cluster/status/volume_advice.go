@@ -14,18 +14,25 @@ import (
 func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	var advice []string
 	deployment, current := c.replacement(v)
+	line := c.accepted.TakeOverLine(v.Deployment, v.Engine)
 	switch {
 	case c.declared[v.Engine]:
 	case current != nil:
-		advice = append(advice, switchAdvice(deployment, current, v.Engine))
+		advice = append(advice, switchAdvice(c.accepted, deployment, current, v.Engine))
 	case v.Name != "" && desired.VolumeFrom(v.Engine) == v.Deployment+"/"+v.Name:
 		// x-jaco-from cannot refer to the volume that it is set on.
-		advice = append(advice, fmt.Sprintf("declare volume %s in deployment %s again, or set `%s` on another volume", v.Name, v.Deployment, cluster.TakeOverLine(v.Engine)))
+		advice = append(advice, fmt.Sprintf("declare volume %s in %s again, or set `%s` on another volume", v.Name, c.accepted.FolderPath(v.Deployment), line))
 	default:
-		advice = append(advice, "set `"+cluster.TakeOverLine(v.Engine)+"` on a volume in a compose file")
+		advice = append(advice, "set `"+line+"` on a volume in a compose file")
+	}
+	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.Engine] && current == nil && folder != v.Deployment {
+		advice[0] += " of the environment " + environment + ", in its override file"
 	}
 	if v.State == cluster.VolumeSuperseded || c.declared[v.Engine] || current != nil && current.Home != "" && current.Home != v.Node {
 		advice = append(advice, "set `x-jaco-home: "+v.Node+"` in place of any x-jaco-node or x-jaco-failover")
+		if current != nil && c.declared[v.Engine] {
+			advice[0] += " " + c.accepted.VolumePlace(deployment, current.Name)
+		}
 	}
 	return strings.Join(advice, ", and ")
 }
@@ -59,11 +66,11 @@ func (c *volumeCopies) replacement(v *cluster.Volume) (deployment string, curren
 
 // switchAdvice describes the edit that makes a volume in a compose file use the given Docker
 // volume.
-func switchAdvice(deployment string, current *desired.Volume, engine string) string {
+func switchAdvice(view *cluster.View, deployment string, current *desired.Volume, engine string) string {
 	name, from := deployment+"/"+current.Name, desired.VolumeFrom(engine)
 	var lines, replaced []string
 	if from != name && from != current.From {
-		lines = append(lines, "`"+cluster.TakeOverLine(engine)+"`")
+		lines = append(lines, "`"+view.TakeOverLine(deployment, engine)+"`")
 	}
 	// Returning to the original volume needs `x-jaco-restore: none`. Without that line, the
 	// scheduler treats the change as a mistake.
@@ -79,9 +86,12 @@ func switchAdvice(deployment string, current *desired.Volume, engine string) str
 	if current.Engine != "" && current.FromEngine() == "" && !current.Restores() {
 		replaced = slices.Insert(replaced, 0, "name", "external")
 	}
-	text := "set " + strings.Join(lines, " and ") + " on volume " + name
+	replaced = slices.DeleteFunc(replaced, func(setting string) bool {
+		return slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "`"+setting+":") })
+	})
+	text := "set " + strings.Join(lines, " and ") + " " + view.VolumePlace(deployment, current.Name)
 	if len(replaced) > 0 {
-		text += ", in place of its " + strings.Join(replaced, " and ")
+		text += ", and " + view.RemovalAdvice(deployment, replaced)
 	}
 	return text
 }

@@ -19,7 +19,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: make(map[string]*cluster.Accepted, len(record.Units)),
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
-		Environments: record.Position.Environments,
+		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes,
 	}
 	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
 	for name, unit := range record.Position.Units {
@@ -63,11 +63,6 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	viewBlocked(view, record.Position.Units)
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
-	for _, left := range record.LeftVolumes {
-		if a := view.Deployments[left.Deployment]; a != nil && a.Desired != nil {
-			view.LeftVolumes = append(view.LeftVolumes, left)
-		}
-	}
 	v.mu.Lock()
 	v.view, v.compiled = view, known
 	v.mu.Unlock()

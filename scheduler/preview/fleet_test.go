@@ -34,6 +34,7 @@ type fleet struct {
 	index    uint64
 	now      time.Time
 	verifier *verifier.Verifier
+	tags     []signing.Hash // the approval tags
 }
 
 const (
@@ -142,7 +143,7 @@ func (f *fleet) load() {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	kinds := map[string]signing.ObjectType{"commit": signing.CommitObject, "tree": signing.TreeObject, "blob": signing.BlobObject}
+	kinds := map[string]signing.ObjectType{"commit": signing.CommitObject, "tree": signing.TreeObject, "blob": signing.BlobObject, "tag": signing.TagObject}
 	var objects []cluster.StoredObject
 	for reader := bufio.NewReader(strings.NewReader(string(out))); ; {
 		header, err := reader.ReadString('\n')
@@ -169,12 +170,20 @@ func (f *fleet) load() {
 // "" if it was accepted.
 func (f *fleet) push() signing.Reason {
 	f.t.Helper()
-	commit := f.commit()
+	return f.claim(f.commit())
+}
+
+// claim is push for an existing commit.
+func (f *fleet) claim(commit signing.Hash) signing.Reason {
+	f.t.Helper()
 	f.load()
-	e := rig.Must[*verifier.Evaluation](f.t)(f.verifier.Evaluate(f.objects, commit, nil))
+	e := rig.Must[*verifier.Evaluation](f.t)(f.verifier.Evaluate(f.objects, commit, f.tags))
+	for id, object := range e.Verdict.Computed {
+		f.apply(&cluster.PutObjects{Objects: []cluster.StoredObject{{ID: id, Object: object}}})
+	}
 	last, _ := f.state.Read().LastClaim()
 	f.apply(&cluster.AdvanceRevision{Claim: cluster.Claim{
-		Number: last.Number + 1, From: f.verifier.Record().Position.Commit, Commit: commit, Digest: e.Digest,
+		Number: last.Number + 1, From: f.verifier.Record().Position.Commit, Commit: commit, Digest: e.Digest, Tags: e.Tags(),
 	}})
 	f.judged(last.Number + 1)
 	if e.Verdict.Refusal != nil {
@@ -217,6 +226,7 @@ func (f *fleet) input() *scheduler.Input {
 		ClusterID: fleetID, Now: f.now, Index: s.Index(), View: f.verifier.View(), Nodes: s.Nodes(), Replicas: s.Replicas(),
 		Services: s.Services(), Deployments: s.DeploymentStatuses(),
 		Pool: s.Meta().Pool, Mesh: s.MeshNodes(), Slices: s.Slices(),
+		Format: s.Format(), Volumes: s.Volumes(), Inventories: s.Inventories(),
 	}
 }
 
@@ -265,6 +275,11 @@ func (f *fleet) report() bool {
 		case report.Phase == cluster.Running:
 			report.NoHealthcheck, report.StartedAt = !checked, f.now
 		}
+		for _, v := range f.state.Read().VolumesOnNode(r.Node) {
+			if v.State == cluster.VolumePlanned {
+				f.apply(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{Engine: v.Engine}}})
+			}
+		}
 		if report.Phase != "" {
 			f.apply(&cluster.ReportReplicas{Node: r.Node, Reports: []cluster.ReplicaReport{report}})
 			done[r.Node] = true
@@ -282,6 +297,7 @@ func (f *fleet) plan() *preview.Plan {
 		Tree:  rig.Must[*preview.Tree](f.t)(preview.NewTree(f.files())),
 		Trust: rig.Must[*signing.Trust](f.t)(signing.LoadTrust(f.objects, record.Position.Commit)), Accepted: f.objects,
 		Against: record.Position.Commit, Base: commit.Tree, Units: record.Position.Units, Now: f.now, ClusterName: "test", State: f.input(),
+		Environments: record.Position.Environments,
 	})
 	if err != nil {
 		f.t.Fatal(err)

@@ -561,7 +561,7 @@ func (p *planner) nextView() *cluster.View {
 	}
 	for name, d := range p.next {
 		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
-		a.RequestedAt = p.Now
+		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
 			previous := *old
 			previous.Invalid = nil
@@ -572,9 +572,6 @@ func (p *planner) nextView() *cluster.View {
 	if p.settings != nil {
 		next.Cluster = *p.settings
 	}
-	next.LeftVolumes = slices.DeleteFunc(slices.Clone(p.left), func(l cluster.LeftVolume) bool {
-		a := next.Deployments[l.Deployment]
-		return a == nil || a.Desired == nil
-	})
+	next.LeftVolumes = p.left
 	return &next
 }

@@ -106,7 +106,7 @@ func TestGiveUpDuringRestore(t *testing.T) {
 
 var (
 	advisedLine   = regexp.MustCompile("`(x-jaco-[a-z]+): ([^`]+)`")
-	replacedLines = regexp.MustCompile(`in place of ([^.]*)`)
+	replacedLines = regexp.MustCompile(`(in place of|remove its) ([^.]*)`)
 )
 
 // followAdvice edits a volume's options as the advice from jaco status volumes suggests.

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // VolumeCopy describes one node's copy of a volume.
@@ -130,16 +131,15 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 		}
 		for _, old := range p.likelySources(next, &v, unwanted) {
 			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.Engine })
-			file, line := cluster.TakeOverAdvice(p.Environments, v.Deployment, old.Engine)
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although %s on %s has data that no deployment declares; "+
-				"to use that data, write `%s` under volumes.%s in %s",
-				place, old.Engine, joinCopies(sets), line, v.Name, file))
+				"to use that data, write `%s` %s",
+				place, old.Engine, joinCopies(sets), next.TakeOverLine(v.Deployment, old.Engine), next.VolumePlace(v.Deployment, v.Name)))
 		}
 	}
 }
 
 // likelySources returns the undeclared volumes whose data the user may have meant the new volume v
-// to use. All candidates have the same compose name as v.
+// to use. All candidates have the same compose name and environment as v, and are on a member.
 //
 // It prefers volumes of v's own deployment and of deployments that this change removes, and returns
 // the most recently used copy of each deployment. If there are none, it searches the deployments
@@ -155,8 +155,11 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 			continued[desired.BaseVolume(a.Desired.EngineVolume(o.Name))] = true
 		}
 	}
+	_, own := signing.SplitUnitName(p.Environments, v.Deployment)
 	candidates := slices.DeleteFunc(slices.Clone(p.State.Volumes), func(o cluster.Volume) bool {
-		return o.Name != v.Name || o.State != cluster.VolumeHeld || !o.GivenUp.IsZero() ||
+		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
+		renamed := slices.ContainsFunc(p.left, func(l cluster.LeftVolume) bool { return l.From == o.Deployment && l.Deployment != v.Deployment })
+		return environment != own || renamed || !p.isMember(o.Node) || o.Name != v.Name || o.State != cluster.VolumeHeld || !o.GivenUp.IsZero() ||
 			!unwanted[cluster.VolumeKey(o.Node, o.Engine)] || continued[desired.BaseVolume(o.Engine)]
 	})
 	slices.SortFunc(candidates, func(a, b cluster.Volume) int {
@@ -176,6 +179,11 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 		return related
 	}
 	return earlier
+}
+
+// isMember reports whether a node is in the cluster.
+func (p *planner) isMember(node string) bool {
+	return slices.ContainsFunc(p.State.Nodes, func(n cluster.Node) bool { return n.Name == node })
 }
 
 // matches reports whether two values are equal, or either is unknown (empty).

@@ -96,7 +96,7 @@ func (p *planner) leftVolumes() {
 		after[name] = signing.Unit{Tree: u.Tree}
 	}
 	p.renaming = cluster.Renaming{
-		Before: p.Units, After: after, Commit: p.Tree.Root, Environments: p.Environments,
+		Before: p.Units, After: after, Commit: p.Tree.Root, Environments: p.Environments, Rules: p.verifyOptions().Rules,
 		Old: func(name string) *desired.Deployment { return p.old[name] },
 		New: func(name string) *desired.Deployment {
 			if d := p.next[name]; d != nil || p.removed(name) {
@@ -106,6 +106,7 @@ func (p *planner) leftVolumes() {
 		},
 	}
 	p.left = p.renaming.Left(p.knownLeft())
+	view := &cluster.View{Environments: p.Environments, Deployments: map[string]*cluster.Accepted{}}
 	for _, l := range p.left {
 		if !slices.Contains(p.knownLeft(), l) && p.next[l.Deployment] != nil {
 			if p.State != nil {
@@ -113,7 +114,8 @@ func (p *planner) leftVolumes() {
 					l.Engine = last.Engine
 				}
 			}
-			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice(p.Environments))
+			view.Deployments[l.Deployment] = &cluster.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
+			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice(view))
 		}
 	}
 }

@@ -50,7 +50,7 @@ func TestPlanOfARenamedFolder(t *testing.T) {
 				t.Errorf("warnings %q, want %q", p.Warnings, c.warning)
 			}
 			f.check(c.name, c.refused, p)
-			if left := len(f.verifier.View().LeftVolumes); (left > 0) != (c.warning != "") {
+			if left := len(f.verifier.View().LeftVolumes); c.refused == "" && (left > 0) != (c.warning != "") {
 				t.Errorf("%d volumes are left, warned: %t", left, warned)
 			}
 		})

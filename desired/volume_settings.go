@@ -1,0 +1,84 @@
+package desired
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// SettingsFile is the compose file in which to change a volume's settings for one deployment. With
+// environments it is a file of the deployment's environment, so that an edit affects no other environment.
+type SettingsFile struct {
+	// Path is the file's path in the repository.
+	Path string
+	// Overlay is set if the file must be created. It is the path of the jaco.yaml in which `files`
+	// must then be set to Files.
+	Overlay string
+	Files   []string
+}
+
+// SettingsFile returns the file in which to put the settings of the deployment's volumes.
+func (d *Deployment) SettingsFile() SettingsFile {
+	if d.Settings.Path == "" {
+		return SettingsFile{Path: path.Join(d.Path(), composeFiles()[0])}
+	}
+	return d.Settings
+}
+
+// settingsFile chooses the SettingsFile. The parameter lists the compose files in the order of merging.
+func (c *compilation) settingsFile(files []string) SettingsFile {
+	if c.environmentName == "" {
+		return SettingsFile{Path: c.repositoryPath(files[0])}
+	}
+	if last := files[len(files)-1]; c.isOverrideFile(last) {
+		return SettingsFile{Path: c.repositoryPath(last)}
+	}
+	name := "override.yaml"
+	for n := 2; c.exists(name); n++ {
+		name = fmt.Sprintf("override-%d.yaml", n)
+	}
+	dir := path.Join(c.prefix, c.fsys.dir)
+	return SettingsFile{Path: path.Join(dir, name), Overlay: path.Join(dir, OverlayFile), Files: append(slices.Clone(files), name)}
+}
+
+// isOverrideFile reports whether a compose file belongs to the environment, and has no default name.
+func (c *compilation) isOverrideFile(name string) bool {
+	return c.fsys.resolve(name) != name && !slices.Contains(composeFiles(), name)
+}
+
+// VolumePlace tells the user where to put a setting of a volume, as in "under volumes.data in FILE".
+func (d *Deployment) VolumePlace(volume string) string {
+	f := d.SettingsFile()
+	if f.Overlay == "" {
+		return fmt.Sprintf("under volumes.%s in %s", volume, f.Path)
+	}
+	return fmt.Sprintf("under volumes.%s in %s (create that file, and set `files: [%s]` in %s)", volume, f.Path, strings.Join(f.Files, ", "), f.Overlay)
+}
+
+// RemovalAdvice tells the user how to remove settings of a volume in the SettingsFile. An environment
+// cancels the settings, because they may be in a file that other environments share.
+func (d *Deployment) RemovalAdvice(settings []string) string {
+	if d.Environment == "" {
+		return "remove its " + strings.Join(settings, " and ")
+	}
+	return "set `" + strings.Join(settings, ": !reset null` and `") + ": !reset null` there"
+}
+
+// TakeOverLine returns the line for the SettingsFile with which a volume takes over a Docker volume.
+func (d *Deployment) TakeOverLine(engine string) string {
+	from := VolumeFrom(engine)
+	if from == "" {
+		return "name: " + engine
+	}
+	if d.furtherEnvironment() != "" && !strings.Contains(path.Dir(from), environmentSeparator) {
+		from = strings.Replace(from, "/", environmentSeparator+"/", 1)
+	}
+	return "x-jaco-from: " + from
+}
+
+// VolumeGrantAdvice explains how a root signer allows the deployment to use a Docker volume. The
+// parameter granted lists the deployment's current privileges.
+func (d *Deployment) VolumeGrantAdvice(granted []string, engine string) string {
+	return grantAdvice(d.Reference(), granted, privilegeVolume+engine)
+}
