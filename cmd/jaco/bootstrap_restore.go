@@ -33,7 +33,8 @@ name of one of the old nodes. The machine and its address may differ.
 FILE contains one entry of backup.targets from cluster.yaml, with its secrets in
 plaintext and the password that "jaco bootstrap backup key" printed.
 
-The command shows the backup that it found, and asks for confirmation.`,
+The command shows the backup that it found, and asks for confirmation. Afterwards,
+restore the data with "jaco bootstrap restore volumes".`,
 		Example: "  jaco bootstrap restore --target main.yaml",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -70,6 +71,7 @@ The command shows the backup that it found, and asks for confirmation.`,
 	cmd.Flags().StringVar(&before, "before", "", "use the newest backup up to this UTC `time`, such as 2026-12-19T03:15")
 	cmd.Flags().StringVar(&request.Cluster, "cluster", "", "cluster `ID`, if the target has backups of several clusters")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.AddCommand(newRestoreVolumes(global))
 	return cmd
 }
 

@@ -144,6 +144,12 @@ var states = map[string]func(*status.Status){
 		d.Name, d.Folder, d.Environment = "shop--staging", "shop", "staging"
 	},
 	"undecryptable": func(*status.Status) {}, // see fakeMember.BackupKeys
+	"no-volumes":    func(s *status.Status) { s.Volumes = nil },
+	"lost-volumes":  lostVolumes,
+	"unlisted-volumes": func(s *status.Status) {
+		lostVolumes(s)
+		s.Backups[0].Lost = &status.LostVolume{Advice: "JACO is reading the backup target"}
+	},
 	"leaderless": func(s *status.Status) {
 		s.Cluster.Leader, s.Cluster.Quorum = "", false
 		s.Cluster.Warnings = []string{"no leader: the cluster cannot make changes until 1 more of the voters node-2 is reachable"}

@@ -321,7 +321,7 @@ func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
 				return []string{
 					fmt.Sprintf("Node %s is now the leader (recovery epoch %d).", m.info.Node, r.Epoch),
 					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
-					"To restore a volume, set x-jaco-restore: latest on it in a signed commit (docs/restore.md).",
+					restoreVolumesAdvice,
 				}, nil
 			}
 		}

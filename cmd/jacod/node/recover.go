@@ -26,6 +26,9 @@ const (
 	recoverTimeout = 30 * time.Second
 )
 
+// restoreVolumesAdvice is the last step of a recovery or restore.
+const restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/disaster.md): jaco bootstrap restore volumes"
+
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("a recovery or restore changed the raft configuration")
 
@@ -196,6 +199,7 @@ func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*r
 				return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{
 					fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", ")),
 					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
+					restoreVolumesAdvice,
 				}}, nil
 			}
 		}

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+)
+
+// lostVolumes is the state of testdata/script/restore_volumes.txtar.
+func lostVolumes(s *status.Status) {
+	s.Deployments[1].Folder, s.Deployments[1].Environment = "shop", "prod"
+	add := func(deployment, volume string, lost status.LostVolume) {
+		lost.Listed = true
+		if volume != "empty" {
+			lost.Restore, lost.BackupAt = `{backup: "`+noon.Format("2006-01-02T15:04:05")+`", exact: true, from: main}`, &noon
+		}
+		s.Backups = append(s.Backups, status.Backup{Deployment: deployment, Volume: volume, Target: "main", Lost: &lost})
+	}
+	add("blog", "posts", status.LostVolume{Remove: []string{"x-jaco-node"}})
+	s.Backups[0].Entries = []status.BackupEntry{{At: noon.Add(time.Hour), Verification: cluster.VerificationPending}}
+	add("shop", "data", status.LostVolume{})
+	add("shop", "locked", status.LostVolume{Locked: "deployments/shop/0123", Advice: "no known password opens deployments/shop/0123"})
+	add("shop", "empty", status.LostVolume{})
+	add("shop", "failed", status.LostVolume{Verification: cluster.VerificationFailed})
+	add("shop", "nfs", status.LostVolume{Remove: []string{"driver_opts"}})
+	s.Volumes = []status.Volume{
+		{Node: "gone", Deployment: "shop", Name: "cache", State: cluster.VolumeHeld, Reason: "give it up"},
+		{Node: "gone", Deployment: "shop", Name: "moved", State: cluster.VolumeSuperseded},
+		{Node: "node-1", Deployment: "shop", Name: "moved", State: cluster.VolumeHeld, Live: true},
+	}
+}

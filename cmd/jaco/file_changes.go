@@ -1,0 +1,70 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// fileChange is the new content of a file in a clone.
+type fileChange struct {
+	path  string // relative to the clone's root, with slashes
+	data  []byte
+	isNew bool // git does not see a file at that path
+}
+
+// writeChanges writes all of the files, or none. It replaces each file atomically, and undoes the earlier
+// changes if a change fails.
+func writeChanges(dir string, changes []fileChange) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	var undo []func() error
+	for _, c := range changes {
+		path := filepath.FromSlash(c.path)
+		old, err := root.ReadFile(path)
+		switch {
+		case c.isNew && err == nil:
+			err = errors.New("the file exists, but git ignores it; move it away")
+		case c.isNew && errors.Is(err, fs.ErrNotExist), err == nil:
+			err = replaceFile(root, path, c.data)
+		}
+		if err != nil {
+			var failed error
+			for _, step := range undo {
+				failed = errors.Join(failed, step())
+			}
+			if failed != nil {
+				return fmt.Errorf("write %s: %w; the earlier edits could not be undone, so check git status: %w", c.path, err, failed)
+			}
+			return fmt.Errorf("nothing was changed: write %s: %w", c.path, err)
+		}
+		undo = append(undo, func() error {
+			if c.isNew {
+				return root.Remove(path)
+			}
+			return replaceFile(root, path, old)
+		})
+	}
+	return nil
+}
+
+// replaceFile writes a file through a temporary file, and keeps the file's permissions.
+func replaceFile(root *os.Root, path string, data []byte) error {
+	temporary := path + ".jaco-new"
+	err := root.WriteFile(temporary, data, 0o644)
+	if info, missing := root.Stat(path); err == nil && missing == nil {
+		err = root.Chmod(temporary, info.Mode().Perm())
+	}
+	if err == nil {
+		err = root.Rename(temporary, path)
+	}
+	if err != nil {
+		_ = root.Remove(temporary) // it may not exist
+	}
+	return err
+}
