@@ -374,6 +374,20 @@ func TestGivenUpVolumeIsRecreated(t *testing.T) {
 	})
 }
 
+// TestGivenUpVolumeWithBackupsWaits checks a replica that was assigned before the Give-Up.
+func TestGivenUpVolumeWithBackupsWaits(t *testing.T) {
+	withRestore(t, func(*desired.Volume) {}, func(w *world) {
+		w.store("3 orders", time.Hour, BackupInfo{Verification: cluster.VerifiedReadBack})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeMissing, GivenUp: rev1})
+		w.state.assign(assigned("a")...)
+		w.advance(time.Minute)
+		w.wantNoVolume("jaco_shop_data")
+		if got := w.reason("a"); !strings.Contains(got, "x-jaco-restore: {backup: ") {
+			t.Errorf("reason %q, want the line that restores the backup", got)
+		}
+	})
+}
+
 // TestUnnamedVolumes checks that a slot's next container reuses the slot's unnamed volumes.
 func TestUnnamedVolumes(t *testing.T) {
 	volumesOfContainer := func(w *world, id string) []string {

@@ -193,7 +193,11 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 // checks all volumes before any is restored, so that a volume that waits does not waste a restore.
 func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replicaVolume) error {
 	for _, v := range volumes {
-		if x.lister == nil || v.declared == nil || v.declared.Backup == nil && !v.declared.Restores() || !unused(a.records[v.Name]) {
+		if x.lister == nil || v.declared == nil || v.declared.Backup == nil && !v.declared.Restores() {
+			continue
+		}
+		// A replica that waits for a missing volume would create it after a Give-Up.
+		if record := a.records[v.Name]; !unused(record) && record.GivenUp.IsZero() {
 			continue
 		}
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
