@@ -75,7 +75,8 @@ func RestoreSource(deployment string, v *desired.Volume) DataName {
 // a cluster was rebuilt.
 //
 // A backup whose verification is pending or has failed is a candidate only if x-jaco-restore names its
-// exact minute. A time with seconds selects the backup that started in that second, if it exists.
+// exact minute, and that minute has no good backup. A time with seconds selects the backup that started in
+// that second, if it exists.
 func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
 	var clusters []string
 	for _, e := range entries {
@@ -93,6 +94,9 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		return i, nil
 	}
 	chosen, count, failed := -1, 0, 0
+	needsGood := r.At.IsZero() || slices.ContainsFunc(entries, func(e BackupEntry) bool {
+		return e.Cluster == from && !e.Verification.Doubtful() && e.At.Truncate(time.Minute).Equal(r.At)
+	})
 	for i, e := range entries {
 		if e.Cluster != from {
 			continue
@@ -100,7 +104,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		count++
 		switch {
 		case r.Exact, !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
-		case e.Verification.Doubtful() && (r.At.IsZero() || e.At.Before(r.At)):
+		case e.Verification.Doubtful() && (needsGood || e.At.Before(r.At)):
 			failed++
 		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
 			if chosen < 0 {

@@ -28,6 +28,7 @@ func TestChooseRestore(t *testing.T) {
 		"within the minute":          {[]BackupEntry{failed, own}, desired.VolumeRestore{At: at(1)}, 1, ""},
 		"a time skips a failed one":  {[]BackupEntry{failed, own}, desired.VolumeRestore{At: at(5)}, 1, ""},
 		"a failed one by its minute": {[]BackupEntry{failed, own}, desired.VolumeRestore{At: at(2)}, 0, ""},
+		"a good one in that minute":  {[]BackupEntry{{At: at(1).Add(30 * time.Second), Verification: VerificationPending}, own}, desired.VolumeRestore{At: at(1)}, 1, ""},
 		"too early for this cluster": {[]BackupEntry{own, staging}, desired.VolumeRestore{At: at(0)}, -1, "one of staging"},
 		"another cluster by name":    {[]BackupEntry{own, staging}, desired.VolumeRestore{Cluster: "staging"}, 1, ""},
 		"this cluster by name":       {[]BackupEntry{staging}, desired.VolumeRestore{Cluster: "self"}, -1, "none of the volume's 0 backups"},
