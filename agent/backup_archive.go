@@ -20,6 +20,9 @@ var (
 	// ErrListIncomplete is wrapped by Archive.List when some repositories of a volume could not be
 	// read. Along with the error, List returns the backups from the readable repositories.
 	ErrListIncomplete = errors.New("some backups could not be listed")
+	// ErrTargetUnused is wrapped together with ErrTargetUnavailable if the target's directory does not
+	// exist yet, and no backup is known to be there. The first backup creates that directory.
+	ErrTargetUnused = errors.New("the backup target has never been used")
 	// ErrNoPassword is wrapped together with ErrListIncomplete if no known password opens a repository.
 	ErrNoPassword = errors.New("no known password opens a repository")
 )

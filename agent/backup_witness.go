@@ -109,8 +109,8 @@ func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, targe
 func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) *cluster.ReportBackupList {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, Engine: engine, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
-	if errors.Is(err, ErrNoPassword) {
-		err = nil // Locked reports that repository
+	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
+		err = nil
 	}
 	var locked []LockedRepository
 	for _, stored := range w.View.BackupNames(nil, name.Deployment, name.Volume) {

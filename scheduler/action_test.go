@@ -272,3 +272,26 @@ func TestCommandBorrowsVolumes(t *testing.T) {
 		t.Errorf("the volume did not move after the command: %s", m.reasonOf("shop/db"))
 	}
 }
+
+func TestRestoreWaitsForCommand(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", dbService("v1"))
+	m.options("shop", desired.Volume{Name: "data"})
+	m.rounds(20)
+	m.pushTag(signing.ActionExec, "db")
+	m.rounds(10)
+	old, run := m.get(t, "shop", "db", 1), m.commands()[0]
+	m.commit("", dbService("v2"))
+	m.options("shop", desired.Volume{Name: "data", Engine: "jaco_shop_data.latest", Restore: &desired.VolumeRestore{}})
+	restores := func() bool {
+		m.rounds(30)
+		return m.volumes.records[cluster.VolumeKey("n1", "jaco_shop_data.latest")] != nil
+	}
+	if restores() || old.Stop || !strings.Contains(m.reasonOf("shop/db"), "to finish on node n1") {
+		t.Fatalf("the restore does not wait for the command: %s", m.reasonOf("shop/db"))
+	}
+	m.report(run, cluster.Failed, "", 0)
+	if !restores() {
+		t.Errorf("no restore after the command: %s", m.reasonOf("shop/db"))
+	}
+}

@@ -7,11 +7,21 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// witness returns the cluster.Witness of the pass.
+// Witness returns the cluster.Witness of the records, for a view.
+func (in *Input) Witness(view *cluster.View) *cluster.Witness {
+	isMember := func(name string) bool {
+		return slices.ContainsFunc(in.Nodes, func(n cluster.Node) bool { return n.Name == name })
+	}
+	era := in.Era
+	era.ID = in.ClusterID
+	return &cluster.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era, Format: in.Format, Now: in.Now}
+}
+
+// witness returns the cluster.Witness of the pass. It has the volume records as indexVolumes has left them.
 func (p *pass) witness() *cluster.Witness {
 	if p.volumes.witness == nil {
-		w := &cluster.Witness{View: p.accepted, Records: p.in.Backups, Cluster: p.in.Era, Format: p.in.Format, Now: p.now}
-		w.IsMember = func(name string) bool { return p.node(name) != nil }
+		w := p.in.Witness(p.accepted)
+		w.Volumes = nil
 		for _, d := range p.allCopies() {
 			w.Volumes = append(w.Volumes, d.Volume)
 		}

@@ -1,9 +1,13 @@
 package archive
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +26,7 @@ type Folder struct {
 const folderNameLength = 16
 
 // Folders lists the repositories directly below a folder of a target, sorted by path. It needs no
-// password, and ignores the place's folder.
+// password, and ignores the place's folder. It returns ErrNoRepository if the target has never been used.
 func (c *Client) Folders(ctx context.Context, place Place, parent string) ([]Folder, error) {
 	place.Folder, place.Password = "", "unused"
 	a, err := c.run(ctx, request{Task: listFolders, Place: place, Directory: parent}, nil, nil)
@@ -30,30 +34,50 @@ func (c *Client) Folders(ctx context.Context, place Place, parent string) ([]Fol
 }
 
 func (t *target) folders(ctx context.Context, parent string) ([]Folder, error) {
+	if dir := t.place.Path; dir != "" && !t.place.mustExist() && exists(filepath.Dir(dir)) && !exists(dir) {
+		return nil, ErrNoRepository // the first backup creates the directory
+	}
 	info, err := t.probe(ctx, false)
 	if err != nil || info.Identity == "" {
-		return nil, err
+		return nil, cmp.Or(err, ErrNoRepository)
 	}
 	prefix, slash := parent+"/", "/"
 	if t.place.S3 == nil { // in a listing of directories, a blob's ID is its path without the slashes
 		prefix, slash = strings.ReplaceAll(parent, "/", ""), ""
 	}
-	changed, exists := map[string]time.Time{}, map[string]bool{}
-	err = t.ListBlobs(ctx, blob.ID(prefix), func(m blob.Metadata) error {
-		if rest := strings.TrimPrefix(string(m.BlobID), prefix); len(rest) > folderNameLength {
-			name := rest[:folderNameLength]
-			exists[name] = exists[name] || rest == name+slash+format.KopiaRepositoryBlobID
-			if m.Timestamp.After(changed[name]) {
-				changed[name] = m.Timestamp
-			}
+	changed, complete := map[string]time.Time{}, map[string]bool{}
+	var visit func(blob.Metadata) error
+	visit = func(m blob.Metadata) error {
+		rest := strings.TrimPrefix(string(m.BlobID), prefix)
+		if len(rest) <= folderNameLength {
+			return nil
+		}
+		name := rest[:folderNameLength]
+		if rest == name+"/" { // S3 lists one level at a time
+			return t.ListBlobs(ctx, m.BlobID, func(file blob.Metadata) error {
+				if file.BlobID == m.BlobID {
+					return nil
+				}
+				return visit(file)
+			})
+		}
+		complete[name] = complete[name] || rest == name+slash+format.KopiaRepositoryBlobID
+		if m.Timestamp.After(changed[name]) {
+			changed[name] = m.Timestamp
 		}
 		return nil
-	})
+	}
+	err = t.ListBlobs(ctx, blob.ID(prefix), visit)
 	var folders []Folder
-	for _, name := range slices.Sorted(maps.Keys(exists)) {
-		if exists[name] {
+	for _, name := range slices.Sorted(maps.Keys(complete)) {
+		if complete[name] {
 			folders = append(folders, Folder{path.Join(parent, name), changed[name]})
 		}
 	}
 	return folders, err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, os.ErrNotExist)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/kopia/kopia/repo"
@@ -27,6 +28,9 @@ func folderRoundTrip(t *testing.T, target Place) {
 	t.Helper()
 	client := newClient(t)
 	shop, blog := inFolder(target, "deployments/shop/1", "shop's"), inFolder(target, "deployments/blog/1", "blog's")
+	if folders, err := client.Folders(t.Context(), target, "deployments/shop"); !errors.Is(err, ErrNoRepository) {
+		t.Errorf("folders of an unused target: %v, %v", folders, err)
+	}
 	first, err := client.SaveStream(t.Context(), shop, volume, strings.NewReader("orders"))
 	must(t, err)
 	shop.Repository, blog.Repository = first.Repository, first.Repository
@@ -39,6 +43,14 @@ func folderRoundTrip(t *testing.T, target Place) {
 	}
 	if _, err := client.Snapshots(t.Context(), inFolder(shop, shop.Folder, blog.Password), Source{}); !errors.Is(err, ErrPassword) {
 		t.Errorf("open with another folder's password: error %v, want ErrPassword", err)
+	}
+	for _, folder := range []string{"deployments/shop/0123456789abcdef", "deployments/shopa/123456789abcdef0"} {
+		_, err := client.SaveStream(t.Context(), inFolder(shop, folder, "secret"), volume, strings.NewReader("orders"))
+		must(t, err)
+	}
+	folders, err := client.Folders(t.Context(), blog, "deployments/shop")
+	if must(t, err); len(folders) != 1 || folders[0].Path != "deployments/shop/0123456789abcdef" || folders[0].Changed.Before(first.At.Add(-time.Second)) {
+		t.Errorf("folders %+v, want the repository of shop that has a full name", folders)
 	}
 	blog.FolderUsed = true
 	if _, err := client.SaveStream(t.Context(), blog, volume, strings.NewReader("posts")); !errors.Is(err, ErrWrongRepository) {

@@ -175,3 +175,22 @@ func TestBackupRequestStatus(t *testing.T) {
 	expect(25*time.Hour, BackupRequestDone, "")
 	expect(101*time.Hour, "", "")
 }
+
+func TestQueuedBackupNamesTheBackupAhead(t *testing.T) {
+	s := clustertest.Initialized(t)
+	s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{Engine: "jaco_a_data"}, {Engine: "jaco_b_data"}}, Complete: true})
+	view := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
+	for _, name := range []string{"a", "b"} {
+		view.Deployments[name] = &cluster.Accepted{Name: name, Desired: &desired.Deployment{Name: name, Volumes: []desired.Volume{{
+			Name: "data", Backup: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "* * * * *", Timezone: "UTC"}},
+		}}}}
+	}
+	s.Now = s.Now.Add(5 * time.Minute)
+	s.Must(backupReport(s, "node-1", "jaco_a_data", "a"))
+	got := backupStatuses(Input{Snapshot: s.State.Read(), View: view, Now: s.Now.Add(5 * time.Minute)})
+	if got[0].State != BackupQueued || !strings.Contains(got[0].Reason, "waiting for the backup of b/data") || got[1].State != BackupWaits {
+		t.Errorf("a is %s (%s), and b is %s", got[0].State, got[0].Reason, got[1].State)
+	}
+}

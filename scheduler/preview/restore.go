@@ -23,9 +23,15 @@ func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired
 // restores adds a warning for each volume that the change creates from a backup. That includes a
 // restore line from an earlier commit whose restore has not succeeded yet.
 func (p *planner) restores(view *cluster.View) {
+	w := p.State.Witness(view)
 	for name, d := range p.next {
 		for i := range d.Volumes {
-			if v := &d.Volumes[i]; v.Restores() && !p.holdsData(v.Engine) {
+			switch v := &d.Volumes[i]; {
+			case !v.Restores() || p.holdsData(v.Engine) || w.Objection(name, v) != "": // the simulation reports why a service waits
+			case w.IsLost(name, v) && w.RestoreAdvice(name, v.Name).Unknown && w.Cluster.Recovered && v.Restore.Volume == "":
+				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+					"volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text))
+			default:
 				p.plan.Warnings = append(p.plan.Warnings, p.describeRestore(view, name, v))
 			}
 		}
@@ -46,6 +52,12 @@ func (p *planner) describeRestore(view *cluster.View, deployment string, v *desi
 	}
 	if chosen.Verification == cluster.VerificationFailed {
 		text += " and FAILED VERIFICATION"
+	}
+	if chosen.Verification == cluster.VerificationPending {
+		text += " and whose verification has not finished"
+	}
+	if v.Restore.At.IsZero() {
+		text += "; `latest` takes a newer backup if one is complete by then"
 	}
 	if took := record.Ended.Sub(record.Began); took > 0 && !record.Proved.IsZero() {
 		text += fmt.Sprintf("; its services will be down during the restore (the last backup and its verification took %s)", took.Round(time.Second))

@@ -136,6 +136,11 @@ func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.
 	for i := range all {
 		out = append(out, savedData(&all[i]))
 	}
+	if errors.Is(err, archive.ErrUnreachable) && r.top.Path != "" {
+		if _, probed := a.client.Folders(ctx, r.top, "cluster"); errors.Is(probed, archive.ErrNoRepository) {
+			err = markedError{err, agent.ErrTargetUnused}
+		}
+	}
 	if unknown := r.checkPasswords(); unknown != nil && err == nil || errors.Is(err, archive.ErrPassword) {
 		err = markedError{cmp.Or(unknown, targetError(at, err)), agent.ErrNoPassword}
 	} else {

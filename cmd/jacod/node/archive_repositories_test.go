@@ -124,6 +124,28 @@ func TestArchiveRepositorySequence(t *testing.T) {
 	f.wantListed(f.archiver, archivedVolume, second)
 }
 
+func TestArchiveAsWitness(t *testing.T) {
+	t.Parallel()
+	f := newArchiveFixture(t)
+	if _, err := f.List(t.Context(), f.target, archivedVolume); !errors.Is(err, agent.ErrTargetUnused) {
+		t.Errorf("list a new target: error %v, want ErrTargetUnused", err)
+	}
+	saved, err := f.Save(t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("dump"), Pending: true})
+	f.must(err)
+	for _, want := range []cluster.Verification{cluster.VerificationPending, cluster.NotVerified} {
+		if got := f.wantListed(f.archiver, archivedVolume, saved)[0].Verification; got != want {
+			t.Errorf("verification %q, want %q", got, want)
+		}
+		f.must(f.SetVerification(t.Context(), f.target, saved.ID, cluster.NotVerified))
+	}
+	for password, want := range map[string]int{"first": 0, "second": 1} {
+		f.passwords = []string{password}
+		if locked, err := f.worker("shop").Locked(t.Context(), f.target, archivedVolume); err != nil || len(locked) != want {
+			t.Errorf("with the password %s: locked %v, %v", password, locked, err)
+		}
+	}
+}
+
 // TestArchiveVoterServesOneVolume checks that a request for one volume reaches no other backup in
 // the same repository, even with that backup's snapshot ID.
 func TestArchiveVoterServesOneVolume(t *testing.T) {

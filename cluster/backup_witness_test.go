@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+func TestWitnessObjects(t *testing.T) {
+	recovery := time.Date(2026, 12, 29, 12, 0, 0, 0, time.UTC)
+	ago := func(hours int) time.Time { return recovery.Add(-time.Duration(hours) * time.Hour) }
+	good := func(hours int) BackupEntry { return BackupEntry{At: ago(hours), Verification: VerifiedReadBack} }
+	foreign := func(hours int) BackupEntry { return BackupEntry{At: ago(hours), Cluster: "other"} }
+	line := &desired.VolumeRestore{At: ago(5)}
+	restored := BackupEntry{At: ago(1), Engine: line.EngineAfter("jaco_shop_data")}
+	for name, test := range map[string]struct {
+		entries              []BackupEntry
+		restore              *desired.VolumeRestore
+		asked, locked, known time.Time
+		environments         []string
+		want                 string // a part of the objection
+	}{
+		"no backups":                       {},
+		"empty":                            {entries: []BackupEntry{good(1), good(2)}, want: `backup: "2026-12-29T11:00:00"`},
+		"newest backup is pending":         {entries: []BackupEntry{{At: ago(1), Verification: VerificationPending}, good(2)}, want: `backup: "2026-12-29T10:00:00"`},
+		"only a failed backup":             {entries: []BackupEntry{{At: ago(1), Verification: VerificationFailed}}, want: "(verification: failed)"},
+		"ignored backups":                  {entries: []BackupEntry{good(1)}, known: ago(1)},
+		"a backup after the ignored ones":  {entries: []BackupEntry{good(1), good(2)}, known: ago(2), want: "would start empty"},
+		"replaced cluster":                 {entries: []BackupEntry{foreign(1)}, want: `cluster: "other"`},
+		"other running cluster":            {entries: []BackupEntry{foreign(-1), foreign(1)}},
+		"cluster of another environment":   {entries: []BackupEntry{foreign(1)}, environments: []string{"staging"}},
+		"used line":                        {entries: []BackupEntry{restored, good(5)}, restore: line, asked: ago(-1), want: "only once"},
+		"old line that was rolled back":    {entries: []BackupEntry{good(1), good(5)}, restore: line, asked: ago(3), want: "older than its newest backup"},
+		"old line that has not run":        {entries: []BackupEntry{good(4), good(5)}, restore: line, asked: ago(3)},
+		"new line for an older backup":     {entries: []BackupEntry{good(1), good(5)}, restore: line, asked: ago(-1)},
+		"locked repository":                {locked: ago(1), want: "previous_passwords"},
+		"locked repository after a backup": {entries: []BackupEntry{good(5)}, restore: line, asked: ago(-1), locked: ago(1), want: "previous_passwords"},
+		"older locked repository":          {entries: []BackupEntry{good(5)}, restore: line, asked: ago(-1), locked: ago(6)},
+		"ignored locked repository":        {locked: ago(1), known: ago(1)},
+	} {
+		v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: test.restore, IgnoreBackups: test.known}
+		if v.Restores() {
+			v.Engine = v.Restore.EngineAfter("jaco_shop_data")
+		}
+		report := ReportBackupList{
+			Name: DataName{"shop", "data"}, Engine: v.EngineName("shop"), Target: "main", Entries: test.entries,
+			Listing: BackupListing{At: ago(-2), LockedAt: test.locked},
+		}
+		w := Witness{
+			View: &View{Environments: test.environments, Deployments: map[string]*Accepted{
+				"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}, RequestedAt: test.asked},
+			}},
+			Records: []Backup{report.Update(Backup{})}, Cluster: Era{ID: "self", Since: recovery, Recovered: true}, Format: FormatChanges, Now: ago(-2),
+		}
+		if got := w.Objection("shop", &v); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: objection %q, want %q", name, got, test.want)
+		}
+	}
+}
