@@ -56,6 +56,12 @@ type Snapshot interface {
 	UnnamedElsewhere(r cluster.Replica, target string) string
 	// Volumes lists the volume records of all nodes.
 	Volumes() []cluster.Volume
+	// HostPaths lists the host path records of all nodes.
+	HostPaths() []cluster.HostPath
+	// HostPathsVersion identifies the result of HostPaths.
+	HostPathsVersion() cluster.Version
+	// Era returns the period since the cluster was created or recovered.
+	Era() cluster.Era
 	// Backup returns the backup record of a volume.
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
@@ -329,6 +335,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if copies := newCopyKeeper(a, in.put); copies != nil {
 		g.Go(func() error { return copies.run(ctx) })
 	}
+	g.Go(func() error { return newPathChecker(a).run(ctx, a.Ready) })
 	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error { return insp.run(ctx) })
 	g.Go(func() error { return l.ports.run(ctx) })

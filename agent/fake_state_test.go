@@ -431,3 +431,7 @@ func (s *fakeState) setElsewhere(why string) {
 	s.elsewhere = why
 	s.changedLocked()
 }
+
+func (fakeSnapshot) HostPaths() []cluster.HostPath         { return nil }
+func (fakeSnapshot) HostPathsVersion() (v cluster.Version) { return v }
+func (fakeSnapshot) Era() cluster.Era                      { return cluster.Era{} }

@@ -234,6 +234,7 @@ func (r *AuditRecord) describePlan(p *ApplyPlan) {
 		{"slices", each(p.Slices, func(s Slice) string { return s.String() })},
 		{"slices released", each(p.DropSlices, func(k SliceKey) string { return fmt.Sprintf("%s on %s", SliceNetwork(k.Network, k.Serial), k.Node) })},
 		{"volumes", each(p.Volumes, func(v Volume) string { return v.Engine + " on " + v.Node })},
+		{"host paths", each(p.HostPaths, func(h HostPath) string { return h.Path + " on " + h.Node })},
 	} {
 		if len(part.names) > 0 {
 			parts = append(parts, part.what+": "+ListNames(part.names))

@@ -163,6 +163,7 @@ func (w *encoder) plan(p *ApplyPlan) *jacov1.ApplyPlan {
 		Slices:      each(p.Slices, w.slice),
 		DropSlices:  each(p.DropSlices, w.sliceKey),
 		Volumes:     each(p.Volumes, w.volume),
+		HostPaths:   each(p.HostPaths, w.hostPath),
 	}
 }
 
@@ -181,6 +182,7 @@ func (r *decoder) plan(m *jacov1.ApplyPlan) *ApplyPlan {
 		Slices:          each(m.GetSlices(), r.slice),
 		DropSlices:      each(m.GetDropSlices(), r.sliceKey),
 		Volumes:         each(m.GetVolumes(), r.volume),
+		HostPaths:       each(m.GetHostPaths(), r.hostPath),
 	}
 }
 

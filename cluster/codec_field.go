@@ -40,7 +40,7 @@ var (
 		Stopping, Stopped, Failed, Rejected, Lost,
 	}
 	expectKinds = [...]ExpectKind{
-		"", ExpectReplica, ExpectService, ExpectDeployment, ExpectNode, ExpectMesh, ExpectVolume,
+		"", ExpectReplica, ExpectService, ExpectDeployment, ExpectNode, ExpectMesh, ExpectVolume, ExpectHostPath,
 	}
 )
 

@@ -39,11 +39,11 @@ func (r *decoder) inventory(m *jacov1.Inventory) Inventory {
 }
 
 func (w *encoder) reportVolumes(c *ReportVolumes) *jacov1.ReportVolumes {
-	return &jacov1.ReportVolumes{Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed}
+	return &jacov1.ReportVolumes{Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed, Paths: each(c.Paths, w.pathReport)}
 }
 
 func (r *decoder) reportVolumes(m *jacov1.ReportVolumes) *ReportVolumes {
-	return &ReportVolumes{Node: m.GetNode(), Volumes: each(m.GetVolumes(), r.volumeReport), Complete: m.GetComplete(), Removed: m.GetRemoved()}
+	return &ReportVolumes{Node: m.GetNode(), Volumes: each(m.GetVolumes(), r.volumeReport), Complete: m.GetComplete(), Removed: m.GetRemoved(), Paths: each(m.GetPaths(), r.pathReport)}
 }
 
 func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {

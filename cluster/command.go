@@ -210,6 +210,7 @@ type ApplyPlan struct {
 	Slices          []Slice            // slices to create; Apply sets the indexes
 	DropSlices      []SliceKey         // slices to release, before Slices are created
 	Volumes         []Volume           // complete records to store, from FormatVolumes on; Apply sets CreatedAt, Since and the indexes
+	HostPaths       []HostPath         // complete records to store, from FormatChanges on
 }
 
 // NodeBlock allocates a block of the address pool to a node.
@@ -242,6 +243,7 @@ const (
 	ExpectNode       ExpectKind = "node"       // key: name
 	ExpectMesh       ExpectKind = "mesh"       // key: node name; also covers the node's slices
 	ExpectVolume     ExpectKind = "volume"     // key: VolumeKey
+	ExpectHostPath   ExpectKind = "host-path"  // key: HostPath.Key
 )
 
 // Expectation is a compare-and-swap condition: an object must still have the ModifyIndex that the

@@ -47,7 +47,7 @@ const (
 	// an older version can neither join nor open a member's data.
 	FormatLogins = FormatDelivery
 	// FormatChanges verifies claims under signing.RulesChanges. It adds ReportBackupList and
-	// ReportBackupChoice.
+	// ReportBackupChoice, and the records of host paths.
 	// It also limits the stored request tags per signer, and cancels run and backup tags in a recovery.
 	FormatChanges uint32 = 14
 	// FormatNewest is the newest format that this version can read.
@@ -197,6 +197,8 @@ func (c *ReportBackup) format() uint32 {
 // format returns the lowest format that can store c.
 func (c *ReportVolumes) format() uint32 {
 	switch {
+	case len(c.Paths) > 0:
+		return FormatChanges
 	case slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return v.Parent != "" || !v.AsOf.IsZero() }):
 		return FormatLineage
 	case slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return !v.Restored.IsZero() }):
@@ -210,6 +212,8 @@ func (c *ReportVolumes) format() uint32 {
 // format returns the lowest format that can store c.
 func (c *ApplyPlan) format() uint32 {
 	switch {
+	case len(c.HostPaths) > 0, slices.ContainsFunc(c.Expect, func(e Expectation) bool { return e.Kind == ExpectHostPath }):
+		return FormatChanges
 	case c.hasActions():
 		return FormatDelivery
 	case c.hasPorts(), c.hasStartPeriods(), c.hasCrashCounts(), c.hasPullCredentials(), slices.ContainsFunc(c.Services, Service.hasServingFields):

@@ -33,6 +33,7 @@ func (t *tx) applyPlan(p *ApplyPlan) error {
 		inOrder(p.DropSlices, t.dropSlice),
 		inOrder(p.Slices, t.putSlice),
 		inOrder(p.Volumes, t.putVolume),
+		inOrder(p.HostPaths, t.putHostPath),
 		inOrder(p.Create, t.createReplica),
 		inOrder(p.Stop, t.stopReplica),
 		inOrder(p.Remove, t.removeReplica),
@@ -92,6 +93,10 @@ func (t *tx) expect(e Expectation) error {
 	case ExpectVolume:
 		if v := volumes().get(t.txn, e.Key); v != nil {
 			present = v.ModifyIndex
+		}
+	case ExpectHostPath:
+		if h := hostPaths().get(t.txn, e.Key); h != nil {
+			present = h.ModifyIndex
 		}
 	default:
 		return fmt.Errorf("%w: expectation of kind %q", ErrInvalid, e.Kind)

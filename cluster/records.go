@@ -14,6 +14,7 @@ type Records struct {
 	Volumes     []Volume
 	Inventories []Inventory
 	RunRequests []RunRequest
+	HostPaths   []HostPath
 }
 
 // NewMemoryState returns an in-memory state that starts with the given records, as if an entry with
@@ -27,6 +28,7 @@ func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 		putAll(t, nodes(), r.Nodes), putAll(t, replicas(), r.Replicas), putAll(t, services(), r.Services),
 		putAll(t, deployments(), r.Deployments), putAll(t, meshNodes(), r.MeshNodes), putAll(t, meshSlices(), r.Slices),
 		putAll(t, volumes(), r.Volumes), putAll(t, inventories(), r.Inventories), putAll(t, runRequests(), r.RunRequests),
+		putAll(t, hostPaths(), r.HostPaths),
 	)
 	if err != nil {
 		return nil, err

@@ -2,7 +2,7 @@ package cluster
 
 // SchedulingVersion is the version of all records that the scheduler reads. It stays the same across
 // entries that only add git objects, claims, events, certificates or tokens.
-type SchedulingVersion [12]Version
+type SchedulingVersion [13]Version
 
 // AppendServices appends the result of Services to a list, so that the caller can reuse its memory.
 func (s *Snapshot) AppendServices(list []Service) []Service {
@@ -19,6 +19,6 @@ func (s *Snapshot) SchedulingVersion() SchedulingVersion {
 		metas().version(s.tx, allRecords()), s.NodesVersion(), s.ReplicasVersion(), s.ServicesVersion(),
 		s.DeploymentStatusesVersion(), s.MeshNodesVersion(), s.SlicesVersion(), volumes().version(s.tx, allRecords()),
 		inventories().version(s.tx, allRecords()), runRequests().version(s.tx, allRecords()), backups().version(s.tx, allRecords()),
-		backupResults().version(s.tx, allRecords()),
+		backupResults().version(s.tx, allRecords()), s.HostPathsVersion(),
 	}
 }

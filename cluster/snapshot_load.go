@@ -173,6 +173,8 @@ func (l *loader) record(kind recordKind, body []byte) error {
 		return loadRecord(l, body, &jacov1.Backup{}, d.backup, backups())
 	case recordBackupResult:
 		return loadRecord(l, body, &jacov1.BackupResult{}, d.backupResult, backupResults())
+	case recordHostPath:
+		return loadRecord(l, body, &jacov1.HostPath{}, d.hostPath, hostPaths())
 	case recordSegment:
 		return l.segment(body)
 	case recordObject:

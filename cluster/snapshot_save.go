@@ -55,7 +55,9 @@ const (
 	recordBackup recordKind = 23
 	// From FormatLineage on.
 	recordBackupResult recordKind = 24
-	recordEnd          recordKind = 255
+	// From FormatChanges on.
+	recordHostPath recordKind = 25
+	recordEnd      recordKind = 255
 )
 
 // maxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.
@@ -108,6 +110,7 @@ func (s *Snapshot) saveTables(rw *recordWriter) {
 	saveTable(s, rw, recordRunRequest, runRequests(), rw.encoder.runRequest)
 	saveTable(s, rw, recordBackup, backups(), rw.encoder.backup)
 	saveTable(s, rw, recordBackupResult, backupResults(), rw.encoder.backupResult)
+	saveTable(s, rw, recordHostPath, hostPaths(), rw.encoder.hostPath)
 }
 
 func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recordKind, t table[T], convert func(T) M) {

@@ -40,9 +40,10 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		request    RunRequest
 		backup     Backup
 		result     BackupResult
+		path       HostPath
 		writer     = certificateWriter{Node: "node-1", Requests: make([]byte, 32)}
 	)
-	for _, v := range []any{&meta, &sync, &node, &replica, &service, &deployment, &claim, &refusal, &sealed, &token, &place, &piece, &value, &lock, &volume, &inventory, &request, &backup, &result} {
+	for _, v := range []any{&meta, &sync, &node, &replica, &service, &deployment, &claim, &refusal, &sealed, &token, &place, &piece, &value, &lock, &volume, &inventory, &request, &backup, &result, &path} {
 		fill(v)
 	}
 	tx := r.state.current().begin()
@@ -53,6 +54,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		meshNodes().put(tx, place), meshSlices().put(tx, piece),
 		certificates().put(tx, value), certificateLocks().put(tx, lock), certificateWriters().put(tx, writer),
 		volumes().put(tx, volume), inventories().put(tx, inventory), runRequests().put(tx, request), backups().put(tx, backup), backupResults().put(tx, result),
+		hostPaths().put(tx, path),
 		knownObjects().put(tx, knownObject{ID: o.ID, Index: 77, Size: 4}), r.objects.Put([]StoredObject{o}),
 	} {
 		if err != nil {
@@ -75,13 +77,14 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		*certificates().get(s.tx, value.Key), *certificateLocks().get(s.tx, lock.Name), *certificateWriters().get(s.tx, writer.Node),
 		readCertificateTotals(s.tx), *volumes().get(s.tx, VolumeKey(volume.Node, volume.Engine)), *inventories().get(s.tx, inventory.Node),
 		*runRequests().get(s.tx, string(request.ID[:])), *backups().get(s.tx, backup.Deployment+"/"+backup.Volume), *backupResults().get(s.tx, result.key()), *positions().get(s.tx, single), *auditEntries().get(s.tx, numberKey(1)),
+		*hostPaths().get(s.tx, path.Key()),
 	}
 	before := r.state.Read()
 	want := []any{
 		meta, sync, node, replica, service, deployment, claim, refusal, sealed, token, knownObject{ID: o.ID, Index: 77, Size: 4},
 		place, piece,
 		value, lock, writer, certificateTotals{Values: 1, Bytes: int64(len(value.Ciphertext))}, volume, inventory,
-		request, backup, result, readPosition(before.tx), *auditEntries().get(before.tx, numberKey(1)),
+		request, backup, result, readPosition(before.tx), *auditEntries().get(before.tx, numberKey(1)), path,
 	}
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)

@@ -37,6 +37,7 @@ type txn struct {
 	tokens             rows
 	volumes            rows
 	inventories        rows
+	hostPaths          rows
 	segments           [EvidenceSegment + 1]rows
 }
 

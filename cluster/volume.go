@@ -129,6 +129,8 @@ type ReportVolumes struct {
 	// Removed lists the engine names of volumes that the node removed as instructed by a signed
 	// commit. Their records are deleted.
 	Removed []string
+	// Paths holds checks of host paths, from FormatChanges on. Complete does not apply to them.
+	Paths []PathReport
 }
 
 // VolumeReport describes one volume of a node. Deployment, Name, Service, Slot and Target have the
@@ -252,6 +254,11 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 			return err
 		}
 	}
+	for _, r := range c.Paths {
+		if err := t.reportPath(c.Node, r); err != nil {
+			return err
+		}
+	}
 	if !c.Complete {
 		return nil
 	}
@@ -369,9 +376,9 @@ func (t *tx) putInventory(node string) error {
 	return inventories().put(t.txn, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
 }
 
-// dropNodeVolumes clears a node's Inventory and the Fenced flag of its volumes. It is called when
-// the node is removed or replaced by another machine. The volume records remain until a new node of
-// that name reports its volumes.
+// dropNodeVolumes clears a node's Inventory, its checks of host paths and the Fenced flag of its
+// volumes. It is called when the node is removed or replaced by another machine. The volume records
+// remain until a new node of that name reports its volumes.
 func (t *tx) dropNodeVolumes(node string) error {
 	for _, v := range volumes().list(t.txn, indexed("node", node)) {
 		if !v.Fenced {
@@ -381,6 +388,9 @@ func (t *tx) dropNodeVolumes(node string) error {
 		if err := t.putVolume(v); err != nil {
 			return err
 		}
+	}
+	if err := t.dropNodePaths(node); err != nil {
+		return err
 	}
 	return inventories().drop(t.txn, node)
 }
@@ -428,6 +438,9 @@ func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tx, a
 
 // describe returns the message of the command's audit record.
 func (c *ReportVolumes) describe() string {
+	if len(c.Paths) > 0 && len(c.Volumes)+len(c.Removed) == 0 && !c.Complete {
+		return describePaths(c.Node, c.Paths)
+	}
 	names := make([]string, len(c.Volumes))
 	for i := range c.Volumes {
 		names[i] = c.Volumes[i].Engine

@@ -11,6 +11,9 @@ const (
 // CheckVolumeRoom returns an error that wraps ErrInvalid if a report adds volume records beyond
 // the limits for one node. A report that adds no record always passes.
 func (s *Snapshot) CheckVolumeRoom(c *ReportVolumes) error {
+	if err := s.checkPathRoom(c); err != nil {
+		return err
+	}
 	count, size := 0, 0
 	for i := range c.Volumes {
 		if r := &c.Volumes[i]; volumes().get(s.tx, VolumeKey(c.Node, r.Engine)) == nil {

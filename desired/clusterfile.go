@@ -74,6 +74,7 @@ func sectionReaders(cluster *Cluster, logins *loginSections, rep *report) map[st
 		"oidc":          func(e entry, name string) { logins.oidc, logins.dashboardUsers = readOIDC(e.value, name, rep) },
 		"networks":      func(e entry, name string) { cluster.Networks = readSharedNetworks(e.value, name, rep) },
 		"rebalance":     func(e entry, name string) { cluster.NoRebalance = !rep.boolean(e.value, name) },
+		"shared_paths":  func(e entry, name string) { cluster.SharedPaths = readSharedPaths(e.value, name, rep) },
 		"reschedule":    func(e entry, name string) { cluster.Reschedule = readReschedule(e.value, name, rep) },
 		"rollout":       notSupportedYet(rep),
 		"placement":     notSupportedYet(rep),

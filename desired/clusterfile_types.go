@@ -32,6 +32,8 @@ type Cluster struct {
 	Metrics *Metrics `json:",omitempty"`
 	// Reschedule is nil if the defaults apply. See RescheduleDelay.
 	Reschedule *Reschedule `json:",omitempty"`
+	// SharedPaths lists the host paths that have the same content on every node.
+	SharedPaths []string `json:",omitempty"`
 	// NearLimits lists the limits that the file has almost reached.
 	NearLimits limit.Warnings `json:"-"`
 }

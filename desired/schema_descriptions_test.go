@@ -116,7 +116,8 @@ var clusterDescriptions = map[string]string{
 	"reschedule":       "When JACO replaces the replicas of a node that has stopped responding.",
 	"reschedule.after": "How long a node may be silent before its replicas are replaced, from 4s to 5m. The default is 10s.",
 
-	"rebalance": "Whether JACO moves replicas to spread them evenly. The default is true.",
+	"shared_paths": "Host paths that have the same content on every node. A service that writes to one of them, or to a path inside it, can run on any node.",
+	"rebalance":    "Whether JACO moves replicas to spread them evenly. The default is true.",
 
 	"registries":               "Credentials for image pulls, by image name prefix. The longest matching prefix applies.",
 	"registries.NAME.password": "The registry password." + aboutEncrypted,

@@ -140,6 +140,9 @@ func (p *pass) startCommand(s *service) string {
 	}
 	s.rec.NextSerial++
 	p.lendVolumes(s, r.Node)
+	if declared := p.declaredBy(s); len(declared.replicas) == 0 && !p.paths.home(declared.paths, 0).own {
+		p.paths.occupy(declared, sl.number, declared.spec, r.Node)
+	}
 	p.book(s, s.spec, i, r.ID)
 	p.out.create(r, &p.nodes[i], "requested by "+s.command.Signer+" with tag "+s.command.Tag)
 	p.out.dependOnService(s)
@@ -157,6 +160,14 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 	node = p.liveNode(declared)
 	if d := p.dataOf(declared); node == "" && d != nil {
 		node = d.Node
+	}
+	if home := p.paths.home(declared.paths, 0); node == "" {
+		if home.path != "" {
+			home.wait = p.paths.unavailable(declared.paths, home, false)
+		}
+		if node = home.node; home.wait.text != "" {
+			return nil, "", home.wait.text
+		}
 	}
 	owner := p.networkOwner(s)
 	if owner != nil {

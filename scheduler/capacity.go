@@ -255,6 +255,10 @@ func (p *pass) addUnplacedReason(s *service, q *request) {
 		}
 	}
 	if s.reasons[reasonUnplaced].text == "" {
-		s.addReason(reasonUnplaced, p.noNodeReason(q))
+		r := p.noNodeReason(q)
+		if home := q.slot.path; home.path != "" {
+			r.text += "; host path " + home.path + " keeps the replica on node " + home.node
+		}
+		s.addReason(reasonUnplaced, r)
 	}
 }

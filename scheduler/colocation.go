@@ -47,12 +47,13 @@ func (p *pass) sharesNewVolume(uses []volumeUse, s *service) bool {
 }
 
 // tiedNode returns the node that has the data of s or the owner of its network namespace. Without
-// either, it returns the node that x-jaco-node names for a volume of s, or "".
+// either, it returns the node that x-jaco-node names for a volume of s, the node of its host
+// paths, or "".
 func (p *pass) tiedNode(s *service) string {
 	if d := p.dataOf(s); d != nil {
 		return d.Node
 	}
-	named := p.namedNode(s.usesOf(s.spec))
+	named := cmp.Or(p.namedNode(s.usesOf(s.spec)), p.paths.home(s.paths, 0).node)
 	if on := p.networkOwner(s); on != nil {
 		return cmp.Or(on.placed, on.runsOn(), named)
 	}

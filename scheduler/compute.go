@@ -47,6 +47,8 @@ type Input struct {
 	// their volumes. Both are empty before cluster.FormatVolumes.
 	Volumes     []cluster.Volume
 	Inventories []cluster.Inventory
+	// HostPaths are the records of host paths. It is empty before cluster.FormatChanges.
+	HostPaths []cluster.HostPath
 	// Format is the version of the raft log's entries; 0 means the first version. Rolling back a
 	// failed revision requires at least cluster.FormatTakeBack.
 	Format uint32
@@ -152,6 +154,7 @@ func Compute(in Input) Result {
 	p.growMesh()
 	p.releaseMesh()
 	p.recordVolumes()
+	p.paths.record(&p.out)
 	p.retryPulls()
 	p.converge()
 	p.rebalance()

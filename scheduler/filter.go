@@ -29,6 +29,7 @@ const (
 	refusedCopy
 	refusedConstraint
 	refusedHosts
+	refusedNetworkPath
 	refusedMemory
 	refusedCPU
 	refusedState
@@ -59,6 +60,9 @@ func (p *pass) filterNode(q *request, i int) refusal {
 	}
 	if !q.admits(i) {
 		return fixedRefusal(q.spec, n)
+	}
+	if p.paths.lacksNetworkPath(q.service, n.name) {
+		return refusal{kind: refusedNetworkPath}
 	}
 	if r := capacityRefusal(q, n); r.kind != fits {
 		return r
@@ -200,6 +204,8 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 		return is + " excluded by the constraint " + describeConstraint(spec.Placement.Constraints[r.at])
 	case refusedHosts:
 		return is + " not listed in the service's hosts"
+	case refusedNetworkPath:
+		return has + " not mounted the network file system of the service's host path (mount it, then restart jacod on the node)"
 	case refusedMemory:
 		return has + " too little unreserved memory (the replica needs " + formatBytes(spec.Container.Resources.MemoryReservation) + ")"
 	case refusedCPU:

@@ -149,10 +149,13 @@ func (p *pass) isServing(s *service, r *cluster.Replica) bool {
 }
 
 // pinned reports whether r has data that its slot must return to. That is a named volume that both
-// r's spec and the current spec mount, or an unnamed volume.
+// r's spec and the current spec mount, an unnamed volume, or a host path.
 func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	if s.spec == nil || neverRan(r) {
 		return false
+	}
+	if p.paths.holds(s, r) {
+		return true
 	}
 	had := s.usesOf(s.likelySpecOf(r))
 	for _, u := range s.usesOf(s.spec) {
@@ -240,4 +243,5 @@ func (p *pass) addWaitReasons(s *service) {
 		}
 	}
 	p.reportPlacementConflict(s)
+	s.addReason(reasonVolume, volumeReason(p.paths.conflict(s)))
 }

@@ -35,6 +35,7 @@ type pass struct {
 	hasReservations bool // some node has had a reservation in this pass
 	mesh            meshPass
 	volumes         volumePass
+	paths           hostPaths
 	// blamed maps each service that caused a rollback to the hash of its failed spec.
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
@@ -117,6 +118,7 @@ type service struct {
 	onDisruptedNode  bool               // has a replica on a node that is Down, being removed or drained
 	sharesNetwork    bool               // other services use its network namespace
 	unnamed          bool               // has unnamed volumes
+	paths            *pathUser          // nil if the service mounts no host path that may hold data
 	placed           string             // the node of the last replica that this plan has created
 	converged        bool               // the accepted revision has converged
 	// noFallback is set if starting the previous spec again would endanger data.
@@ -169,6 +171,7 @@ func newPass(in Input) *pass {
 	p.freezeHeld()
 	p.freezeQuarantined()
 	p.indexNetworkUsers()
+	p.indexHostPaths()
 	p.indexVolumes()
 	p.indexMesh()
 	p.indexReplicas()

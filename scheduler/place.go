@@ -46,7 +46,7 @@ func (p *pass) request(s *service, spec *desired.Service) *request {
 // staysWithData reports whether the slot has already run on the node of its data, and so may stay
 // there regardless of its placement rules.
 func (q *request) staysWithData() bool {
-	return q.slot != nil && q.slot.home != nil && q.slot.ranOnHome
+	return q.slot != nil && (q.slot.home != nil && q.slot.ranOnHome || q.slot.path.own)
 }
 
 // admits reports whether the constraints and hosts allow the replica on the i-th node.

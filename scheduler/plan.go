@@ -309,5 +309,5 @@ func (b *builder) result() Result {
 func (b *builder) empty() bool {
 	p := &b.plan
 	return len(p.Create)+len(p.Stop)+len(p.Lose)+len(p.Remove)+len(p.Services)+len(p.DropService)+
-		len(p.Deployments)+len(p.DropDeployments)+len(p.Blocks)+len(p.Slices)+len(p.DropSlices)+len(p.Volumes) == 0
+		len(p.Deployments)+len(p.DropDeployments)+len(p.Blocks)+len(p.Slices)+len(p.DropSlices)+len(p.Volumes)+len(p.HostPaths) == 0
 }

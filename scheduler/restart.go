@@ -236,6 +236,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		sl.dataRecord = nil // the new replica's record now shows where the data is
 	}
 	p.occupyVolumes(s, sl, spec, n.name)
+	p.paths.occupy(s, sl.number, spec, n.name)
 	p.book(s, spec, i, r.ID)
 	p.charge(&s.quota, r.Node, 1)
 	if sl.old != nil {

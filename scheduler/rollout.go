@@ -318,12 +318,12 @@ func (p *pass) lastStep(s *service) time.Time {
 
 // order returns the effective update order. The order is stop-first if the spec requests it. It is
 // also stop-first if two replicas cannot run at once, because the service has a fixed host port,
-// has a volume or is a job. A start-first slot may still stop first if there is no room for both
-// replicas (see handleUnplaced).
+// has a volume, is a job, or leaves the node of a writable host path. A start-first slot may still
+// stop first if there is no room for both replicas (see handleUnplaced).
 func (s *service) order() desired.Order {
 	fixed := slices.ContainsFunc(s.spec.Container.Ports, func(p desired.Port) bool { return p.Host != 0 })
 	volume := slices.ContainsFunc(s.spec.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount })
-	if s.spec.Update.Order == desired.StopFirst || fixed || volume || s.unnamed || s.spec.Job {
+	if s.spec.Update.Order == desired.StopFirst || fixed || volume || s.unnamed || s.spec.Job || s.paths != nil && s.paths.leaves {
 		return desired.StopFirst
 	}
 	return desired.StartFirst

@@ -53,8 +53,9 @@ type sim struct {
 	pause      time.Time                           // the end of the mass-loss pause
 	mesh       simMesh
 	volumes    simVolumes
-	dropped    uint64            // index of the last plan that dropped a service; IDs cannot recur before that
-	serials    map[string]uint64 // the serials that dropped services had reached
+	paths      map[string]cluster.PathContent // by HostPath.Key; nil if the nodes check no paths
+	dropped    uint64                         // index of the last plan that dropped a service; IDs cannot recur before that
+	serials    map[string]uint64              // the serials that dropped services had reached
 	timestamps timestampCorrector
 	images     map[string]*liveness.PrefetchStatus
 	pressure   map[string]liveness.Pressure
@@ -142,6 +143,7 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 func (m *sim) input() Input {
 	m.joinMesh()
 	m.volumes.takeInventories(m)
+	m.checkPaths()
 	m.storeEdits()
 	in := inputOf(m.state.Read(), m.state.Read().Services(), m.state.Read().DeploymentStatuses(), m.view, m.now, &m.timestamps)
 	in.Index = m.dropped // serials start at 1, which keeps the transcripts readable
@@ -173,6 +175,7 @@ func (m *sim) report(r *cluster.Replica, phase cluster.Phase, reason string, exi
 		report.Addresses, report.NoHealthcheck = m.connect(r, spec), !cluster.HasHealthcheck(spec)
 		if r.StartedAt.IsZero() {
 			report.StartedAt = m.now
+			m.writePaths(r)
 		}
 		m.containers[r.ID], m.addresses[r.ID] = r.Node, report.Addresses
 	}
@@ -352,6 +355,7 @@ func shuffle(in *Input, seed uint64) {
 	r.Shuffle(len(in.Nodes), func(i, j int) { in.Nodes[i], in.Nodes[j] = in.Nodes[j], in.Nodes[i] })
 	r.Shuffle(len(in.Replicas), func(i, j int) { in.Replicas[i], in.Replicas[j] = in.Replicas[j], in.Replicas[i] })
 	in.Slices = slices.Clone(in.Slices)
+	r.Shuffle(len(in.HostPaths), func(i, j int) { in.HostPaths[i], in.HostPaths[j] = in.HostPaths[j], in.HostPaths[i] })
 	r.Shuffle(len(in.Mesh), func(i, j int) { in.Mesh[i], in.Mesh[j] = in.Mesh[j], in.Mesh[i] })
 	r.Shuffle(len(in.Slices), func(i, j int) { in.Slices[i], in.Slices[j] = in.Slices[j], in.Slices[i] })
 	r.Shuffle(len(in.Services), func(i, j int) { in.Services[i], in.Services[j] = in.Services[j], in.Services[i] })

@@ -89,7 +89,7 @@ func (m *sim) storeEdits() {
 		if holds(snap, r) {
 			return
 		}
-		at = snap.Time()
+		at, r.HostPaths = snap.Time(), snap.HostPaths()
 	}
 	state, err := cluster.NewMemoryState(r, m.index, at)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 type slot struct {
 	number int
 	// pin is the only node on which the slot may run, or "" for any node. It is set for global
-	// services, slots with data, and shared network namespaces.
+	// services, slots with volumes or host paths, and shared network namespaces.
 	pin string
 	// home is the volume copy that pins the slot to its node. It is nil if the slot has no data
 	// yet.
@@ -24,6 +24,8 @@ type slot struct {
 	// ranOnHome is set if the service has run before on the node that has the slot's data. The slot
 	// may then stay there regardless of the placement rules.
 	ranOnHome bool
+	// path is the node that the slot's host paths select.
+	path pathHome
 	// waits is set if the slot cannot run, usually because its data is unavailable. The field why
 	// then holds the reason. A waiting slot starts no replica and does not block other slots.
 	waits bool
@@ -89,7 +91,7 @@ func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.
 }
 
 // misplaced reports whether r must be replaced because it is on the wrong node. A replica with data
-// is misplaced only if its node is being removed, or if the slot's volume copy is on another node.
+// is misplaced only if its node is being removed, or if the slot's data is on another node.
 // Placement rules never move a replica off an unresponsive node.
 func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
 	if sl.pin == "" && !s.onDisruptedNode && p.request(s, s.spec).eligible == nil {
@@ -99,6 +101,8 @@ func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
 	switch {
 	case !known:
 		return false
+	case sl.home == nil && p.nodes[i].status.keepsReplicas() && (sl.path.path != "" || sl.path.wait.text != ""):
+		return !sl.waits && sl.pin != r.Node
 	case !p.nodes[i].status.keepsReplicas() || hasVolume(s.spec) || sl.home != nil:
 		return p.nodes[i].status == nodeLeaving || sl.home != nil && sl.home.Binds() && sl.home.Node != r.Node
 	}
@@ -128,6 +132,7 @@ func (p *pass) chooseSlots(s *service) {
 	p.pinSlotsToData(s)
 	p.pinSharedNetwork(s)
 	for i := range s.slots {
+		p.paths.pin(s, &s.slots[i])
 		s.slots[i].dataRecord = p.dataRecordOf(s, &s.slots[i])
 		p.classify(s, &s.slots[i])
 	}
@@ -170,7 +175,7 @@ func (p *pass) steady(s *service) bool {
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {
 		return false
 	}
-	if !p.volumesInPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 || !s.restartRecorded() {
+	if !p.volumesInPlace(s) || !p.paths.inPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 || !s.restartRecorded() {
 		return false
 	}
 	admitted := p.eligibleNodes(s.spec)

@@ -340,18 +340,19 @@ func (p *pass) stopWriters(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		p.stopCancelledRestore(s, sl)
-		if !sl.waits || sl.home == nil || sl.home.node == nil {
+		n := p.node(sl.pin)
+		if !sl.waits || sl.home == nil && sl.path.path == "" || n == nil {
 			continue
 		}
 		why := p.finalPassReason(sl.data).text
-		if why == "" && sl.home.node.status == nodeLeaving {
+		if why == "" && n.status == nodeLeaving {
 			why = "the node is being removed, and the replica's data stays there"
 		}
 		if why == "" {
 			continue
 		}
 		for _, r := range []*cluster.Replica{sl.old, sl.current} {
-			if r != nil && r.Node == sl.home.Node {
+			if r != nil && r.Node == n.name {
 				p.stopReplica(s, sl, r, why)
 			}
 		}
@@ -398,8 +399,8 @@ func (p *pass) conflictingCopy(q *request, n *node) *volumeCopy {
 }
 
 // refreshDataPin checks again whether data exists for a slot that had no data, and if so pins the
-// slot to that node. This plan may have just placed a service that shares the slot's volume.
-// refreshDataPin reports whether the slot may run now.
+// slot to that node. This plan may have just placed a service that shares the slot's volume or
+// host path. refreshDataPin reports whether the slot may run now.
 func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool {
 	if sl.home != nil {
 		return true
@@ -420,6 +421,9 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 	}
 	if len(homes) > 0 {
 		p.pinToCopies(s, sl, homes)
+	}
+	if sl.why.text == "" {
+		p.paths.pin(s, sl)
 	}
 	if sl.why.text != "" {
 		s.addReason(reasonVolume, sl.why)
@@ -442,7 +446,8 @@ func (p *pass) newSlotInventoryWait(sl *slot) string {
 // the same node. If there is no such node, it places the replica on its own.
 func (p *pass) placeColocated(q *request, prefer string) int {
 	tenants, node := p.colocatedSpecs(q.service, q.spec)
-	prefer = cmp.Or(prefer, node)
+	sharers, sharersNode := p.paths.colocated(q.service, q.slot)
+	tenants, prefer = append(tenants, sharers...), cmp.Or(prefer, node, sharersNode)
 	if len(tenants)+len(q.colocated) > 0 {
 		q.colocated, q.ranking = tenants, nil
 	}

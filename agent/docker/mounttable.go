@@ -12,6 +12,7 @@ import (
 // mountEntry is one line of the kernel's mount table.
 type mountEntry struct {
 	point  string
+	fsType string
 	shared bool // mounts and unmounts below this point propagate to its peer mounts
 }
 
@@ -29,13 +30,15 @@ func readMountTable() (mountTable, error) {
 	const pointField, firstOptionalField = 4, 6
 	var table mountTable
 	for line := range strings.Lines(string(text)) {
-		head, _, _ := strings.Cut(line, " - ")
+		head, tail, _ := strings.Cut(line, " - ")
+		fsType, _, _ := strings.Cut(tail, " ")
 		fields := strings.Split(head, " ")
 		if len(fields) < firstOptionalField {
 			continue
 		}
 		table = append(table, mountEntry{
 			point:  unescapePath(fields[pointField]),
+			fsType: fsType,
 			shared: slices.ContainsFunc(fields[firstOptionalField:], func(f string) bool { return strings.HasPrefix(f, "shared:") }),
 		})
 	}
@@ -45,6 +48,18 @@ func readMountTable() (mountTable, error) {
 // has reports whether a file system is mounted at exactly this path.
 func (t mountTable) has(point string) bool {
 	return slices.ContainsFunc(t, func(m mountEntry) bool { return m.point == point })
+}
+
+// typeAt returns the type of the file system that holds a path without symbolic links. Of several
+// mounts on one point, the last hides the others.
+func (t mountTable) typeAt(path string) string {
+	var deepest mountEntry
+	for _, m := range t {
+		if isWithin(path, m.point) && len(m.point) >= len(deepest.point) {
+			deepest = m
+		}
+	}
+	return deepest.fsType
 }
 
 // isWithin reports whether a path is equal to the given directory or lies inside it. Both must be

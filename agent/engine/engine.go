@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -328,6 +329,13 @@ type SourceChecker interface {
 	// covers the sources of bind mounts, and the host paths that volumes bind. The container's
 	// volumes must exist. The error includes a remedy.
 	CheckSources(ctx context.Context, spec ContainerSpec) error
+}
+
+// PathInspector is implemented by an Engine that can read the paths of its host. With any other
+// Engine, every host path counts as empty.
+type PathInspector interface {
+	// InspectPath returns the content of a host path.
+	InspectPath(ctx context.Context, path string) cluster.PathContent
 }
 
 // SecretMount mounts a decrypted file into a container.

@@ -1,6 +1,8 @@
 package preview
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -13,14 +15,19 @@ type volumeRecords struct {
 	era         cluster.Era
 	inventories []cluster.Inventory
 	backups     []cluster.Backup
-	volumes     map[string]cluster.Volume // by VolumeKey
-	moved       map[string]bool           // the copies that a move has read completely, by VolumeKey
+	volumes     map[string]cluster.Volume   // by VolumeKey
+	paths       map[string]cluster.HostPath // by HostPath.Key
+	moved       map[string]bool             // the copies that a move has read completely, by VolumeKey
 }
 
 func newRecords(in scheduler.Input) volumeRecords {
 	v := volumeRecords{format: in.Format, era: in.Era, inventories: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
 		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
+	}
+	v.paths = map[string]cluster.HostPath{}
+	for _, h := range in.HostPaths {
+		v.paths[h.Key()] = h
 	}
 	return v
 }
@@ -31,10 +38,14 @@ func (v *volumeRecords) addTo(in *scheduler.Input) {
 	for _, r := range v.volumes {
 		in.Volumes = append(in.Volumes, r)
 	}
+	in.HostPaths = slices.Collect(maps.Values(v.paths))
 }
 
 // apply applies the volume changes of a plan, as the state machine would.
 func (v *volumeRecords) apply(p *cluster.ApplyPlan, now time.Time, index uint64) {
+	for _, h := range p.HostPaths {
+		v.paths[h.Key()] = h
+	}
 	for _, r := range p.Volumes {
 		key := cluster.VolumeKey(r.Node, r.Engine)
 		old, known := v.volumes[key]

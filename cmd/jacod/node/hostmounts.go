@@ -18,17 +18,19 @@ const engineRetryDelay = 5 * time.Second
 // mountPointsDirectory returns the directory that records the mount point of each bind source.
 func (m *member) mountPointsDirectory() string { return filepath.Join(m.config.DataDir, "mounts") }
 
-// checkedEngine is a Docker engine that also implements agent.SourceChecker.
+// checkedEngine is a Docker engine that can also check the paths of its host.
 type checkedEngine struct {
 	*docker.Engine
 	engine.SourceChecker
+	engine.PathInspector
 }
 
 // agentEngine returns the engine for the agent. A real Docker engine is wrapped so that it also
 // detects bind mounts whose disk is not mounted.
 func (m *member) agentEngine() engine.Engine {
 	if eng, ok := m.engine.(*docker.Engine); ok {
-		return checkedEngine{eng, eng.Sources(m.mountPointsDirectory())}
+		sources := eng.Sources(m.mountPointsDirectory())
+		return checkedEngine{eng, sources, sources}
 	}
 	return m.engine
 }

@@ -179,6 +179,7 @@ const (
 	ExpectKind_EXPECT_KIND_NODE        ExpectKind = 4
 	ExpectKind_EXPECT_KIND_MESH        ExpectKind = 5
 	ExpectKind_EXPECT_KIND_VOLUME      ExpectKind = 6
+	ExpectKind_EXPECT_KIND_HOST_PATH   ExpectKind = 7
 )
 
 // Enum value maps for ExpectKind.
@@ -191,6 +192,7 @@ var (
 		4: "EXPECT_KIND_NODE",
 		5: "EXPECT_KIND_MESH",
 		6: "EXPECT_KIND_VOLUME",
+		7: "EXPECT_KIND_HOST_PATH",
 	}
 	ExpectKind_value = map[string]int32{
 		"EXPECT_KIND_UNSPECIFIED": 0,
@@ -200,6 +202,7 @@ var (
 		"EXPECT_KIND_NODE":        4,
 		"EXPECT_KIND_MESH":        5,
 		"EXPECT_KIND_VOLUME":      6,
+		"EXPECT_KIND_HOST_PATH":   7,
 	}
 )
 
@@ -1433,7 +1436,9 @@ type ReportVolumes struct {
 	// Set if the report lists all volumes of the node.
 	Complete bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	// The engine names of volumes that the node removed as instructed by a signed commit.
-	Removed       []string `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
+	Removed []string `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
+	// From format 14 on.
+	Paths         []*PathReport `protobuf:"bytes,5,rep,name=paths,proto3" json:"paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1496,6 +1501,76 @@ func (x *ReportVolumes) GetRemoved() []string {
 	return nil
 }
 
+func (x *ReportVolumes) GetPaths() []*PathReport {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+// PathReport is a node's check of one host path.
+type PathReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// Empty if the node no longer checks the path.
+	Content string `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
+	// The number of the newest claim that the node has verified.
+	Claim         uint64 `protobuf:"varint,3,opt,name=claim,proto3" json:"claim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PathReport) Reset() {
+	*x = PathReport{}
+	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PathReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PathReport) ProtoMessage() {}
+
+func (x *PathReport) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PathReport.ProtoReflect.Descriptor instead.
+func (*PathReport) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PathReport) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *PathReport) GetContent() string {
+	if x != nil {
+		return x.Content
+	}
+	return ""
+}
+
+func (x *PathReport) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
 type VolumeReport struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Engine     string                 `protobuf:"bytes,1,opt,name=engine,proto3" json:"engine,omitempty"`
@@ -1519,7 +1594,7 @@ type VolumeReport struct {
 
 func (x *VolumeReport) Reset() {
 	*x = VolumeReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	mi := &file_jaco_v1_log_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1606,7 @@ func (x *VolumeReport) String() string {
 func (*VolumeReport) ProtoMessage() {}
 
 func (x *VolumeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[13]
+	mi := &file_jaco_v1_log_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1619,7 @@ func (x *VolumeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReport.ProtoReflect.Descriptor instead.
 func (*VolumeReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{13}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *VolumeReport) GetEngine() string {
@@ -1647,7 +1722,7 @@ type ReportCopy struct {
 
 func (x *ReportCopy) Reset() {
 	*x = ReportCopy{}
-	mi := &file_jaco_v1_log_proto_msgTypes[14]
+	mi := &file_jaco_v1_log_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1734,7 @@ func (x *ReportCopy) String() string {
 func (*ReportCopy) ProtoMessage() {}
 
 func (x *ReportCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[14]
+	mi := &file_jaco_v1_log_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1747,7 @@ func (x *ReportCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCopy.ProtoReflect.Descriptor instead.
 func (*ReportCopy) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{14}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportCopy) GetNode() string {
@@ -1737,7 +1812,7 @@ type ReportFencing struct {
 
 func (x *ReportFencing) Reset() {
 	*x = ReportFencing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[15]
+	mi := &file_jaco_v1_log_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1824,7 @@ func (x *ReportFencing) String() string {
 func (*ReportFencing) ProtoMessage() {}
 
 func (x *ReportFencing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[15]
+	mi := &file_jaco_v1_log_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1837,7 @@ func (x *ReportFencing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportFencing.ProtoReflect.Descriptor instead.
 func (*ReportFencing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{15}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportFencing) GetNode() string {
@@ -1792,7 +1867,7 @@ type ReportMesh struct {
 
 func (x *ReportMesh) Reset() {
 	*x = ReportMesh{}
-	mi := &file_jaco_v1_log_proto_msgTypes[16]
+	mi := &file_jaco_v1_log_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1879,7 @@ func (x *ReportMesh) String() string {
 func (*ReportMesh) ProtoMessage() {}
 
 func (x *ReportMesh) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[16]
+	mi := &file_jaco_v1_log_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1892,7 @@ func (x *ReportMesh) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMesh.ProtoReflect.Descriptor instead.
 func (*ReportMesh) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{16}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportMesh) GetNode() string {
@@ -1872,7 +1947,7 @@ type WriteCertificates struct {
 
 func (x *WriteCertificates) Reset() {
 	*x = WriteCertificates{}
-	mi := &file_jaco_v1_log_proto_msgTypes[17]
+	mi := &file_jaco_v1_log_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1959,7 @@ func (x *WriteCertificates) String() string {
 func (*WriteCertificates) ProtoMessage() {}
 
 func (x *WriteCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[17]
+	mi := &file_jaco_v1_log_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1972,7 @@ func (x *WriteCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteCertificates.ProtoReflect.Descriptor instead.
 func (*WriteCertificates) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{17}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WriteCertificates) GetNode() string {
@@ -1958,7 +2033,7 @@ type LockCertificates struct {
 
 func (x *LockCertificates) Reset() {
 	*x = LockCertificates{}
-	mi := &file_jaco_v1_log_proto_msgTypes[18]
+	mi := &file_jaco_v1_log_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2045,7 @@ func (x *LockCertificates) String() string {
 func (*LockCertificates) ProtoMessage() {}
 
 func (x *LockCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[18]
+	mi := &file_jaco_v1_log_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2058,7 @@ func (x *LockCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockCertificates.ProtoReflect.Descriptor instead.
 func (*LockCertificates) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{18}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LockCertificates) GetNode() string {
@@ -2046,7 +2121,7 @@ type CertificateFence struct {
 
 func (x *CertificateFence) Reset() {
 	*x = CertificateFence{}
-	mi := &file_jaco_v1_log_proto_msgTypes[19]
+	mi := &file_jaco_v1_log_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2133,7 @@ func (x *CertificateFence) String() string {
 func (*CertificateFence) ProtoMessage() {}
 
 func (x *CertificateFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[19]
+	mi := &file_jaco_v1_log_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2146,7 @@ func (x *CertificateFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFence.ProtoReflect.Descriptor instead.
 func (*CertificateFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{19}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CertificateFence) GetLock() string {
@@ -2103,7 +2178,7 @@ type CertificateDigests struct {
 
 func (x *CertificateDigests) Reset() {
 	*x = CertificateDigests{}
-	mi := &file_jaco_v1_log_proto_msgTypes[20]
+	mi := &file_jaco_v1_log_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2190,7 @@ func (x *CertificateDigests) String() string {
 func (*CertificateDigests) ProtoMessage() {}
 
 func (x *CertificateDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[20]
+	mi := &file_jaco_v1_log_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2203,7 @@ func (x *CertificateDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDigests.ProtoReflect.Descriptor instead.
 func (*CertificateDigests) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{20}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CertificateDigests) GetNode() string {
@@ -2187,7 +2262,7 @@ type CertificateDigest struct {
 
 func (x *CertificateDigest) Reset() {
 	*x = CertificateDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[21]
+	mi := &file_jaco_v1_log_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2274,7 @@ func (x *CertificateDigest) String() string {
 func (*CertificateDigest) ProtoMessage() {}
 
 func (x *CertificateDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[21]
+	mi := &file_jaco_v1_log_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2287,7 @@ func (x *CertificateDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDigest.ProtoReflect.Descriptor instead.
 func (*CertificateDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{21}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CertificateDigest) GetKey() string {
@@ -2266,7 +2341,7 @@ type PutObjects struct {
 
 func (x *PutObjects) Reset() {
 	*x = PutObjects{}
-	mi := &file_jaco_v1_log_proto_msgTypes[22]
+	mi := &file_jaco_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2353,7 @@ func (x *PutObjects) String() string {
 func (*PutObjects) ProtoMessage() {}
 
 func (x *PutObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[22]
+	mi := &file_jaco_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2366,7 @@ func (x *PutObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjects.ProtoReflect.Descriptor instead.
 func (*PutObjects) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PutObjects) GetObjects() []*StoredObject {
@@ -2310,7 +2385,7 @@ type AdvanceRevision struct {
 
 func (x *AdvanceRevision) Reset() {
 	*x = AdvanceRevision{}
-	mi := &file_jaco_v1_log_proto_msgTypes[23]
+	mi := &file_jaco_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2397,7 @@ func (x *AdvanceRevision) String() string {
 func (*AdvanceRevision) ProtoMessage() {}
 
 func (x *AdvanceRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[23]
+	mi := &file_jaco_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2410,7 @@ func (x *AdvanceRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceRevision.ProtoReflect.Descriptor instead.
 func (*AdvanceRevision) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AdvanceRevision) GetClaim() *Claim {
@@ -2354,7 +2429,7 @@ type RecordRefusal struct {
 
 func (x *RecordRefusal) Reset() {
 	*x = RecordRefusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[24]
+	mi := &file_jaco_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2441,7 @@ func (x *RecordRefusal) String() string {
 func (*RecordRefusal) ProtoMessage() {}
 
 func (x *RecordRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[24]
+	mi := &file_jaco_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2454,7 @@ func (x *RecordRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusal.ProtoReflect.Descriptor instead.
 func (*RecordRefusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RecordRefusal) GetRefusal() *Refusal {
@@ -2404,7 +2479,7 @@ type SetSync struct {
 
 func (x *SetSync) Reset() {
 	*x = SetSync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[25]
+	mi := &file_jaco_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2491,7 @@ func (x *SetSync) String() string {
 func (*SetSync) ProtoMessage() {}
 
 func (x *SetSync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[25]
+	mi := &file_jaco_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2504,7 @@ func (x *SetSync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSync.ProtoReflect.Descriptor instead.
 func (*SetSync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetSync) GetState() string {
@@ -2482,14 +2557,16 @@ type ApplyPlan struct {
 	Slices      []*Slice               `protobuf:"bytes,11,rep,name=slices,proto3" json:"slices,omitempty"`
 	DropSlices  []*SliceKey            `protobuf:"bytes,12,rep,name=drop_slices,json=dropSlices,proto3" json:"drop_slices,omitempty"`
 	// From format 2 on.
-	Volumes       []*Volume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []*Volume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// From format 14 on.
+	HostPaths     []*HostPath `protobuf:"bytes,14,rep,name=host_paths,json=hostPaths,proto3" json:"host_paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_jaco_v1_log_proto_msgTypes[26]
+	mi := &file_jaco_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2578,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[26]
+	mi := &file_jaco_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2591,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ApplyPlan) GetExpect() []*Expectation {
@@ -2608,6 +2685,13 @@ func (x *ApplyPlan) GetVolumes() []*Volume {
 	return nil
 }
 
+func (x *ApplyPlan) GetHostPaths() []*HostPath {
+	if x != nil {
+		return x.HostPaths
+	}
+	return nil
+}
+
 // NodeBlock allocates a block of the address pool to a node.
 type NodeBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2619,7 +2703,7 @@ type NodeBlock struct {
 
 func (x *NodeBlock) Reset() {
 	*x = NodeBlock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[27]
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2715,7 @@ func (x *NodeBlock) String() string {
 func (*NodeBlock) ProtoMessage() {}
 
 func (x *NodeBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[27]
+	mi := &file_jaco_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2728,7 @@ func (x *NodeBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBlock.ProtoReflect.Descriptor instead.
 func (*NodeBlock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeBlock) GetNode() string {
@@ -2672,7 +2756,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2768,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[28]
+	mi := &file_jaco_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2781,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SliceKey) GetNetwork() string {
@@ -2731,7 +2815,7 @@ type ReportReplicas struct {
 
 func (x *ReportReplicas) Reset() {
 	*x = ReportReplicas{}
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2827,7 @@ func (x *ReportReplicas) String() string {
 func (*ReportReplicas) ProtoMessage() {}
 
 func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[29]
+	mi := &file_jaco_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2840,7 @@ func (x *ReportReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReplicas.ProtoReflect.Descriptor instead.
 func (*ReportReplicas) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReportReplicas) GetNode() string {
@@ -2782,7 +2866,7 @@ type RecordEvents struct {
 
 func (x *RecordEvents) Reset() {
 	*x = RecordEvents{}
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2878,7 @@ func (x *RecordEvents) String() string {
 func (*RecordEvents) ProtoMessage() {}
 
 func (x *RecordEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[30]
+	mi := &file_jaco_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2891,7 @@ func (x *RecordEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEvents.ProtoReflect.Descriptor instead.
 func (*RecordEvents) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecordEvents) GetEvents() []*Event {
@@ -2826,7 +2910,7 @@ type PutSealed struct {
 
 func (x *PutSealed) Reset() {
 	*x = PutSealed{}
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2922,7 @@ func (x *PutSealed) String() string {
 func (*PutSealed) ProtoMessage() {}
 
 func (x *PutSealed) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[31]
+	mi := &file_jaco_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2935,7 @@ func (x *PutSealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSealed.ProtoReflect.Descriptor instead.
 func (*PutSealed) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutSealed) GetItems() []*SealedItem {
@@ -2871,7 +2955,7 @@ type ObjectDigests struct {
 
 func (x *ObjectDigests) Reset() {
 	*x = ObjectDigests{}
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2967,7 @@ func (x *ObjectDigests) String() string {
 func (*ObjectDigests) ProtoMessage() {}
 
 func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[32]
+	mi := &file_jaco_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2980,7 @@ func (x *ObjectDigests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigests.ProtoReflect.Descriptor instead.
 func (*ObjectDigests) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ObjectDigests) GetObjects() []*ObjectDigest {
@@ -2918,7 +3002,7 @@ type ObjectDigest struct {
 
 func (x *ObjectDigest) Reset() {
 	*x = ObjectDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +3014,7 @@ func (x *ObjectDigest) String() string {
 func (*ObjectDigest) ProtoMessage() {}
 
 func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[33]
+	mi := &file_jaco_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +3027,7 @@ func (x *ObjectDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectDigest.ProtoReflect.Descriptor instead.
 func (*ObjectDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ObjectDigest) GetId() []byte {
@@ -2985,7 +3069,7 @@ type StoredObject struct {
 
 func (x *StoredObject) Reset() {
 	*x = StoredObject{}
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3081,7 @@ func (x *StoredObject) String() string {
 func (*StoredObject) ProtoMessage() {}
 
 func (x *StoredObject) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[34]
+	mi := &file_jaco_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3094,7 @@ func (x *StoredObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredObject.ProtoReflect.Descriptor instead.
 func (*StoredObject) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StoredObject) GetId() []byte {
@@ -3059,7 +3143,7 @@ type Meta struct {
 
 func (x *Meta) Reset() {
 	*x = Meta{}
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3155,7 @@ func (x *Meta) String() string {
 func (*Meta) ProtoMessage() {}
 
 func (x *Meta) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[35]
+	mi := &file_jaco_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3168,7 @@ func (x *Meta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Meta.ProtoReflect.Descriptor instead.
 func (*Meta) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Meta) GetId() string {
@@ -3196,7 +3280,7 @@ type Keyring struct {
 
 func (x *Keyring) Reset() {
 	*x = Keyring{}
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3292,7 @@ func (x *Keyring) String() string {
 func (*Keyring) ProtoMessage() {}
 
 func (x *Keyring) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[36]
+	mi := &file_jaco_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3305,7 @@ func (x *Keyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keyring.ProtoReflect.Descriptor instead.
 func (*Keyring) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Keyring) GetCas() []*CA {
@@ -3288,7 +3372,7 @@ type CA struct {
 
 func (x *CA) Reset() {
 	*x = CA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3384,7 @@ func (x *CA) String() string {
 func (*CA) ProtoMessage() {}
 
 func (x *CA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[37]
+	mi := &file_jaco_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3397,7 @@ func (x *CA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CA.ProtoReflect.Descriptor instead.
 func (*CA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CA) GetGeneration() uint32 {
@@ -3356,7 +3440,7 @@ type StaleSecrets struct {
 
 func (x *StaleSecrets) Reset() {
 	*x = StaleSecrets{}
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3452,7 @@ func (x *StaleSecrets) String() string {
 func (*StaleSecrets) ProtoMessage() {}
 
 func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[38]
+	mi := &file_jaco_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3465,7 @@ func (x *StaleSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleSecrets.ProtoReflect.Descriptor instead.
 func (*StaleSecrets) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StaleSecrets) GetFiles() []*StaleFile {
@@ -3417,7 +3501,7 @@ type StaleFile struct {
 
 func (x *StaleFile) Reset() {
 	*x = StaleFile{}
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3513,7 @@ func (x *StaleFile) String() string {
 func (*StaleFile) ProtoMessage() {}
 
 func (x *StaleFile) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[39]
+	mi := &file_jaco_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3526,7 @@ func (x *StaleFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StaleFile.ProtoReflect.Descriptor instead.
 func (*StaleFile) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StaleFile) GetPath() string {
@@ -3485,7 +3569,7 @@ type RotateCA struct {
 
 func (x *RotateCA) Reset() {
 	*x = RotateCA{}
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3581,7 @@ func (x *RotateCA) String() string {
 func (*RotateCA) ProtoMessage() {}
 
 func (x *RotateCA) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[40]
+	mi := &file_jaco_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3594,7 @@ func (x *RotateCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCA.ProtoReflect.Descriptor instead.
 func (*RotateCA) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RotateCA) GetStep() string {
@@ -3548,7 +3632,7 @@ type ReportKeys struct {
 
 func (x *ReportKeys) Reset() {
 	*x = ReportKeys{}
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3644,7 @@ func (x *ReportKeys) String() string {
 func (*ReportKeys) ProtoMessage() {}
 
 func (x *ReportKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[41]
+	mi := &file_jaco_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3657,7 @@ func (x *ReportKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportKeys.ProtoReflect.Descriptor instead.
 func (*ReportKeys) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReportKeys) GetNode() string {
@@ -3624,7 +3708,7 @@ type RotateSecret struct {
 
 func (x *RotateSecret) Reset() {
 	*x = RotateSecret{}
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3720,7 @@ func (x *RotateSecret) String() string {
 func (*RotateSecret) ProtoMessage() {}
 
 func (x *RotateSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[42]
+	mi := &file_jaco_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3733,7 @@ func (x *RotateSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecret.ProtoReflect.Descriptor instead.
 func (*RotateSecret) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RotateSecret) GetStep() string {
@@ -3690,7 +3774,7 @@ type ReportBackupKeyRead struct {
 
 func (x *ReportBackupKeyRead) Reset() {
 	*x = ReportBackupKeyRead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3786,7 @@ func (x *ReportBackupKeyRead) String() string {
 func (*ReportBackupKeyRead) ProtoMessage() {}
 
 func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[43]
+	mi := &file_jaco_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3799,7 @@ func (x *ReportBackupKeyRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupKeyRead.ProtoReflect.Descriptor instead.
 func (*ReportBackupKeyRead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReportBackupKeyRead) GetGeneration() uint32 {
@@ -3737,7 +3821,7 @@ type Repo struct {
 
 func (x *Repo) Reset() {
 	*x = Repo{}
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3833,7 @@ func (x *Repo) String() string {
 func (*Repo) ProtoMessage() {}
 
 func (x *Repo) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[44]
+	mi := &file_jaco_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3846,7 @@ func (x *Repo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repo.ProtoReflect.Descriptor instead.
 func (*Repo) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Repo) GetUrl() string {
@@ -3820,7 +3904,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3832,7 +3916,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[45]
+	mi := &file_jaco_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3845,7 +3929,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Node) GetName() string {
@@ -3977,7 +4061,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4073,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[46]
+	mi := &file_jaco_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4086,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MeshNode) GetNode() string {
@@ -4082,7 +4166,7 @@ type Slice struct {
 
 func (x *Slice) Reset() {
 	*x = Slice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4178,7 @@ func (x *Slice) String() string {
 func (*Slice) ProtoMessage() {}
 
 func (x *Slice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[47]
+	mi := &file_jaco_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4191,7 @@ func (x *Slice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slice.ProtoReflect.Descriptor instead.
 func (*Slice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Slice) GetNetwork() string {
@@ -4206,7 +4290,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4302,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[48]
+	mi := &file_jaco_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4315,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Volume) GetNode() string {
@@ -4476,7 +4560,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4488,7 +4572,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[49]
+	mi := &file_jaco_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4501,7 +4585,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Token) GetId() string {
@@ -4627,7 +4711,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4723,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[50]
+	mi := &file_jaco_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4736,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Claim) GetNumber() uint64 {
@@ -4730,7 +4814,7 @@ type Pending struct {
 
 func (x *Pending) Reset() {
 	*x = Pending{}
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4742,7 +4826,7 @@ func (x *Pending) String() string {
 func (*Pending) ProtoMessage() {}
 
 func (x *Pending) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[51]
+	mi := &file_jaco_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4755,7 +4839,7 @@ func (x *Pending) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pending.ProtoReflect.Descriptor instead.
 func (*Pending) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Pending) GetUnit() string {
@@ -4843,7 +4927,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4939,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[52]
+	mi := &file_jaco_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4952,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Refusal) GetHead() []byte {
@@ -4935,7 +5019,7 @@ type Sync struct {
 
 func (x *Sync) Reset() {
 	*x = Sync{}
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5031,7 @@ func (x *Sync) String() string {
 func (*Sync) ProtoMessage() {}
 
 func (x *Sync) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[53]
+	mi := &file_jaco_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5044,7 @@ func (x *Sync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sync.ProtoReflect.Descriptor instead.
 func (*Sync) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Sync) GetState() string {
@@ -5060,7 +5144,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5156,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[54]
+	mi := &file_jaco_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5169,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Replica) GetId() string {
@@ -5330,7 +5414,7 @@ type PortState struct {
 
 func (x *PortState) Reset() {
 	*x = PortState{}
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5342,7 +5426,7 @@ func (x *PortState) String() string {
 func (*PortState) ProtoMessage() {}
 
 func (x *PortState) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[55]
+	mi := &file_jaco_v1_log_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5355,7 +5439,7 @@ func (x *PortState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortState.ProtoReflect.Descriptor instead.
 func (*PortState) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PortState) GetReported() bool {
@@ -5420,7 +5504,7 @@ type Restarts struct {
 
 func (x *Restarts) Reset() {
 	*x = Restarts{}
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5516,7 @@ func (x *Restarts) String() string {
 func (*Restarts) ProtoMessage() {}
 
 func (x *Restarts) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[56]
+	mi := &file_jaco_v1_log_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5529,7 @@ func (x *Restarts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restarts.ProtoReflect.Descriptor instead.
 func (*Restarts) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Restarts) GetCount() int64 {
@@ -5534,7 +5618,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5630,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[57]
+	mi := &file_jaco_v1_log_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5643,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RunRequest) GetId() []byte {
@@ -5679,7 +5763,7 @@ type ActionDetails struct {
 
 func (x *ActionDetails) Reset() {
 	*x = ActionDetails{}
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5691,7 +5775,7 @@ func (x *ActionDetails) String() string {
 func (*ActionDetails) ProtoMessage() {}
 
 func (x *ActionDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[58]
+	mi := &file_jaco_v1_log_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5704,7 +5788,7 @@ func (x *ActionDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionDetails.ProtoReflect.Descriptor instead.
 func (*ActionDetails) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ActionDetails) GetService() string {
@@ -5775,7 +5859,7 @@ type ReportBackupResult struct {
 
 func (x *ReportBackupResult) Reset() {
 	*x = ReportBackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5787,7 +5871,7 @@ func (x *ReportBackupResult) String() string {
 func (*ReportBackupResult) ProtoMessage() {}
 
 func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[59]
+	mi := &file_jaco_v1_log_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5800,7 +5884,7 @@ func (x *ReportBackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupResult.ProtoReflect.Descriptor instead.
 func (*ReportBackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportBackupResult) GetEngine() string {
@@ -5839,7 +5923,7 @@ type BackupResult struct {
 
 func (x *BackupResult) Reset() {
 	*x = BackupResult{}
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +5935,7 @@ func (x *BackupResult) String() string {
 func (*BackupResult) ProtoMessage() {}
 
 func (x *BackupResult) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[60]
+	mi := &file_jaco_v1_log_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +5948,7 @@ func (x *BackupResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResult.ProtoReflect.Descriptor instead.
 func (*BackupResult) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BackupResult) GetDeployment() string {
@@ -5943,7 +6027,7 @@ type ReportBackup struct {
 
 func (x *ReportBackup) Reset() {
 	*x = ReportBackup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5955,7 +6039,7 @@ func (x *ReportBackup) String() string {
 func (*ReportBackup) ProtoMessage() {}
 
 func (x *ReportBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[61]
+	mi := &file_jaco_v1_log_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5968,7 +6052,7 @@ func (x *ReportBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackup.ProtoReflect.Descriptor instead.
 func (*ReportBackup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReportBackup) GetNode() string {
@@ -6033,7 +6117,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6045,7 +6129,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[62]
+	mi := &file_jaco_v1_log_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6058,7 +6142,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Backup) GetDeployment() string {
@@ -6230,7 +6314,7 @@ type BackupListing struct {
 
 func (x *BackupListing) Reset() {
 	*x = BackupListing{}
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6242,7 +6326,7 @@ func (x *BackupListing) String() string {
 func (*BackupListing) ProtoMessage() {}
 
 func (x *BackupListing) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[63]
+	mi := &file_jaco_v1_log_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6255,7 +6339,7 @@ func (x *BackupListing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupListing.ProtoReflect.Descriptor instead.
 func (*BackupListing) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BackupListing) GetAt() *timestamppb.Timestamp {
@@ -6304,7 +6388,7 @@ type ReportBackupList struct {
 
 func (x *ReportBackupList) Reset() {
 	*x = ReportBackupList{}
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6400,7 @@ func (x *ReportBackupList) String() string {
 func (*ReportBackupList) ProtoMessage() {}
 
 func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[64]
+	mi := &file_jaco_v1_log_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6413,7 @@ func (x *ReportBackupList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupList.ProtoReflect.Descriptor instead.
 func (*ReportBackupList) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReportBackupList) GetNode() string {
@@ -6395,7 +6479,7 @@ type ReportBackupChoice struct {
 
 func (x *ReportBackupChoice) Reset() {
 	*x = ReportBackupChoice{}
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6407,7 +6491,7 @@ func (x *ReportBackupChoice) String() string {
 func (*ReportBackupChoice) ProtoMessage() {}
 
 func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[65]
+	mi := &file_jaco_v1_log_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6420,7 +6504,7 @@ func (x *ReportBackupChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBackupChoice.ProtoReflect.Descriptor instead.
 func (*ReportBackupChoice) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReportBackupChoice) GetNode() string {
@@ -6466,7 +6550,7 @@ type BackupWarning struct {
 
 func (x *BackupWarning) Reset() {
 	*x = BackupWarning{}
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6478,7 +6562,7 @@ func (x *BackupWarning) String() string {
 func (*BackupWarning) ProtoMessage() {}
 
 func (x *BackupWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[66]
+	mi := &file_jaco_v1_log_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6491,7 +6575,7 @@ func (x *BackupWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupWarning.ProtoReflect.Descriptor instead.
 func (*BackupWarning) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BackupWarning) GetKind() string {
@@ -6550,7 +6634,7 @@ type BackupEntry struct {
 
 func (x *BackupEntry) Reset() {
 	*x = BackupEntry{}
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +6646,7 @@ func (x *BackupEntry) String() string {
 func (*BackupEntry) ProtoMessage() {}
 
 func (x *BackupEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[67]
+	mi := &file_jaco_v1_log_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6575,7 +6659,7 @@ func (x *BackupEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEntry.ProtoReflect.Descriptor instead.
 func (*BackupEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *BackupEntry) GetAt() *timestamppb.Timestamp {
@@ -6674,7 +6758,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6770,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[68]
+	mi := &file_jaco_v1_log_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6783,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Service) GetDeployment() string {
@@ -6824,7 +6908,7 @@ type DependencyDigest struct {
 
 func (x *DependencyDigest) Reset() {
 	*x = DependencyDigest{}
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6836,7 +6920,7 @@ func (x *DependencyDigest) String() string {
 func (*DependencyDigest) ProtoMessage() {}
 
 func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[69]
+	mi := &file_jaco_v1_log_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6849,7 +6933,7 @@ func (x *DependencyDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DependencyDigest.ProtoReflect.Descriptor instead.
 func (*DependencyDigest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DependencyDigest) GetService() string {
@@ -6876,7 +6960,7 @@ type DataBranch struct {
 
 func (x *DataBranch) Reset() {
 	*x = DataBranch{}
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6972,7 @@ func (x *DataBranch) String() string {
 func (*DataBranch) ProtoMessage() {}
 
 func (x *DataBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[70]
+	mi := &file_jaco_v1_log_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6985,7 @@ func (x *DataBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataBranch.ProtoReflect.Descriptor instead.
 func (*DataBranch) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DataBranch) GetEngine() string {
@@ -6935,7 +7019,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6947,7 +7031,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[71]
+	mi := &file_jaco_v1_log_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6960,7 +7044,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Rollout) GetState() string {
@@ -7033,7 +7117,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7129,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[72]
+	mi := &file_jaco_v1_log_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7142,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SlotMove) GetState() string {
@@ -7113,7 +7197,7 @@ type ServiceKey struct {
 
 func (x *ServiceKey) Reset() {
 	*x = ServiceKey{}
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7209,7 @@ func (x *ServiceKey) String() string {
 func (*ServiceKey) ProtoMessage() {}
 
 func (x *ServiceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[73]
+	mi := &file_jaco_v1_log_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7222,7 @@ func (x *ServiceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceKey.ProtoReflect.Descriptor instead.
 func (*ServiceKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ServiceKey) GetDeployment() string {
@@ -7179,7 +7263,7 @@ type DeploymentStatus struct {
 
 func (x *DeploymentStatus) Reset() {
 	*x = DeploymentStatus{}
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7191,7 +7275,7 @@ func (x *DeploymentStatus) String() string {
 func (*DeploymentStatus) ProtoMessage() {}
 
 func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[74]
+	mi := &file_jaco_v1_log_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7204,7 +7288,7 @@ func (x *DeploymentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentStatus.ProtoReflect.Descriptor instead.
 func (*DeploymentStatus) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeploymentStatus) GetName() string {
@@ -7295,7 +7379,7 @@ type KeptService struct {
 
 func (x *KeptService) Reset() {
 	*x = KeptService{}
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7391,7 @@ func (x *KeptService) String() string {
 func (*KeptService) ProtoMessage() {}
 
 func (x *KeptService) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[75]
+	mi := &file_jaco_v1_log_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7404,7 @@ func (x *KeptService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptService.ProtoReflect.Descriptor instead.
 func (*KeptService) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *KeptService) GetService() string {
@@ -7355,7 +7439,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7451,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[76]
+	mi := &file_jaco_v1_log_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7464,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Expectation) GetKind() ExpectKind {
@@ -7430,7 +7514,7 @@ type ReplicaReport struct {
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7442,7 +7526,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[77]
+	mi := &file_jaco_v1_log_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7455,7 +7539,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReplicaReport) GetId() string {
@@ -7576,7 +7660,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7588,7 +7672,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[78]
+	mi := &file_jaco_v1_log_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7601,7 +7685,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Event) GetType() string {
@@ -7687,7 +7771,7 @@ type ClaimTiming struct {
 
 func (x *ClaimTiming) Reset() {
 	*x = ClaimTiming{}
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7699,7 +7783,7 @@ func (x *ClaimTiming) String() string {
 func (*ClaimTiming) ProtoMessage() {}
 
 func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[79]
+	mi := &file_jaco_v1_log_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7712,7 +7796,7 @@ func (x *ClaimTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTiming.ProtoReflect.Descriptor instead.
 func (*ClaimTiming) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ClaimTiming) GetClaim() uint64 {
@@ -7748,7 +7832,7 @@ type Notification struct {
 
 func (x *Notification) Reset() {
 	*x = Notification{}
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7760,7 +7844,7 @@ func (x *Notification) String() string {
 func (*Notification) ProtoMessage() {}
 
 func (x *Notification) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[80]
+	mi := &file_jaco_v1_log_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7773,7 +7857,7 @@ func (x *Notification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notification.ProtoReflect.Descriptor instead.
 func (*Notification) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Notification) GetReceiver() string {
@@ -7809,7 +7893,7 @@ type SealedItem struct {
 
 func (x *SealedItem) Reset() {
 	*x = SealedItem{}
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7821,7 +7905,7 @@ func (x *SealedItem) String() string {
 func (*SealedItem) ProtoMessage() {}
 
 func (x *SealedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[81]
+	mi := &file_jaco_v1_log_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7834,7 +7918,7 @@ func (x *SealedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedItem.ProtoReflect.Descriptor instead.
 func (*SealedItem) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SealedItem) GetName() string {
@@ -7884,7 +7968,7 @@ type CertificateValue struct {
 
 func (x *CertificateValue) Reset() {
 	*x = CertificateValue{}
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7896,7 +7980,7 @@ func (x *CertificateValue) String() string {
 func (*CertificateValue) ProtoMessage() {}
 
 func (x *CertificateValue) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[82]
+	mi := &file_jaco_v1_log_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7909,7 +7993,7 @@ func (x *CertificateValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateValue.ProtoReflect.Descriptor instead.
 func (*CertificateValue) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CertificateValue) GetKey() string {
@@ -7992,7 +8076,7 @@ type CertificateNote struct {
 
 func (x *CertificateNote) Reset() {
 	*x = CertificateNote{}
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8004,7 +8088,7 @@ func (x *CertificateNote) String() string {
 func (*CertificateNote) ProtoMessage() {}
 
 func (x *CertificateNote) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[83]
+	mi := &file_jaco_v1_log_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8017,7 +8101,7 @@ func (x *CertificateNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateNote.ProtoReflect.Descriptor instead.
 func (*CertificateNote) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CertificateNote) GetIssuer() string {
@@ -8076,7 +8160,7 @@ type CertificateLock struct {
 
 func (x *CertificateLock) Reset() {
 	*x = CertificateLock{}
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8088,7 +8172,7 @@ func (x *CertificateLock) String() string {
 func (*CertificateLock) ProtoMessage() {}
 
 func (x *CertificateLock) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[84]
+	mi := &file_jaco_v1_log_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8101,7 +8185,7 @@ func (x *CertificateLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateLock.ProtoReflect.Descriptor instead.
 func (*CertificateLock) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CertificateLock) GetName() string {
@@ -8159,7 +8243,7 @@ type CertificateWriter struct {
 
 func (x *CertificateWriter) Reset() {
 	*x = CertificateWriter{}
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8255,7 @@ func (x *CertificateWriter) String() string {
 func (*CertificateWriter) ProtoMessage() {}
 
 func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[85]
+	mi := &file_jaco_v1_log_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8268,7 @@ func (x *CertificateWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateWriter.ProtoReflect.Descriptor instead.
 func (*CertificateWriter) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CertificateWriter) GetNode() string {
@@ -8213,7 +8297,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8225,7 +8309,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[86]
+	mi := &file_jaco_v1_log_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8238,7 +8322,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Inventory) GetNode() string {
@@ -8262,6 +8346,178 @@ func (x *Inventory) GetModifyIndex() uint64 {
 	return 0
 }
 
+// HostPath records one host path on one node. From format 14 on.
+type HostPath struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Path    string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Content string                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	// The node's newest claim and the start of the cluster's era, when the node checked the path.
+	Claim         uint64                 `protobuf:"varint,4,opt,name=claim,proto3" json:"claim,omitempty"`
+	Era           *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=era,proto3" json:"era,omitempty"`
+	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"`
+	Writers       []*PathWriter          `protobuf:"bytes,7,rep,name=writers,proto3" json:"writers,omitempty"`
+	ModifyIndex   uint64                 `protobuf:"varint,8,opt,name=modify_index,json=modifyIndex,proto3" json:"modify_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostPath) Reset() {
+	*x = HostPath{}
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostPath) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostPath) ProtoMessage() {}
+
+func (x *HostPath) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostPath.ProtoReflect.Descriptor instead.
+func (*HostPath) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+}
+
+func (x *HostPath) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *HostPath) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *HostPath) GetContent() string {
+	if x != nil {
+		return x.Content
+	}
+	return ""
+}
+
+func (x *HostPath) GetClaim() uint64 {
+	if x != nil {
+		return x.Claim
+	}
+	return 0
+}
+
+func (x *HostPath) GetEra() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Era
+	}
+	return nil
+}
+
+func (x *HostPath) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *HostPath) GetWriters() []*PathWriter {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
+}
+
+func (x *HostPath) GetModifyIndex() uint64 {
+	if x != nil {
+		return x.ModifyIndex
+	}
+	return 0
+}
+
+// PathWriter is a slot whose data is in a host path.
+type PathWriter struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Deployment string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Service    string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Slot       int64                  `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
+	// Exceeds the create_index of the replicas that are older than the slot's arrival on the node.
+	Since         uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PathWriter) Reset() {
+	*x = PathWriter{}
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PathWriter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PathWriter) ProtoMessage() {}
+
+func (x *PathWriter) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_log_proto_msgTypes[89]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PathWriter.ProtoReflect.Descriptor instead.
+func (*PathWriter) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{89}
+}
+
+func (x *PathWriter) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *PathWriter) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *PathWriter) GetSlot() int64 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *PathWriter) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // SnapshotHead is the first record of a snapshot.
 type SnapshotHead struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8275,7 +8531,7 @@ type SnapshotHead struct {
 
 func (x *SnapshotHead) Reset() {
 	*x = SnapshotHead{}
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8287,7 +8543,7 @@ func (x *SnapshotHead) String() string {
 func (*SnapshotHead) ProtoMessage() {}
 
 func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[87]
+	mi := &file_jaco_v1_log_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8300,7 +8556,7 @@ func (x *SnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHead.ProtoReflect.Descriptor instead.
 func (*SnapshotHead) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SnapshotHead) GetIndex() uint64 {
@@ -8351,7 +8607,7 @@ type AuditSegment struct {
 
 func (x *AuditSegment) Reset() {
 	*x = AuditSegment{}
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8363,7 +8619,7 @@ func (x *AuditSegment) String() string {
 func (*AuditSegment) ProtoMessage() {}
 
 func (x *AuditSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_log_proto_msgTypes[88]
+	mi := &file_jaco_v1_log_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8376,7 +8632,7 @@ func (x *AuditSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditSegment.ProtoReflect.Descriptor instead.
 func (*AuditSegment) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_log_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_log_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AuditSegment) GetFirst() uint64 {
@@ -8519,12 +8775,18 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"credential\";\n" +
 	"\n" +
 	"RequestRun\x12-\n" +
-	"\arequest\x18\x01 \x01(\v2\x13.jaco.v1.RunRequestR\arequest\"\x8a\x01\n" +
+	"\arequest\x18\x01 \x01(\v2\x13.jaco.v1.RunRequestR\arequest\"\xb5\x01\n" +
 	"\rReportVolumes\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\avolumes\x18\x02 \x03(\v2\x15.jaco.v1.VolumeReportR\avolumes\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x18\n" +
-	"\aremoved\x18\x04 \x03(\tR\aremoved\"\xef\x02\n" +
+	"\aremoved\x18\x04 \x03(\tR\aremoved\x12)\n" +
+	"\x05paths\x18\x05 \x03(\v2\x13.jaco.v1.PathReportR\x05paths\"P\n" +
+	"\n" +
+	"PathReport\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
+	"\acontent\x18\x02 \x01(\tR\acontent\x12\x14\n" +
+	"\x05claim\x18\x03 \x01(\x04R\x05claim\"\xef\x02\n" +
 	"\fVolumeReport\x12\x16\n" +
 	"\x06engine\x18\x01 \x01(\tR\x06engine\x12\x1e\n" +
 	"\n" +
@@ -8611,7 +8873,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04head\x18\x03 \x01(\fR\x04head\x12(\n" +
 	"\x06awaits\x18\x04 \x01(\v2\x10.jaco.v1.PendingR\x06awaits\x12,\n" +
-	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\x9a\x04\n" +
+	"\bunsigned\x18\x05 \x03(\v2\x10.jaco.v1.PendingR\bunsigned\"\xcc\x04\n" +
 	"\tApplyPlan\x12,\n" +
 	"\x06expect\x18\x01 \x03(\v2\x14.jaco.v1.ExpectationR\x06expect\x12(\n" +
 	"\x06create\x18\x02 \x03(\v2\x10.jaco.v1.ReplicaR\x06create\x12\x12\n" +
@@ -8628,7 +8890,9 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x06slices\x18\v \x03(\v2\x0e.jaco.v1.SliceR\x06slices\x122\n" +
 	"\vdrop_slices\x18\f \x03(\v2\x11.jaco.v1.SliceKeyR\n" +
 	"dropSlices\x12)\n" +
-	"\avolumes\x18\r \x03(\v2\x0f.jaco.v1.VolumeR\avolumes\"7\n" +
+	"\avolumes\x18\r \x03(\v2\x0f.jaco.v1.VolumeR\avolumes\x120\n" +
+	"\n" +
+	"host_paths\x18\x0e \x03(\v2\x11.jaco.v1.HostPathR\thostPaths\"7\n" +
 	"\tNodeBlock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\"P\n" +
@@ -9192,7 +9456,24 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\tInventory\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12!\n" +
-	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\x96\x01\n" +
+	"\fmodify_index\x18\x03 \x01(\x04R\vmodifyIndex\"\xfc\x01\n" +
+	"\bHostPath\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
+	"\acontent\x18\x03 \x01(\tR\acontent\x12\x14\n" +
+	"\x05claim\x18\x04 \x01(\x04R\x05claim\x12,\n" +
+	"\x03era\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x03era\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\x12-\n" +
+	"\awriters\x18\a \x03(\v2\x13.jaco.v1.PathWriterR\awriters\x12!\n" +
+	"\fmodify_index\x18\b \x01(\x04R\vmodifyIndex\"p\n" +
+	"\n" +
+	"PathWriter\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
+	"\x04slot\x18\x03 \x01(\x03R\x04slot\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\x04R\x05since\"\x96\x01\n" +
 	"\fSnapshotHead\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12!\n" +
@@ -9229,7 +9510,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x0ePHASE_REJECTED\x10\n" +
 	"\x12\x0e\n" +
 	"\n" +
-	"PHASE_LOST\x10\v*\xbb\x01\n" +
+	"PHASE_LOST\x10\v*\xd6\x01\n" +
 	"\n" +
 	"ExpectKind\x12\x1b\n" +
 	"\x17EXPECT_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -9238,7 +9519,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\x16EXPECT_KIND_DEPLOYMENT\x10\x03\x12\x14\n" +
 	"\x10EXPECT_KIND_NODE\x10\x04\x12\x14\n" +
 	"\x10EXPECT_KIND_MESH\x10\x05\x12\x16\n" +
-	"\x12EXPECT_KIND_VOLUME\x10\x06B.Z,github.com/jaco-sh/jaco/proto/jaco/v1;jacov1b\x06proto3"
+	"\x12EXPECT_KIND_VOLUME\x10\x06\x12\x19\n" +
+	"\x15EXPECT_KIND_HOST_PATH\x10\aB.Z,github.com/jaco-sh/jaco/proto/jaco/v1;jacov1b\x06proto3"
 
 var (
 	file_jaco_v1_log_proto_rawDescOnce sync.Once
@@ -9253,7 +9535,7 @@ func file_jaco_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_jaco_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
+var file_jaco_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_jaco_v1_log_proto_goTypes = []any{
 	(ObjectType)(0),               // 0: jaco.v1.ObjectType
 	(Phase)(0),                    // 1: jaco.v1.Phase
@@ -9271,249 +9553,256 @@ var file_jaco_v1_log_proto_goTypes = []any{
 	(*MoveRepo)(nil),              // 13: jaco.v1.MoveRepo
 	(*RequestRun)(nil),            // 14: jaco.v1.RequestRun
 	(*ReportVolumes)(nil),         // 15: jaco.v1.ReportVolumes
-	(*VolumeReport)(nil),          // 16: jaco.v1.VolumeReport
-	(*ReportCopy)(nil),            // 17: jaco.v1.ReportCopy
-	(*ReportFencing)(nil),         // 18: jaco.v1.ReportFencing
-	(*ReportMesh)(nil),            // 19: jaco.v1.ReportMesh
-	(*WriteCertificates)(nil),     // 20: jaco.v1.WriteCertificates
-	(*LockCertificates)(nil),      // 21: jaco.v1.LockCertificates
-	(*CertificateFence)(nil),      // 22: jaco.v1.CertificateFence
-	(*CertificateDigests)(nil),    // 23: jaco.v1.CertificateDigests
-	(*CertificateDigest)(nil),     // 24: jaco.v1.CertificateDigest
-	(*PutObjects)(nil),            // 25: jaco.v1.PutObjects
-	(*AdvanceRevision)(nil),       // 26: jaco.v1.AdvanceRevision
-	(*RecordRefusal)(nil),         // 27: jaco.v1.RecordRefusal
-	(*SetSync)(nil),               // 28: jaco.v1.SetSync
-	(*ApplyPlan)(nil),             // 29: jaco.v1.ApplyPlan
-	(*NodeBlock)(nil),             // 30: jaco.v1.NodeBlock
-	(*SliceKey)(nil),              // 31: jaco.v1.SliceKey
-	(*ReportReplicas)(nil),        // 32: jaco.v1.ReportReplicas
-	(*RecordEvents)(nil),          // 33: jaco.v1.RecordEvents
-	(*PutSealed)(nil),             // 34: jaco.v1.PutSealed
-	(*ObjectDigests)(nil),         // 35: jaco.v1.ObjectDigests
-	(*ObjectDigest)(nil),          // 36: jaco.v1.ObjectDigest
-	(*StoredObject)(nil),          // 37: jaco.v1.StoredObject
-	(*Meta)(nil),                  // 38: jaco.v1.Meta
-	(*Keyring)(nil),               // 39: jaco.v1.Keyring
-	(*CA)(nil),                    // 40: jaco.v1.CA
-	(*StaleSecrets)(nil),          // 41: jaco.v1.StaleSecrets
-	(*StaleFile)(nil),             // 42: jaco.v1.StaleFile
-	(*RotateCA)(nil),              // 43: jaco.v1.RotateCA
-	(*ReportKeys)(nil),            // 44: jaco.v1.ReportKeys
-	(*RotateSecret)(nil),          // 45: jaco.v1.RotateSecret
-	(*ReportBackupKeyRead)(nil),   // 46: jaco.v1.ReportBackupKeyRead
-	(*Repo)(nil),                  // 47: jaco.v1.Repo
-	(*Node)(nil),                  // 48: jaco.v1.Node
-	(*MeshNode)(nil),              // 49: jaco.v1.MeshNode
-	(*Slice)(nil),                 // 50: jaco.v1.Slice
-	(*Volume)(nil),                // 51: jaco.v1.Volume
-	(*Token)(nil),                 // 52: jaco.v1.Token
-	(*Claim)(nil),                 // 53: jaco.v1.Claim
-	(*Pending)(nil),               // 54: jaco.v1.Pending
-	(*Refusal)(nil),               // 55: jaco.v1.Refusal
-	(*Sync)(nil),                  // 56: jaco.v1.Sync
-	(*Replica)(nil),               // 57: jaco.v1.Replica
-	(*PortState)(nil),             // 58: jaco.v1.PortState
-	(*Restarts)(nil),              // 59: jaco.v1.Restarts
-	(*RunRequest)(nil),            // 60: jaco.v1.RunRequest
-	(*ActionDetails)(nil),         // 61: jaco.v1.ActionDetails
-	(*ReportBackupResult)(nil),    // 62: jaco.v1.ReportBackupResult
-	(*BackupResult)(nil),          // 63: jaco.v1.BackupResult
-	(*ReportBackup)(nil),          // 64: jaco.v1.ReportBackup
-	(*Backup)(nil),                // 65: jaco.v1.Backup
-	(*BackupListing)(nil),         // 66: jaco.v1.BackupListing
-	(*ReportBackupList)(nil),      // 67: jaco.v1.ReportBackupList
-	(*ReportBackupChoice)(nil),    // 68: jaco.v1.ReportBackupChoice
-	(*BackupWarning)(nil),         // 69: jaco.v1.BackupWarning
-	(*BackupEntry)(nil),           // 70: jaco.v1.BackupEntry
-	(*Service)(nil),               // 71: jaco.v1.Service
-	(*DependencyDigest)(nil),      // 72: jaco.v1.DependencyDigest
-	(*DataBranch)(nil),            // 73: jaco.v1.DataBranch
-	(*Rollout)(nil),               // 74: jaco.v1.Rollout
-	(*SlotMove)(nil),              // 75: jaco.v1.SlotMove
-	(*ServiceKey)(nil),            // 76: jaco.v1.ServiceKey
-	(*DeploymentStatus)(nil),      // 77: jaco.v1.DeploymentStatus
-	(*KeptService)(nil),           // 78: jaco.v1.KeptService
-	(*Expectation)(nil),           // 79: jaco.v1.Expectation
-	(*ReplicaReport)(nil),         // 80: jaco.v1.ReplicaReport
-	(*Event)(nil),                 // 81: jaco.v1.Event
-	(*ClaimTiming)(nil),           // 82: jaco.v1.ClaimTiming
-	(*Notification)(nil),          // 83: jaco.v1.Notification
-	(*SealedItem)(nil),            // 84: jaco.v1.SealedItem
-	(*CertificateValue)(nil),      // 85: jaco.v1.CertificateValue
-	(*CertificateNote)(nil),       // 86: jaco.v1.CertificateNote
-	(*CertificateLock)(nil),       // 87: jaco.v1.CertificateLock
-	(*CertificateWriter)(nil),     // 88: jaco.v1.CertificateWriter
-	(*Inventory)(nil),             // 89: jaco.v1.Inventory
-	(*SnapshotHead)(nil),          // 90: jaco.v1.SnapshotHead
-	(*AuditSegment)(nil),          // 91: jaco.v1.AuditSegment
-	(*timestamppb.Timestamp)(nil), // 92: google.protobuf.Timestamp
+	(*PathReport)(nil),            // 16: jaco.v1.PathReport
+	(*VolumeReport)(nil),          // 17: jaco.v1.VolumeReport
+	(*ReportCopy)(nil),            // 18: jaco.v1.ReportCopy
+	(*ReportFencing)(nil),         // 19: jaco.v1.ReportFencing
+	(*ReportMesh)(nil),            // 20: jaco.v1.ReportMesh
+	(*WriteCertificates)(nil),     // 21: jaco.v1.WriteCertificates
+	(*LockCertificates)(nil),      // 22: jaco.v1.LockCertificates
+	(*CertificateFence)(nil),      // 23: jaco.v1.CertificateFence
+	(*CertificateDigests)(nil),    // 24: jaco.v1.CertificateDigests
+	(*CertificateDigest)(nil),     // 25: jaco.v1.CertificateDigest
+	(*PutObjects)(nil),            // 26: jaco.v1.PutObjects
+	(*AdvanceRevision)(nil),       // 27: jaco.v1.AdvanceRevision
+	(*RecordRefusal)(nil),         // 28: jaco.v1.RecordRefusal
+	(*SetSync)(nil),               // 29: jaco.v1.SetSync
+	(*ApplyPlan)(nil),             // 30: jaco.v1.ApplyPlan
+	(*NodeBlock)(nil),             // 31: jaco.v1.NodeBlock
+	(*SliceKey)(nil),              // 32: jaco.v1.SliceKey
+	(*ReportReplicas)(nil),        // 33: jaco.v1.ReportReplicas
+	(*RecordEvents)(nil),          // 34: jaco.v1.RecordEvents
+	(*PutSealed)(nil),             // 35: jaco.v1.PutSealed
+	(*ObjectDigests)(nil),         // 36: jaco.v1.ObjectDigests
+	(*ObjectDigest)(nil),          // 37: jaco.v1.ObjectDigest
+	(*StoredObject)(nil),          // 38: jaco.v1.StoredObject
+	(*Meta)(nil),                  // 39: jaco.v1.Meta
+	(*Keyring)(nil),               // 40: jaco.v1.Keyring
+	(*CA)(nil),                    // 41: jaco.v1.CA
+	(*StaleSecrets)(nil),          // 42: jaco.v1.StaleSecrets
+	(*StaleFile)(nil),             // 43: jaco.v1.StaleFile
+	(*RotateCA)(nil),              // 44: jaco.v1.RotateCA
+	(*ReportKeys)(nil),            // 45: jaco.v1.ReportKeys
+	(*RotateSecret)(nil),          // 46: jaco.v1.RotateSecret
+	(*ReportBackupKeyRead)(nil),   // 47: jaco.v1.ReportBackupKeyRead
+	(*Repo)(nil),                  // 48: jaco.v1.Repo
+	(*Node)(nil),                  // 49: jaco.v1.Node
+	(*MeshNode)(nil),              // 50: jaco.v1.MeshNode
+	(*Slice)(nil),                 // 51: jaco.v1.Slice
+	(*Volume)(nil),                // 52: jaco.v1.Volume
+	(*Token)(nil),                 // 53: jaco.v1.Token
+	(*Claim)(nil),                 // 54: jaco.v1.Claim
+	(*Pending)(nil),               // 55: jaco.v1.Pending
+	(*Refusal)(nil),               // 56: jaco.v1.Refusal
+	(*Sync)(nil),                  // 57: jaco.v1.Sync
+	(*Replica)(nil),               // 58: jaco.v1.Replica
+	(*PortState)(nil),             // 59: jaco.v1.PortState
+	(*Restarts)(nil),              // 60: jaco.v1.Restarts
+	(*RunRequest)(nil),            // 61: jaco.v1.RunRequest
+	(*ActionDetails)(nil),         // 62: jaco.v1.ActionDetails
+	(*ReportBackupResult)(nil),    // 63: jaco.v1.ReportBackupResult
+	(*BackupResult)(nil),          // 64: jaco.v1.BackupResult
+	(*ReportBackup)(nil),          // 65: jaco.v1.ReportBackup
+	(*Backup)(nil),                // 66: jaco.v1.Backup
+	(*BackupListing)(nil),         // 67: jaco.v1.BackupListing
+	(*ReportBackupList)(nil),      // 68: jaco.v1.ReportBackupList
+	(*ReportBackupChoice)(nil),    // 69: jaco.v1.ReportBackupChoice
+	(*BackupWarning)(nil),         // 70: jaco.v1.BackupWarning
+	(*BackupEntry)(nil),           // 71: jaco.v1.BackupEntry
+	(*Service)(nil),               // 72: jaco.v1.Service
+	(*DependencyDigest)(nil),      // 73: jaco.v1.DependencyDigest
+	(*DataBranch)(nil),            // 74: jaco.v1.DataBranch
+	(*Rollout)(nil),               // 75: jaco.v1.Rollout
+	(*SlotMove)(nil),              // 76: jaco.v1.SlotMove
+	(*ServiceKey)(nil),            // 77: jaco.v1.ServiceKey
+	(*DeploymentStatus)(nil),      // 78: jaco.v1.DeploymentStatus
+	(*KeptService)(nil),           // 79: jaco.v1.KeptService
+	(*Expectation)(nil),           // 80: jaco.v1.Expectation
+	(*ReplicaReport)(nil),         // 81: jaco.v1.ReplicaReport
+	(*Event)(nil),                 // 82: jaco.v1.Event
+	(*ClaimTiming)(nil),           // 83: jaco.v1.ClaimTiming
+	(*Notification)(nil),          // 84: jaco.v1.Notification
+	(*SealedItem)(nil),            // 85: jaco.v1.SealedItem
+	(*CertificateValue)(nil),      // 86: jaco.v1.CertificateValue
+	(*CertificateNote)(nil),       // 87: jaco.v1.CertificateNote
+	(*CertificateLock)(nil),       // 88: jaco.v1.CertificateLock
+	(*CertificateWriter)(nil),     // 89: jaco.v1.CertificateWriter
+	(*Inventory)(nil),             // 90: jaco.v1.Inventory
+	(*HostPath)(nil),              // 91: jaco.v1.HostPath
+	(*PathWriter)(nil),            // 92: jaco.v1.PathWriter
+	(*SnapshotHead)(nil),          // 93: jaco.v1.SnapshotHead
+	(*AuditSegment)(nil),          // 94: jaco.v1.AuditSegment
+	(*timestamppb.Timestamp)(nil), // 95: google.protobuf.Timestamp
 }
 var file_jaco_v1_log_proto_depIdxs = []int32{
-	92,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
+	95,  // 0: jaco.v1.Entry.time:type_name -> google.protobuf.Timestamp
 	4,   // 1: jaco.v1.Entry.actor:type_name -> jaco.v1.Actor
 	5,   // 2: jaco.v1.Entry.init_cluster:type_name -> jaco.v1.InitCluster
 	6,   // 3: jaco.v1.Entry.update_node:type_name -> jaco.v1.UpdateNode
-	25,  // 4: jaco.v1.Entry.put_objects:type_name -> jaco.v1.PutObjects
-	26,  // 5: jaco.v1.Entry.advance_revision:type_name -> jaco.v1.AdvanceRevision
-	27,  // 6: jaco.v1.Entry.record_refusal:type_name -> jaco.v1.RecordRefusal
-	28,  // 7: jaco.v1.Entry.set_sync:type_name -> jaco.v1.SetSync
-	29,  // 8: jaco.v1.Entry.apply_plan:type_name -> jaco.v1.ApplyPlan
-	32,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
-	33,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
-	34,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
+	26,  // 4: jaco.v1.Entry.put_objects:type_name -> jaco.v1.PutObjects
+	27,  // 5: jaco.v1.Entry.advance_revision:type_name -> jaco.v1.AdvanceRevision
+	28,  // 6: jaco.v1.Entry.record_refusal:type_name -> jaco.v1.RecordRefusal
+	29,  // 7: jaco.v1.Entry.set_sync:type_name -> jaco.v1.SetSync
+	30,  // 8: jaco.v1.Entry.apply_plan:type_name -> jaco.v1.ApplyPlan
+	33,  // 9: jaco.v1.Entry.report_replicas:type_name -> jaco.v1.ReportReplicas
+	34,  // 10: jaco.v1.Entry.record_events:type_name -> jaco.v1.RecordEvents
+	35,  // 11: jaco.v1.Entry.put_sealed:type_name -> jaco.v1.PutSealed
 	7,   // 12: jaco.v1.Entry.put_token:type_name -> jaco.v1.PutToken
 	9,   // 13: jaco.v1.Entry.admit_node:type_name -> jaco.v1.AdmitNode
 	10,  // 14: jaco.v1.Entry.remove_node:type_name -> jaco.v1.RemoveNode
-	19,  // 15: jaco.v1.Entry.report_mesh:type_name -> jaco.v1.ReportMesh
-	20,  // 16: jaco.v1.Entry.write_certificates:type_name -> jaco.v1.WriteCertificates
-	21,  // 17: jaco.v1.Entry.lock_certificates:type_name -> jaco.v1.LockCertificates
+	20,  // 15: jaco.v1.Entry.report_mesh:type_name -> jaco.v1.ReportMesh
+	21,  // 16: jaco.v1.Entry.write_certificates:type_name -> jaco.v1.WriteCertificates
+	22,  // 17: jaco.v1.Entry.lock_certificates:type_name -> jaco.v1.LockCertificates
 	11,  // 18: jaco.v1.Entry.set_format:type_name -> jaco.v1.SetFormat
 	15,  // 19: jaco.v1.Entry.report_volumes:type_name -> jaco.v1.ReportVolumes
 	13,  // 20: jaco.v1.Entry.move_repo:type_name -> jaco.v1.MoveRepo
 	14,  // 21: jaco.v1.Entry.request_run:type_name -> jaco.v1.RequestRun
-	64,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
-	17,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
-	18,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
-	62,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
-	43,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
-	44,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
-	45,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
-	46,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
+	65,  // 22: jaco.v1.Entry.report_backup:type_name -> jaco.v1.ReportBackup
+	18,  // 23: jaco.v1.Entry.report_copy:type_name -> jaco.v1.ReportCopy
+	19,  // 24: jaco.v1.Entry.report_fencing:type_name -> jaco.v1.ReportFencing
+	63,  // 25: jaco.v1.Entry.report_backup_result:type_name -> jaco.v1.ReportBackupResult
+	44,  // 26: jaco.v1.Entry.rotate_ca:type_name -> jaco.v1.RotateCA
+	45,  // 27: jaco.v1.Entry.report_keys:type_name -> jaco.v1.ReportKeys
+	46,  // 28: jaco.v1.Entry.rotate_secret:type_name -> jaco.v1.RotateSecret
+	47,  // 29: jaco.v1.Entry.report_backup_key_read:type_name -> jaco.v1.ReportBackupKeyRead
 	8,   // 30: jaco.v1.Entry.revoke_token:type_name -> jaco.v1.RevokeToken
 	12,  // 31: jaco.v1.Entry.retire_evidence:type_name -> jaco.v1.RetireEvidence
-	67,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
-	68,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
-	35,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
-	23,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
-	38,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
-	48,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
-	48,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
-	52,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
-	48,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
-	84,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
-	60,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
-	16,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
-	92,  // 44: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
-	92,  // 45: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
-	22,  // 46: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
-	85,  // 47: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
-	22,  // 48: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
-	22,  // 49: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
-	22,  // 50: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
-	24,  // 51: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
-	86,  // 52: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
-	37,  // 53: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
-	53,  // 54: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
-	55,  // 55: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
-	54,  // 56: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
-	54,  // 57: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
-	79,  // 58: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
-	57,  // 59: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
-	71,  // 60: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
-	76,  // 61: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
-	77,  // 62: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
-	30,  // 63: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
-	50,  // 64: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
-	31,  // 65: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
-	51,  // 66: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
-	80,  // 67: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
-	81,  // 68: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
-	84,  // 69: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
-	36,  // 70: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
-	0,   // 71: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
-	0,   // 72: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
-	47,  // 73: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
-	92,  // 74: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
-	39,  // 75: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
-	92,  // 76: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
-	40,  // 77: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
-	40,  // 78: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
-	41,  // 79: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
-	42,  // 80: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
-	40,  // 81: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
-	84,  // 82: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
-	41,  // 83: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
-	84,  // 84: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
-	92,  // 85: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
-	92,  // 86: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
-	92,  // 87: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
-	92,  // 88: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	92,  // 89: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
-	92,  // 90: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
-	92,  // 91: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
-	92,  // 92: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
-	92,  // 93: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
-	92,  // 94: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
-	92,  // 95: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
-	92,  // 96: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
-	92,  // 97: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
-	54,  // 98: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
-	54,  // 99: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
-	92,  // 100: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
-	1,   // 101: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
-	92,  // 102: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
-	92,  // 103: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
-	92,  // 104: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
-	92,  // 105: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
-	59,  // 106: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
-	58,  // 107: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
-	92,  // 108: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
-	92,  // 109: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
-	92,  // 110: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
-	92,  // 111: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
-	92,  // 112: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
-	92,  // 113: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 114: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
-	92,  // 115: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
-	63,  // 116: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
-	92,  // 117: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
-	92,  // 118: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
-	65,  // 119: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
-	92,  // 120: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
-	92,  // 121: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
-	92,  // 122: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
-	92,  // 123: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
-	92,  // 124: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
-	70,  // 125: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
-	69,  // 126: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
-	66,  // 127: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
-	92,  // 128: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
-	92,  // 129: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
-	70,  // 130: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
-	66,  // 131: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
-	92,  // 132: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
-	92,  // 133: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
-	92,  // 134: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
-	92,  // 135: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
-	74,  // 136: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
-	92,  // 137: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
-	73,  // 138: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
-	72,  // 139: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
-	92,  // 140: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
-	92,  // 141: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
-	75,  // 142: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
-	92,  // 143: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
-	78,  // 144: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
-	2,   // 145: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
-	1,   // 146: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
-	92,  // 147: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
-	58,  // 148: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
-	82,  // 149: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
-	83,  // 150: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
-	92,  // 151: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
-	86,  // 152: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
-	92,  // 153: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
-	92,  // 154: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
-	92,  // 155: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
-	92,  // 156: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
-	92,  // 157: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
-	92,  // 158: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
-	159, // [159:159] is the sub-list for method output_type
-	159, // [159:159] is the sub-list for method input_type
-	159, // [159:159] is the sub-list for extension type_name
-	159, // [159:159] is the sub-list for extension extendee
-	0,   // [0:159] is the sub-list for field type_name
+	68,  // 32: jaco.v1.Entry.report_backup_list:type_name -> jaco.v1.ReportBackupList
+	69,  // 33: jaco.v1.Entry.report_backup_choice:type_name -> jaco.v1.ReportBackupChoice
+	36,  // 34: jaco.v1.Entry.object_digests:type_name -> jaco.v1.ObjectDigests
+	24,  // 35: jaco.v1.Entry.certificate_digests:type_name -> jaco.v1.CertificateDigests
+	39,  // 36: jaco.v1.InitCluster.meta:type_name -> jaco.v1.Meta
+	49,  // 37: jaco.v1.InitCluster.node:type_name -> jaco.v1.Node
+	49,  // 38: jaco.v1.UpdateNode.node:type_name -> jaco.v1.Node
+	53,  // 39: jaco.v1.PutToken.token:type_name -> jaco.v1.Token
+	49,  // 40: jaco.v1.AdmitNode.node:type_name -> jaco.v1.Node
+	85,  // 41: jaco.v1.MoveRepo.credential:type_name -> jaco.v1.SealedItem
+	61,  // 42: jaco.v1.RequestRun.request:type_name -> jaco.v1.RunRequest
+	17,  // 43: jaco.v1.ReportVolumes.volumes:type_name -> jaco.v1.VolumeReport
+	16,  // 44: jaco.v1.ReportVolumes.paths:type_name -> jaco.v1.PathReport
+	95,  // 45: jaco.v1.VolumeReport.restored:type_name -> google.protobuf.Timestamp
+	95,  // 46: jaco.v1.VolumeReport.as_of:type_name -> google.protobuf.Timestamp
+	23,  // 47: jaco.v1.WriteCertificates.fences:type_name -> jaco.v1.CertificateFence
+	86,  // 48: jaco.v1.WriteCertificates.put:type_name -> jaco.v1.CertificateValue
+	23,  // 49: jaco.v1.LockCertificates.renew:type_name -> jaco.v1.CertificateFence
+	23,  // 50: jaco.v1.LockCertificates.release:type_name -> jaco.v1.CertificateFence
+	23,  // 51: jaco.v1.CertificateDigests.fences:type_name -> jaco.v1.CertificateFence
+	25,  // 52: jaco.v1.CertificateDigests.put:type_name -> jaco.v1.CertificateDigest
+	87,  // 53: jaco.v1.CertificateDigest.note:type_name -> jaco.v1.CertificateNote
+	38,  // 54: jaco.v1.PutObjects.objects:type_name -> jaco.v1.StoredObject
+	54,  // 55: jaco.v1.AdvanceRevision.claim:type_name -> jaco.v1.Claim
+	56,  // 56: jaco.v1.RecordRefusal.refusal:type_name -> jaco.v1.Refusal
+	55,  // 57: jaco.v1.SetSync.awaits:type_name -> jaco.v1.Pending
+	55,  // 58: jaco.v1.SetSync.unsigned:type_name -> jaco.v1.Pending
+	80,  // 59: jaco.v1.ApplyPlan.expect:type_name -> jaco.v1.Expectation
+	58,  // 60: jaco.v1.ApplyPlan.create:type_name -> jaco.v1.Replica
+	72,  // 61: jaco.v1.ApplyPlan.services:type_name -> jaco.v1.Service
+	77,  // 62: jaco.v1.ApplyPlan.drop_service:type_name -> jaco.v1.ServiceKey
+	78,  // 63: jaco.v1.ApplyPlan.deployments:type_name -> jaco.v1.DeploymentStatus
+	31,  // 64: jaco.v1.ApplyPlan.blocks:type_name -> jaco.v1.NodeBlock
+	51,  // 65: jaco.v1.ApplyPlan.slices:type_name -> jaco.v1.Slice
+	32,  // 66: jaco.v1.ApplyPlan.drop_slices:type_name -> jaco.v1.SliceKey
+	52,  // 67: jaco.v1.ApplyPlan.volumes:type_name -> jaco.v1.Volume
+	91,  // 68: jaco.v1.ApplyPlan.host_paths:type_name -> jaco.v1.HostPath
+	81,  // 69: jaco.v1.ReportReplicas.reports:type_name -> jaco.v1.ReplicaReport
+	82,  // 70: jaco.v1.RecordEvents.events:type_name -> jaco.v1.Event
+	85,  // 71: jaco.v1.PutSealed.items:type_name -> jaco.v1.SealedItem
+	37,  // 72: jaco.v1.ObjectDigests.objects:type_name -> jaco.v1.ObjectDigest
+	0,   // 73: jaco.v1.ObjectDigest.type:type_name -> jaco.v1.ObjectType
+	0,   // 74: jaco.v1.StoredObject.type:type_name -> jaco.v1.ObjectType
+	48,  // 75: jaco.v1.Meta.repo:type_name -> jaco.v1.Repo
+	95,  // 76: jaco.v1.Meta.initialized_at:type_name -> google.protobuf.Timestamp
+	40,  // 77: jaco.v1.Meta.keys:type_name -> jaco.v1.Keyring
+	95,  // 78: jaco.v1.Meta.actions_from:type_name -> google.protobuf.Timestamp
+	41,  // 79: jaco.v1.Keyring.cas:type_name -> jaco.v1.CA
+	41,  // 80: jaco.v1.Keyring.next_ca:type_name -> jaco.v1.CA
+	42,  // 81: jaco.v1.Keyring.stale:type_name -> jaco.v1.StaleSecrets
+	43,  // 82: jaco.v1.StaleSecrets.files:type_name -> jaco.v1.StaleFile
+	41,  // 83: jaco.v1.RotateCA.ca:type_name -> jaco.v1.CA
+	85,  // 84: jaco.v1.RotateCA.key:type_name -> jaco.v1.SealedItem
+	42,  // 85: jaco.v1.RotateSecret.stale:type_name -> jaco.v1.StaleSecrets
+	85,  // 86: jaco.v1.RotateSecret.items:type_name -> jaco.v1.SealedItem
+	95,  // 87: jaco.v1.Node.since:type_name -> google.protobuf.Timestamp
+	95,  // 88: jaco.v1.Volume.since:type_name -> google.protobuf.Timestamp
+	95,  // 89: jaco.v1.Volume.used_at:type_name -> google.protobuf.Timestamp
+	95,  // 90: jaco.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	95,  // 91: jaco.v1.Volume.stepped_at:type_name -> google.protobuf.Timestamp
+	95,  // 92: jaco.v1.Volume.restored:type_name -> google.protobuf.Timestamp
+	95,  // 93: jaco.v1.Volume.as_of:type_name -> google.protobuf.Timestamp
+	95,  // 94: jaco.v1.Token.expires_at:type_name -> google.protobuf.Timestamp
+	95,  // 95: jaco.v1.Token.issued_at:type_name -> google.protobuf.Timestamp
+	95,  // 96: jaco.v1.Token.revoked_at:type_name -> google.protobuf.Timestamp
+	95,  // 97: jaco.v1.Claim.time:type_name -> google.protobuf.Timestamp
+	95,  // 98: jaco.v1.Refusal.time:type_name -> google.protobuf.Timestamp
+	95,  // 99: jaco.v1.Sync.since:type_name -> google.protobuf.Timestamp
+	55,  // 100: jaco.v1.Sync.awaits:type_name -> jaco.v1.Pending
+	55,  // 101: jaco.v1.Sync.unsigned:type_name -> jaco.v1.Pending
+	95,  // 102: jaco.v1.Replica.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 103: jaco.v1.Replica.phase:type_name -> jaco.v1.Phase
+	95,  // 104: jaco.v1.Replica.started_at:type_name -> google.protobuf.Timestamp
+	95,  // 105: jaco.v1.Replica.healthy_at:type_name -> google.protobuf.Timestamp
+	95,  // 106: jaco.v1.Replica.finished_at:type_name -> google.protobuf.Timestamp
+	95,  // 107: jaco.v1.Replica.due:type_name -> google.protobuf.Timestamp
+	60,  // 108: jaco.v1.Replica.restarts:type_name -> jaco.v1.Restarts
+	59,  // 109: jaco.v1.Replica.ports:type_name -> jaco.v1.PortState
+	95,  // 110: jaco.v1.Replica.ports_at:type_name -> google.protobuf.Timestamp
+	95,  // 111: jaco.v1.Restarts.since:type_name -> google.protobuf.Timestamp
+	95,  // 112: jaco.v1.Restarts.first_crash:type_name -> google.protobuf.Timestamp
+	95,  // 113: jaco.v1.Restarts.last_crash:type_name -> google.protobuf.Timestamp
+	95,  // 114: jaco.v1.RunRequest.signed_at:type_name -> google.protobuf.Timestamp
+	95,  // 115: jaco.v1.RunRequest.created_at:type_name -> google.protobuf.Timestamp
+	62,  // 116: jaco.v1.RunRequest.action:type_name -> jaco.v1.ActionDetails
+	95,  // 117: jaco.v1.ActionDetails.began_at:type_name -> google.protobuf.Timestamp
+	64,  // 118: jaco.v1.ReportBackupResult.result:type_name -> jaco.v1.BackupResult
+	95,  // 119: jaco.v1.BackupResult.saved:type_name -> google.protobuf.Timestamp
+	95,  // 120: jaco.v1.BackupResult.keep_until:type_name -> google.protobuf.Timestamp
+	66,  // 121: jaco.v1.ReportBackup.backup:type_name -> jaco.v1.Backup
+	95,  // 122: jaco.v1.Backup.began:type_name -> google.protobuf.Timestamp
+	95,  // 123: jaco.v1.Backup.ended:type_name -> google.protobuf.Timestamp
+	95,  // 124: jaco.v1.Backup.saved:type_name -> google.protobuf.Timestamp
+	95,  // 125: jaco.v1.Backup.proved:type_name -> google.protobuf.Timestamp
+	95,  // 126: jaco.v1.Backup.kept:type_name -> google.protobuf.Timestamp
+	71,  // 127: jaco.v1.Backup.entries:type_name -> jaco.v1.BackupEntry
+	70,  // 128: jaco.v1.Backup.warnings:type_name -> jaco.v1.BackupWarning
+	67,  // 129: jaco.v1.Backup.listing:type_name -> jaco.v1.BackupListing
+	95,  // 130: jaco.v1.BackupListing.at:type_name -> google.protobuf.Timestamp
+	95,  // 131: jaco.v1.BackupListing.locked_at:type_name -> google.protobuf.Timestamp
+	71,  // 132: jaco.v1.ReportBackupList.entries:type_name -> jaco.v1.BackupEntry
+	67,  // 133: jaco.v1.ReportBackupList.listing:type_name -> jaco.v1.BackupListing
+	95,  // 134: jaco.v1.ReportBackupChoice.as_of:type_name -> google.protobuf.Timestamp
+	95,  // 135: jaco.v1.BackupWarning.baseline:type_name -> google.protobuf.Timestamp
+	95,  // 136: jaco.v1.BackupEntry.at:type_name -> google.protobuf.Timestamp
+	95,  // 137: jaco.v1.BackupEntry.keep_until:type_name -> google.protobuf.Timestamp
+	75,  // 138: jaco.v1.Service.rollout:type_name -> jaco.v1.Rollout
+	95,  // 139: jaco.v1.Service.decided:type_name -> google.protobuf.Timestamp
+	74,  // 140: jaco.v1.Service.gate_data:type_name -> jaco.v1.DataBranch
+	73,  // 141: jaco.v1.Service.dependencies:type_name -> jaco.v1.DependencyDigest
+	95,  // 142: jaco.v1.Rollout.started_at:type_name -> google.protobuf.Timestamp
+	95,  // 143: jaco.v1.Rollout.step_at:type_name -> google.protobuf.Timestamp
+	76,  // 144: jaco.v1.Rollout.move:type_name -> jaco.v1.SlotMove
+	95,  // 145: jaco.v1.DeploymentStatus.converged_at:type_name -> google.protobuf.Timestamp
+	79,  // 146: jaco.v1.DeploymentStatus.kept:type_name -> jaco.v1.KeptService
+	2,   // 147: jaco.v1.Expectation.kind:type_name -> jaco.v1.ExpectKind
+	1,   // 148: jaco.v1.ReplicaReport.phase:type_name -> jaco.v1.Phase
+	95,  // 149: jaco.v1.ReplicaReport.started_at:type_name -> google.protobuf.Timestamp
+	59,  // 150: jaco.v1.ReplicaReport.ports:type_name -> jaco.v1.PortState
+	83,  // 151: jaco.v1.Event.timing:type_name -> jaco.v1.ClaimTiming
+	84,  // 152: jaco.v1.Event.notification:type_name -> jaco.v1.Notification
+	95,  // 153: jaco.v1.CertificateValue.modified:type_name -> google.protobuf.Timestamp
+	87,  // 154: jaco.v1.CertificateValue.note:type_name -> jaco.v1.CertificateNote
+	95,  // 155: jaco.v1.CertificateNote.not_before:type_name -> google.protobuf.Timestamp
+	95,  // 156: jaco.v1.CertificateNote.not_after:type_name -> google.protobuf.Timestamp
+	95,  // 157: jaco.v1.CertificateNote.next:type_name -> google.protobuf.Timestamp
+	95,  // 158: jaco.v1.CertificateLock.expires_at:type_name -> google.protobuf.Timestamp
+	95,  // 159: jaco.v1.Inventory.at:type_name -> google.protobuf.Timestamp
+	95,  // 160: jaco.v1.HostPath.era:type_name -> google.protobuf.Timestamp
+	92,  // 161: jaco.v1.HostPath.writers:type_name -> jaco.v1.PathWriter
+	95,  // 162: jaco.v1.SnapshotHead.time:type_name -> google.protobuf.Timestamp
+	163, // [163:163] is the sub-list for method output_type
+	163, // [163:163] is the sub-list for method input_type
+	163, // [163:163] is the sub-list for extension type_name
+	163, // [163:163] is the sub-list for extension extendee
+	0,   // [0:163] is the sub-list for field type_name
 }
 
 func init() { file_jaco_v1_log_proto_init() }
@@ -9563,7 +9852,7 @@ func file_jaco_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_log_proto_rawDesc), len(file_jaco_v1_log_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   89,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,104 @@
+package desired
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// MaxHostPath is the length of the longest path that Linux can mount.
+const MaxHostPath = 4096
+
+// HostPath is a path on a node that a service mounts, and that may hold data.
+type HostPath struct {
+	Path     string
+	ReadOnly bool // all of the service's mounts of the path are read-only
+}
+
+// systemTrees belong to the node, together with all paths inside them.
+var systemTrees = []string{
+	"/dev", "/proc", "/sys", "/run", "/var/run", "/lib/modules", "/usr/lib/modules", "/usr/share/zoneinfo",
+	"/etc/ssl/certs", "/var/log/journal", "/var/lib/docker/containers", "/tmp/.X11-unix",
+}
+
+// systemPaths belong to the node, but a path inside them may hold a service's data.
+var systemPaths = []string{
+	"/", "/etc", "/tmp", "/usr", "/var", "/var/log", "/var/lib/docker", "/var/lib/docker/volumes",
+	"/etc/localtime", "/etc/timezone", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/machine-id", "/etc/os-release", "/etc/passwd", "/etc/group",
+}
+
+// removableDisks is the directory in /run under which udisks mounts disks.
+const removableDisks = "/run/media"
+
+// HostPaths lists the host paths that a service of d mounts, directly or through a local volume with
+// the option bind. It omits system paths, sockets and the shared_paths of c. A global service has none,
+// because it is meant to use the paths of every node.
+func (d *Deployment) HostPaths(s *Service, c *Cluster) []HostPath {
+	if d == nil || s == nil || s.Mode == Global {
+		return nil
+	}
+	var paths []HostPath
+	for i := range s.Container.Mounts {
+		m := &s.Container.Mounts[i]
+		source := d.hostSource(m)
+		if source == "" || !c.MayHoldData(source) {
+			continue
+		}
+		if at := slices.IndexFunc(paths, func(p HostPath) bool { return p.Path == source }); at >= 0 {
+			paths[at].ReadOnly = paths[at].ReadOnly && m.ReadOnly
+		} else {
+			paths = append(paths, HostPath{Path: source, ReadOnly: m.ReadOnly})
+		}
+	}
+	return paths
+}
+
+// hostSource returns the host path behind a mount, or "".
+func (d *Deployment) hostSource(m *Mount) string {
+	if m.Kind == BindMount {
+		return m.Source
+	}
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		if m.Kind != VolumeMount || v.Name != m.Volume || v.Driver != "" && v.Driver != "local" || !path.IsAbs(v.Options["device"]) {
+			continue
+		}
+		if options := strings.Split(v.Options["o"], ","); slices.Contains(options, "bind") || slices.Contains(options, "rbind") {
+			return path.Join(v.Options["device"], m.Subpath)
+		}
+	}
+	return ""
+}
+
+// MayHoldData reports whether a host path can hold data that exists on only one node.
+func (c *Cluster) MayHoldData(hostPath string) bool {
+	contains := func(dir string) bool { return pathWithin(hostPath, dir) }
+	system := slices.Contains(systemPaths, hostPath) || slices.ContainsFunc(systemTrees, contains) && !contains(removableDisks)
+	socket := strings.HasSuffix(hostPath, ".sock") || strings.HasSuffix(hostPath, ".socket")
+	return len(hostPath) <= MaxHostPath && !system && !socket && !slices.ContainsFunc(c.SharedPaths, contains)
+}
+
+// PathsOverlap reports whether two clean, absolute paths are equal, or one is inside the other.
+func PathsOverlap(a, b string) bool { return pathWithin(a, b) || pathWithin(b, a) }
+
+// pathWithin reports whether a path is equal to dir or inside it.
+func pathWithin(p, dir string) bool {
+	return strings.HasPrefix(p, dir) && (len(p) == len(dir) || dir == "/" || p[len(dir)] == '/')
+}
+
+// readSharedPaths reads shared_paths of cluster.yaml.
+func readSharedPaths(v *value, name string, rep *report) []string {
+	if !rep.texts(v, name) {
+		return nil
+	}
+	var paths []string
+	for _, item := range v.items {
+		text, ok := rep.text(item, name)
+		if ok && (!cleanAbsolute(text) || strings.Contains(text, "*")) {
+			rep.addf(item.line, name, "%s is not a clean absolute path such as /mnt/shared; an entry includes all paths inside it", quoted(text))
+		} else if ok {
+			paths = append(paths, text)
+		}
+	}
+	return paths
+}
