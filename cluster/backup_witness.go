@@ -68,6 +68,9 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 		return ""
 	}
 	record := w.record(DataName{deployment, v.Name})
+	if why := w.foreignStart(deployment, v, &record); why != "" {
+		return why
+	}
 	problem, newest, covered := w.unwantedStart(deployment, v, &record)
 	if isLockedAfter(v, &record, covered) {
 		return fmt.Sprintf("volume %s waits, because %s; to continue without that data, add `%s` %s",
@@ -81,6 +84,28 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
 	}
 	return "volume " + v.Name + " " + problem + "; " + cmp.Or(JoinReasons(remedies...), "write the time of another backup, or remove the line")
+}
+
+// foreignStart returns an objection if a restore would replace the service's data with the backup of
+// another running cluster that the compose file does not name. That happens if the data has a different
+// name, for example after x-jaco-from was removed.
+func (w *Witness) foreignStart(deployment string, v *desired.Volume, record *Backup) string {
+	all, base := record.Listed(), desired.BaseVolume(v.EngineName(deployment))
+	if !v.Restores() || v.Restore.Cluster != "" || v.Restore.Volume != "" || len(all) == 0 || len(w.ownEntries(record)) > 0 {
+		return ""
+	}
+	var own *Volume
+	for i := range w.Volumes {
+		o := &w.Volumes[i]
+		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.Binds() && desired.BaseVolume(o.Engine) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
+			own = o
+		}
+	}
+	if own == nil {
+		return ""
+	}
+	return fmt.Sprintf("volume %s would be restored from a backup of cluster %s, although its data is in %s; %s, write `%s` to continue with that data, or add `cluster: %[2]s` to x-jaco-restore",
+		v.Name, all[0].Cluster, own.Engine, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, own.Engine))
 }
 
 // unwantedStart returns why the volume's first data would be wrong, or "". The result "newest" is the

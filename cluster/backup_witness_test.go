@@ -59,3 +59,25 @@ func TestWitnessObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreDoesNotReplaceOwnDataWithAnotherClusters(t *testing.T) {
+	d := &desired.Deployment{Name: "market", Volumes: []desired.Volume{
+		{Name: "data", Engine: "jaco_market_data.latest", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{}},
+	}}
+	w := &Witness{
+		View: &View{Deployments: map[string]*Accepted{"market": {Desired: d}}}, Format: FormatChanges, Cluster: Era{ID: "self", Since: start}, Now: start.Add(time.Hour),
+		Records: []Backup{{Deployment: "market", Volume: "data", Entries: []BackupEntry{{At: start.Add(time.Minute), Cluster: "other"}}}},
+	}
+	v := &d.Volumes[0]
+	if why := w.Objection("market", v); why != "" {
+		t.Errorf("without own data: %s", why)
+	}
+	w.Volumes = []Volume{{Node: "n1", Engine: "jaco_shop_data", Deployment: "market", Name: "data", State: VolumeHeld, Lineage: Lineage{Written: true}}}
+	if why := w.Objection("market", v); !strings.Contains(why, "`x-jaco-from: shop/data`") {
+		t.Errorf("with own data: %q", why)
+	}
+	v.Restore.Cluster = "other"
+	if why := w.Objection("market", v); why != "" {
+		t.Errorf("with the cluster named: %s", why)
+	}
+}
