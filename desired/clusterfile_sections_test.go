@@ -45,7 +45,9 @@ func TestClusterFieldsAreClassified(t *testing.T) {
 
 	var fields []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Cluster]()) {
-		if !slices.Contains(signing.KnownGuardedSections(), strings.ToLower(field.Name)) {
+		if !slices.ContainsFunc(signing.KnownGuardedSections(), func(section string) bool {
+			return strings.EqualFold(strings.ReplaceAll(section, "_", ""), field.Name)
+		}) {
 			fields = append(fields, leafFields(field.Name, field.Type)...)
 		}
 	}

@@ -37,6 +37,11 @@ var clusterTests = []struct {
 	},
 	{name: "prune", text: "prune: {max_deployments: 5}", want: &Cluster{MaxPrune: 5}},
 	{name: "rebalance off", text: "rebalance: false", want: &Cluster{NoRebalance: true}},
+	{name: "shared paths", text: "shared_paths: [/mnt/a, /mnt/b]", want: &Cluster{SharedPaths: []string{"/mnt/a", "/mnt/b"}}},
+	{
+		name: "a shared path is a pattern", text: "shared_paths: [/mnt/**]",
+		problems: `cluster.yaml:1: shared_paths: "/mnt/**" is not a clean absolute path such as /mnt/shared; an entry includes all paths inside it`,
+	},
 	{name: "rebalance on", text: "rebalance: true", want: &Cluster{}},
 	{
 		name: "upgrade", text: "upgrade: {version: v1.5.0, url: \"https://example.com/v1.5.0/jacod-{arch}\", sha256: {amd64: " + sumA + ", arm64: " + sumB + "}}",

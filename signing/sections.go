@@ -36,7 +36,7 @@ func GuardedSections() []string { return []string{"backup", "upgrade"} }
 // KnownGuardedSections lists all guarded sections that this version of JACO reads. Only the root
 // signers can approve a section that is not also in GuardedSections.
 func KnownGuardedSections() []string {
-	return append(GuardedSections(), "metrics", "oidc", "reschedule")
+	return append(GuardedSections(), "metrics", "oidc", "reschedule", "shared_paths")
 }
 
 // SectionPath returns the path under which a guarded section of cluster.yaml is approved.

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -143,4 +144,37 @@ func TestRememberRunning(t *testing.T) {
 	wantCheck(t, s, h.bind("mnt/my disk/pg", ""), "not mounted")
 	wantCheck(t, s, h.bind("mnt/rooted/pg", "mnt"), "not mounted")
 	wantCheck(t, s, h.bind("mnt/foreign", ""), "")
+}
+
+func TestInspectPath(t *testing.T) {
+	h, s := sourcesHost(t)
+	h.sh("mkdir -p new/lost+found db && echo x > db/file && touch blank && mkfifo pipe && ln -s db link && echo x > 'mnt/my disk/pg/file'")
+	check := func(path string, want cluster.PathContent) {
+		t.Helper()
+		if got := s.InspectPath(t.Context(), filepath.Join(h.dir, path)); got != want {
+			t.Errorf("%s is %s, want %s", path, got, want)
+		}
+	}
+	for path, want := range map[string]cluster.PathContent{
+		"absent": cluster.PathEmpty, "new": cluster.PathEmpty, "blank": cluster.PathEmpty, "pipe": cluster.PathSpecial,
+		"db": cluster.PathFilled, "db/file": cluster.PathFilled, "link": cluster.PathFilled, "mnt/my disk/pg": cluster.PathFilled,
+	} {
+		check(path, want)
+	}
+	wantCheck(t, s, h.bind("mnt/my disk/pg", ""), "")
+	h.sh("umount 'mnt/my disk'")
+	check("mnt/my disk/pg", cluster.PathUnreadable)
+}
+
+func TestNetworkFileSystemOfPath(t *testing.T) {
+	table := parseMountTable(`1 0 8:1 / / rw shared:1 - ext4 /dev/sda1 rw
+2 1 0:40 / /mnt/nas rw shared:2 - autofs systemd-1 rw
+3 2 0:41 / /mnt/nas rw shared:3 - nfs4 nas:/export rw
+4 3 8:2 / /mnt/nas/cache rw - xfs /dev/sdb rw
+`)
+	for path, want := range map[string]bool{"/mnt/nas": true, "/mnt/nas/db": true, "/mnt/nas2": false, "/mnt/nas/cache/db": false} {
+		if got := table.onNetwork(path); got != want {
+			t.Errorf("%s is on a network file system: %t, want %t", path, got, want)
+		}
+	}
 }

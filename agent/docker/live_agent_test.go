@@ -366,3 +366,7 @@ func TestLiveDrift(t *testing.T) {
 		t.Errorf("%d events were audited, want one for each of %d", n, len(byHand))
 	}
 }
+
+func (liveSnapshot) HostPaths() []cluster.HostPath         { return nil }
+func (liveSnapshot) HostPathsVersion() (v cluster.Version) { return v }
+func (liveSnapshot) Era() cluster.Era                      { return cluster.Era{} }

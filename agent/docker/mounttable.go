@@ -27,9 +27,14 @@ func readMountTable() (mountTable, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseMountTable(string(text)), nil
+}
+
+// parseMountTable parses the text of a mountinfo file.
+func parseMountTable(text string) mountTable {
 	const pointField, firstOptionalField = 4, 6
 	var table mountTable
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		head, tail, _ := strings.Cut(line, " - ")
 		fsType, _, _ := strings.Cut(tail, " ")
 		fields := strings.Split(head, " ")
@@ -42,7 +47,7 @@ func readMountTable() (mountTable, error) {
 			shared: slices.ContainsFunc(fields[firstOptionalField:], func(f string) bool { return strings.HasPrefix(f, "shared:") }),
 		})
 	}
-	return table, nil
+	return table
 }
 
 // has reports whether a file system is mounted at exactly this path.
@@ -50,16 +55,16 @@ func (t mountTable) has(point string) bool {
 	return slices.ContainsFunc(t, func(m mountEntry) bool { return m.point == point })
 }
 
-// typeAt returns the type of the file system that holds a path without symbolic links. Of several
+// onNetwork reports whether a path without symbolic links is on a network file system. Of several
 // mounts on one point, the last hides the others.
-func (t mountTable) typeAt(path string) string {
+func (t mountTable) onNetwork(path string) bool {
 	var deepest mountEntry
 	for _, m := range t {
 		if isWithin(path, m.point) && len(m.point) >= len(deepest.point) {
 			deepest = m
 		}
 	}
-	return deepest.fsType
+	return slices.Contains(networkFileSystems, deepest.fsType)
 }
 
 // isWithin reports whether a path is equal to the given directory or lies inside it. Both must be

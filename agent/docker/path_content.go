@@ -29,7 +29,7 @@ func (s *Sources) InspectPath(ctx context.Context, path string) cluster.PathCont
 	if err != nil || slices.ContainsFunc(host.fstab, unmounted) || slices.ContainsFunc(remembered, unmounted) {
 		return cluster.PathUnreadable
 	}
-	if slices.Contains(networkFileSystems, host.mounts.typeAt(host.resolved(path))) {
+	if host.mounts.onNetwork(host.resolved(path)) {
 		return cluster.PathNetwork
 	}
 	inspect := func() (cluster.PathContent, error) { return localContent(path), nil }

@@ -114,6 +114,7 @@ func Build(in Input) *Status {
 		Nodes:    len(status.Nodes),
 		Warnings: clusterWarnings(in, status.Nodes),
 	}
+	addHostPaths(in, status)
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)

@@ -55,9 +55,9 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	}
 	soft, refusal := s.addSoft(in)
 	removed := s.Availability == string(desired.NodeRemoved)
-	impact := "" // what removing the node would mean for the services that use its volumes
+	impact := "" // what removing the node would mean for the services that use its data
 	if removed || n.State == cluster.NodeDown {
-		impact = removalImpact(in.View, uses.boundVolumes(n.Name))
+		impact = cluster.JoinReasons(removalImpact(in.View, uses.boundVolumes(n.Name)), hostPathImpact(in, n.Name))
 	}
 	reasons := []string{stateReason(n, soft, downReason(n, replicas, removed, impact))}
 	if delay := in.View.RescheduleDelay(n.Name); n.Cause == cluster.NodeSilent && replicas > 0 && delay > 0 {

@@ -19,6 +19,7 @@ type Status struct {
 	Routes       []Route       `json:"routes"`
 	Certificates []Certificate `json:"certificates"`
 	Volumes      []Volume      `json:"volumes"`
+	HostPaths    []HostPath    `json:"host_paths"`
 	Jobs         []Job         `json:"jobs"`
 	Backups      []Backup      `json:"backups"`
 	// BackupRequests lists the backups that tags and before_update requested.

@@ -18,8 +18,28 @@ func newVolumes(global *globalFlags, flags *statusFlags) *cobra.Command {
 		func(s *status.Status) any { return s.Volumes })
 }
 
-// renderVolumes prints the volumes that the cluster has recorded.
+// renderVolumes prints the volumes and host paths that the cluster has recorded.
 func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
+	if err := renderVolumeTable(out, st); err != nil || len(st.HostPaths) == 0 {
+		return err
+	}
+	fmt.Fprintln(out)
+	t := newTable(out, "HOST PATH", "NODE", "STATE", "WRITERS", "USED BY", "REASON")
+	for _, h := range st.HostPaths {
+		state := cell{string(h.State), green}
+		switch h.State {
+		case status.HostPathMissing:
+			state = cell{string(h.State), red}
+		case status.HostPathUnused:
+			state = cell{string(h.State), grey}
+		case status.HostPathLive, status.HostPathShared:
+		}
+		t.add(textCell(h.Path), textCell(h.Node), state, textCell(strings.Join(h.Writers, ", ")), textCell(strings.Join(h.UsedBy, ", ")), t.reason(h.Path+" on "+h.Node, h.Reason))
+	}
+	return t.flush()
+}
+
+func renderVolumeTable(out io.Writer, st *status.Status) error {
 	if len(st.Volumes) == 0 {
 		_, err := fmt.Fprintln(out, "No volumes.")
 		return err

@@ -508,6 +508,7 @@ func (p *planner) simulate(ctx context.Context) {
 	settled := w.run(ctx, p.State.View)
 	before, earlier, volumes := w.running(), w.reasons(), maps.Clone(w.records.volumes)
 	view, live := p.nextView(), liveCopies(w.input(p.State.View))
+	unchanged := w.input(p.State.View)
 	p.addVolumeData(view)
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
@@ -517,6 +518,7 @@ func (p *planner) simulate(ctx context.Context) {
 	p.hiddenWrites(view, live, w)
 	p.heldRevisions(w)
 	p.drains(w, view)
+	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view))...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
 	for key, reason := range w.reasons() {

@@ -119,6 +119,7 @@ func newFleet(t *testing.T, databases map[string]database) *fleet {
 		stop()
 		running.Wait()
 	})
+	f.grantHostPaths()
 	f.push("Deploy databases", nil)
 	f.settle()
 	return f

@@ -27,6 +27,7 @@ type database struct {
 	service  string // service name, usually "db"
 	image    string // plainImage or volumeImage
 	volume   string // a volume name, a path for an anonymous volume, or "" to declare none
+	hostPath string // mounted instead of a volume
 	from     string // x-jaco-from of the named volume
 	to       string // x-jaco-node of the named volume
 	replicas int
@@ -47,6 +48,11 @@ func (d database) compose(deployment string) string {
 			mount = fmt.Sprintf("    volumes: [\"%s:/data\"]\n", d.volume)
 		}
 	}
+	backupMount := mount
+	if d.hostPath != "" {
+		mount, backupMount = fmt.Sprintf("    volumes: [\"%s:/data\"]\n", d.hostPath), fmt.Sprintf("    volumes: [\"%s:/data:ro\"]\n", d.hostPath)
+		backupMount += "    depends_on: {" + d.service + ": {condition: service_healthy}}\n"
+	}
 	fmt.Fprintf(&b, `services:
   %s:
     image: %s:%s
@@ -62,9 +68,9 @@ func (d database) compose(deployment string) string {
 		fmt.Fprintf(&b, "      placement: {constraints: [\"node.hostname == %s\"]}\n", d.node)
 	}
 	if d.backup {
-		fmt.Fprintf(&b, "  %s:\n    image: %s:1\n    pull_policy: never\n    command: [backup]\n%s", backupService, d.image, mount)
+		fmt.Fprintf(&b, "  %s:\n    image: %s:1\n    pull_policy: never\n    command: [backup]\n%s", backupService, d.image, backupMount)
 	}
-	if strings.Contains(mount, ":/data") {
+	if d.hostPath == "" && strings.Contains(mount, ":/data") {
 		options := ""
 		if d.from != "" {
 			options = "x-jaco-from: " + d.from

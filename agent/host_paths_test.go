@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// pathReporter applies the reports of a pathChecker to a real state.
+type pathReporter struct {
+	Reporter
+	t       *testing.T
+	state   *cluster.State
+	reports int
+}
+
+func (r *pathReporter) Volumes(_ context.Context, report *cluster.ReportVolumes) error {
+	r.reports++
+	r.apply(report)
+	return nil
+}
+
+func (r *pathReporter) apply(c cluster.Command) {
+	data, err := cluster.Encode(cluster.Entry{Time: time.Unix(2e9, 0), Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: c})
+	if err == nil {
+		err = r.state.Apply(r.state.Read().Index()+1, data).Err
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestPathChecker(t *testing.T) {
+	reporter := &pathReporter{t: t}
+	start := func(recovered time.Time, paths []cluster.HostPath) {
+		var err error
+		if reporter.state, err = cluster.NewMemoryState(cluster.Records{
+			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatChanges, ActionsFrom: recovered}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
+		}, 1, time.Unix(2e9, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	content := cluster.PathEmpty
+	c := &pathChecker{node: "n1", reporter: reporter, log: slog.New(slog.DiscardHandler), inspect: func(context.Context, string) cluster.PathContent { return content }}
+	var view *cluster.View
+	commit := func(claim uint64, path string) {
+		db := desired.Service{Name: "db", Container: desired.Container{Mounts: []desired.Mount{
+			{Kind: desired.BindMount, Source: path}, {Kind: desired.BindMount, Source: "/srv/conf", ReadOnly: true}, {Kind: desired.BindMount, Source: "/dev/dri"},
+		}}}
+		view = &cluster.View{Claim: claim, Deployments: map[string]*cluster.Accepted{"shop": {Desired: &desired.Deployment{Services: []desired.Service{db}}}}}
+	}
+	// check runs the checker twice, because a report causes another check.
+	check := func(step string, reports int, want cluster.PathContent, missing bool, wantDelay time.Duration) {
+		t.Helper()
+		reporter.reports = 0
+		c.check(t.Context(), view, reporter.state.Read())
+		delay := c.check(t.Context(), view, reporter.state.Read())
+		paths := reporter.state.Read().HostPaths()
+		if reporter.reports != reports || delay != wantDelay || len(paths) != 1 || paths[0].Content != want || paths[0].Missing != missing {
+			t.Fatalf("%s: %d reports, next check in %s, records %+v", step, reporter.reports, delay, paths)
+		}
+	}
+
+	start(time.Time{}, nil)
+	commit(1, "/srv/old")
+	check("first check", 1, cluster.PathEmpty, false, 0)
+	commit(2, "/srv/db")
+	check("another path", 1, cluster.PathEmpty, false, 0)
+	commit(3, "/srv/db")
+	check("a commit before the first start", 1, cluster.PathEmpty, false, 0)
+
+	record := reporter.state.Read().HostPaths()[0]
+	record.Writers = []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}, Slot: 1}}
+	reporter.apply(&cluster.ApplyPlan{HostPaths: []cluster.HostPath{record}})
+	check("a writer is placed", 0, cluster.PathEmpty, false, pathPollInterval)
+	content = cluster.PathFilled
+	check("the writer has written", 1, cluster.PathFilled, false, 0)
+	content = cluster.PathEmpty
+	commit(4, "/srv/db")
+	check("the service has emptied its path", 0, cluster.PathFilled, false, 0)
+
+	start(time.Unix(2e9, 0), reporter.state.Read().HostPaths())
+	check("a recovery on an empty machine", 1, cluster.PathEmpty, true, pathRetryDelay)
+	content = cluster.PathFilled
+	check("the data is put back", 1, cluster.PathFilled, false, 0)
+}

@@ -1,0 +1,171 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// HostPath describes a host path on one node that services write to, or that has content.
+type HostPath struct {
+	Node  string        `json:"node"`
+	Path  string        `json:"path"`
+	State HostPathState `json:"state"`
+	// Writers lists the slots whose data is in the path, as DEPLOYMENT/SERVICE.SLOT.
+	Writers []string `json:"writers"`
+	// UsedBy lists the replicas on the node that mount the path, a path inside it or a parent.
+	UsedBy []string `json:"used_by"`
+	Reason string   `json:"reason"` // explains the state, and what to do
+}
+
+// HostPathState is the role of a host path on a node.
+type HostPathState string
+
+// The states of a host path.
+const (
+	HostPathLive    HostPathState = "live"    // services that mount the path run on this node
+	HostPathMissing HostPathState = "missing" // the data has disappeared
+	HostPathShared  HostPathState = "shared"  // in shared_paths, or on a network file system
+	HostPathUnused  HostPathState = "unused"  // has content, but no service's data is there
+)
+
+// PathMount is a replica's mount of a host path that may hold data.
+type PathMount struct {
+	desired.HostPath
+	Node    string
+	Service cluster.ServiceKey
+	Slot    int
+	// Separate is true if the compose file asks for data on this node, by naming the node or by
+	// limiting the replicas per node.
+	Separate bool
+}
+
+// PathMounts lists the host paths of the replicas that have not ended and are not being stopped.
+func PathMounts(view *cluster.View, replicas []cluster.Replica) []PathMount {
+	var mounts []PathMount
+	for i := range replicas {
+		r := &replicas[i]
+		spec, a := view.Spec(r.Deployment, r.Service, r.SpecHash)
+		if spec == nil || r.Stop || r.Phase.Final() {
+			continue
+		}
+		for _, p := range a.Desired.HostPaths(spec, &view.Cluster) {
+			mounts = append(mounts, PathMount{
+				HostPath: p, Node: r.Node, Service: cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}, Slot: r.Slot,
+				Separate: cluster.NamedNode(spec) == r.Node || spec.Placement.MaxReplicasPerNode > 0,
+			})
+		}
+	}
+	return mounts
+}
+
+func slotName(key cluster.ServiceKey, slot int) string {
+	return fmt.Sprintf("%s/%s.%d", key.Deployment, key.Service, slot)
+}
+
+// SplitPathWarnings returns a warning for each host path that is written on one node and mounted on
+// another. Writers that all ask for separate data cause no warning.
+func SplitPathWarnings(view *cluster.View, mounts []PathMount, detected map[string]cluster.PathContent) []string {
+	split := map[string]map[string]bool{} // the involved replicas, by path
+	for _, w := range mounts {
+		if w.ReadOnly || detected[w.Path] != "" {
+			continue
+		}
+		for _, o := range mounts {
+			if o.Node == w.Node || detected[o.Path] != "" || !desired.PathsOverlap(w.Path, o.Path) || w.Separate && o.Separate && (!o.ReadOnly || hasWriterBeside(o, mounts)) {
+				continue
+			}
+			path := max(w.Path, o.Path) // the inner path
+			if split[path] == nil {
+				split[path] = map[string]bool{}
+			}
+			split[path][slotName(w.Service, w.Slot)+" on "+w.Node], split[path][slotName(o.Service, o.Slot)+" on "+o.Node] = true, true
+		}
+	}
+	var warnings []string
+	for _, path := range slices.Sorted(maps.Keys(split)) {
+		warnings = append(warnings, fmt.Sprintf("host path %s is used on several nodes, so these replicas do not see each other's files: %s\n"+
+			"Merge the data on one node, and give each service a `node.hostname` constraint for it. If the path is shared storage, set `%s` in cluster.yaml. See docs/host-paths.md.",
+			path, cluster.ListNames(slices.Sorted(maps.Keys(split[path]))), cluster.SharedPathSetting(&view.Cluster, path)))
+	}
+	return warnings
+}
+
+// hasWriterBeside reports whether a replica on the reader's node writes to the reader's path.
+func hasWriterBeside(reader PathMount, mounts []PathMount) bool {
+	return slices.ContainsFunc(mounts, func(w PathMount) bool {
+		return !w.ReadOnly && w.Node == reader.Node && desired.PathsOverlap(w.Path, reader.Path)
+	})
+}
+
+// addHostPaths adds the host paths and their warnings to a status.
+func addHostPaths(in Input, status *Status) {
+	status.HostPaths = []HostPath{}
+	if in.View == nil {
+		return
+	}
+	records, mounts := in.Snapshot.HostPaths(), PathMounts(in.View, in.Snapshot.Replicas())
+	detected := cluster.DetectedPaths(records, in.Snapshot.Nodes())
+	status.Cluster.Warnings = append(status.Cluster.Warnings, SplitPathWarnings(in.View, mounts, detected)...)
+	for i := range records {
+		h := &records[i]
+		local := detected[h.Path] == "" && in.View.Cluster.MayHoldData(h.Path)
+		if detected[h.Path] == cluster.PathSpecial || len(h.Writers) == 0 && (!local || h.Content != cluster.PathFilled) {
+			continue
+		}
+		p := HostPath{Node: h.Node, Path: h.Path, Writers: []string{}, UsedBy: []string{}}
+		for _, w := range h.Writers {
+			p.Writers = append(p.Writers, slotName(w.ServiceKey, w.Slot))
+		}
+		for _, m := range mounts {
+			if m.Node == h.Node && desired.PathsOverlap(m.Path, h.Path) {
+				p.UsedBy = append(p.UsedBy, slotName(m.Service, m.Slot))
+			}
+		}
+		slices.Sort(p.Writers)
+		slices.Sort(p.UsedBy)
+		p.UsedBy = slices.Compact(p.UsedBy)
+		p.State, p.Reason = hostPathState(in, h, local)
+		status.HostPaths = append(status.HostPaths, p)
+	}
+	slices.SortStableFunc(status.HostPaths, func(a, b HostPath) int { return strings.Compare(a.Path, b.Path) })
+}
+
+// hostPathState returns the state of a record and its reason. The last parameter is false for shared
+// storage.
+func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, string) {
+	_, member := in.Snapshot.Node(h.Node)
+	switch {
+	case !local:
+		return HostPathShared, ""
+	case len(h.Writers) == 0:
+		return HostPathUnused, "has content that no service has selected; JACO never deletes a host path"
+	case h.Missing:
+		return HostPathMissing, "is empty or not mounted, but had data; put the data back, or mount another path to start empty"
+	case !member:
+		return HostPathLive, "the node is no longer a cluster member; copy the data to another node, and name that node in a node.hostname constraint"
+	}
+	return HostPathLive, fmt.Sprintf("its services run only on this node; if the path is shared storage, set `%s` in cluster.yaml", cluster.SharedPathSetting(&in.View.Cluster, h.Path))
+}
+
+// hostPathImpact describes the effect of removing a node on the services that use its host paths. It
+// returns "" if the node has no such data.
+func hostPathImpact(in Input, node string) string {
+	records := in.Snapshot.HostPaths()
+	detected := cluster.DetectedPaths(records, in.Snapshot.Nodes())
+	var paths []string
+	for _, h := range records {
+		if h.Node == node && len(h.Writers) > 0 && detected[h.Path] == "" && in.View != nil && in.View.Cluster.MayHoldData(h.Path) {
+			paths = append(paths, h.Path)
+		}
+	}
+	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("services that use its host %s %s cannot run until a node.hostname constraint names another node; copy the data there first",
+		cluster.OneOrMany(len(paths), "path", "paths"), cluster.ListNames(paths))
+}

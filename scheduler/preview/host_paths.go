@@ -1,0 +1,89 @@
+package preview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+)
+
+// hostPathWarnings returns the effects of a change on the data in host paths. The parameters are the
+// simulated cluster before and after the change.
+func hostPathWarnings(before, after scheduler.Input) []string {
+	old, next := status.PathMounts(before.View, before.Replicas), status.PathMounts(after.View, after.Replicas)
+	detected := cluster.DetectedPaths(after.HostPaths, after.Nodes)
+	warnings := map[string]bool{}
+	for _, m := range next {
+		if from := leftNode(m, old, before.HostPaths); from != "" && detected[m.Path] == "" {
+			warnings[fmt.Sprintf("%s/%s will run on node %s, and will no longer see the data in host path %s on node %s; JACO does not copy host paths, so copy the data first",
+				m.Service.Deployment, m.Service.Service, m.Node, m.Path, from)] = true
+		}
+	}
+	for _, a := range after.View.Deployments {
+		for _, text := range uncheckedPaths(a, before, &after.View.Cluster) {
+			warnings[text] = true
+		}
+	}
+	for _, h := range before.HostPaths {
+		removed := func(v *cluster.View) bool { return v.Cluster.Nodes[h.Node].Availability == desired.NodeRemoved }
+		if len(h.Writers) > 0 && detected[h.Path] == "" && after.View.Cluster.MayHoldData(h.Path) && removed(after.View) && !removed(before.View) {
+			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine", h.Path, h.Node)] = true
+		}
+	}
+	earlier := status.SplitPathWarnings(before.View, old, detected)
+	for _, text := range status.SplitPathWarnings(after.View, next, detected) {
+		if !slices.Contains(earlier, text) {
+			warnings[text] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(warnings))
+}
+
+// leftNode returns the node that has the data of a mount before the change, if the mount is on another
+// node after the change. Otherwise it returns "".
+func leftNode(m status.PathMount, old []status.PathMount, records []cluster.HostPath) string {
+	if slices.ContainsFunc(old, func(o status.PathMount) bool { return o == m }) {
+		return ""
+	}
+	var own, others []string
+	for _, h := range records {
+		switch {
+		case len(h.Writers) == 0 || !desired.PathsOverlap(h.Path, m.Path):
+		case slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool { return w.ServiceKey == m.Service && w.Slot == m.Slot }):
+			own = append(own, h.Node)
+		default:
+			others = append(others, h.Node)
+		}
+	}
+	if len(own) == 0 {
+		own = others
+	}
+	if len(own) == 0 || slices.Contains(own, m.Node) {
+		return ""
+	}
+	return slices.Min(own)
+}
+
+// uncheckedPaths returns a warning for each path of a new revision that no service has written to yet.
+// The nodes check such a path only after the push, so the simulation cannot know its node.
+func uncheckedPaths(a *cluster.Accepted, before scheduler.Input, settings *desired.Cluster) []string {
+	if a.Desired == nil || a.Claim <= before.View.Claim || before.Format < cluster.FormatChanges {
+		return nil
+	}
+	var warnings []string
+	for i := range a.Desired.Services {
+		s := &a.Desired.Services[i]
+		for _, p := range a.Desired.HostPaths(s, settings) {
+			written := slices.ContainsFunc(before.HostPaths, func(h cluster.HostPath) bool { return h.Path == p.Path && len(h.Writers) > 0 })
+			if !p.ReadOnly && !written && cluster.NamedNode(s) == "" {
+				warnings = append(warnings, fmt.Sprintf("%s/%s: host path %s was not checked on the nodes, so the service's node may differ from this plan; "+
+					"it starts where the path has content, and waits for a node.hostname constraint if several nodes have content", a.Name, s.Name, p.Path))
+			}
+		}
+	}
+	return warnings
+}
