@@ -22,6 +22,8 @@ type hostPaths struct {
 	// detected is the result of cluster.DetectedPaths.
 	detected map[string]cluster.PathContent
 	users    []*pathUser // sorted by service
+	// untouchable lists the services whose spec the pass ignores.
+	untouchable []cluster.ServiceKey
 	// arrival is the PathWriter.Since of the slots that this pass places.
 	arrival uint64
 }
@@ -79,6 +81,9 @@ func (p *pass) indexHostPaths() {
 		h.add(record)
 	}
 	for _, s := range p.services {
+		if s.untouchable {
+			h.untouchable = append(h.untouchable, s.key)
+		}
 		if s.spec != nil && !s.runsCommands() && len(s.spec.Container.Mounts) > 0 {
 			h.addUser(s, s.accepted.Desired.HostPaths(s.spec, &p.in.View.Cluster))
 		}
@@ -237,7 +242,10 @@ func (h *hostPaths) abandonElsewhere(node, path string) {
 		}
 		r.removeWriters(func(w cluster.PathWriter) bool {
 			i := slices.IndexFunc(h.users, func(u *pathUser) bool { return u.key == w.ServiceKey })
-			return i < 0 || !h.users[i].writes(path) || h.users[i].named != "" && h.users[i].named != r.Node
+			if i < 0 {
+				return !slices.Contains(h.untouchable, w.ServiceKey)
+			}
+			return !h.users[i].writes(path) || h.users[i].named != "" && h.users[i].named != r.Node
 		})
 	}
 }

@@ -280,6 +280,19 @@ func TestHostPathMovesWithConstraint(t *testing.T) {
 	m.wantPlacement(t, "backup@n2 cron@n2 db@n2")
 }
 
+func TestFrozenServiceKeepsItsHostPath(t *testing.T) {
+	m := newPathSim(t, "n1/srv/db")
+	m.accept("shop", pathDB("v1"))
+	m.wantPlacement(t, "db@n1")
+	m.accept("tools", svc("cron", "v1", 1, writes("/srv/db"), onHost("n2")))
+	in := m.input()
+	in.frozen = map[string]bool{"shop": true}
+	if err := m.apply(Compute(in).Plan); err != nil {
+		t.Fatal(err)
+	}
+	m.wantPlacement(t, "cron@n2 db@n1")
+}
+
 func TestRollbackDoesNotReturnToOldHostPath(t *testing.T) {
 	m := newPathSim(t)
 	m.accept("shop", pathDB("v1", onHost("n1")))

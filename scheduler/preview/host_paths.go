@@ -17,10 +17,17 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 	old, next := status.PathMounts(before.View, before.Replicas), status.PathMounts(after.View, after.Replicas)
 	detected := cluster.DetectedPaths(after.HostPaths, after.Nodes)
 	warnings := map[string]bool{}
-	for _, m := range next {
-		if from := leftNode(m, old, before.HostPaths); from != "" && detected[m.Path] == "" {
-			warnings[fmt.Sprintf("%s/%s will run on node %s, and will no longer see the data in host path %s on node %s; JACO does not copy host paths, so copy the data first",
-				m.Service.Deployment, m.Service.Service, m.Node, m.Path, from)] = true
+	data := slices.DeleteFunc(slices.Clone(before.HostPaths), func(h cluster.HostPath) bool {
+		return len(h.Writers) == 0 || detected[h.Path] != "" || !after.View.Cluster.MayHoldData(h.Path)
+	})
+	for _, m := range slices.Concat(next, idleMounts(before.View, after)) {
+		if from, saw := leftNode(m, old, data); from != "" {
+			verb := "will not see"
+			if saw {
+				verb = "will no longer see"
+			}
+			warnings[fmt.Sprintf("%s/%s will run on node %s, and %s the data in host path %s on node %s; JACO does not copy host paths, so copy any data that it needs first",
+				m.Service.Deployment, m.Service.Service, m.Node, verb, m.Path, from)] = true
 		}
 	}
 	for _, a := range after.View.Deployments {
@@ -28,9 +35,9 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 			warnings[text] = true
 		}
 	}
-	for _, h := range before.HostPaths {
+	for _, h := range data {
 		removed := func(v *cluster.View) bool { return v.Cluster.Nodes[h.Node].Availability == desired.NodeRemoved }
-		if len(h.Writers) > 0 && detected[h.Path] == "" && after.View.Cluster.MayHoldData(h.Path) && removed(after.View) && !removed(before.View) {
+		if removed(after.View) && !removed(before.View) {
 			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine", h.Path, h.Node)] = true
 		}
 	}
@@ -43,29 +50,58 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 	return slices.Sorted(maps.Keys(warnings))
 }
 
-// leftNode returns the node that has the data of a mount before the change, if the mount is on another
-// node after the change. Otherwise it returns "".
-func leftNode(m status.PathMount, old []status.PathMount, records []cluster.HostPath) string {
-	if slices.ContainsFunc(old, func(o status.PathMount) bool { return o == m }) {
-		return ""
+// idleMounts returns the future mounts of the services that have no running replica, such as scheduled
+// jobs, and for which the change names a new node.
+func idleMounts(before *cluster.View, after scheduler.Input) []status.PathMount {
+	var mounts []status.PathMount
+	for name, a := range after.View.Deployments {
+		if a.Desired == nil || a.Claim <= before.Claim {
+			continue
+		}
+		for i := range a.Desired.Services {
+			s := &a.Desired.Services[i]
+			node := cluster.NamedNode(s)
+			runs := func(r cluster.Replica) bool { return r.Deployment == name && r.Service == s.Name && !r.Phase.Final() }
+			if node == "" || slices.ContainsFunc(after.Replicas, runs) {
+				continue
+			}
+			if old := before.Deployments[name]; old != nil && old.Desired != nil {
+				if was := old.Desired.Service(s.Name); was != nil && cluster.NamedNode(was) == node {
+					continue
+				}
+			}
+			for _, p := range a.Desired.HostPaths(s, &after.View.Cluster) {
+				mounts = append(mounts, status.PathMount{HostPath: p, Node: node, Service: cluster.ServiceKey{Deployment: name, Service: s.Name}, Slot: 1})
+			}
+		}
 	}
+	return mounts
+}
+
+// leftNode returns the node that has the data of a mount before the change, if the mount is on another
+// node after the change. Otherwise it returns "". The second result is true if the slot has used that data.
+func leftNode(m status.PathMount, old []status.PathMount, data []cluster.HostPath) (node string, saw bool) {
 	var own, others []string
-	for _, h := range records {
+	for _, h := range data {
+		mounted := func(o status.PathMount) bool {
+			return o.Service == m.Service && o.Slot == m.Slot && o.Path == m.Path && o.Node == h.Node
+		}
+		wrote := func(w cluster.PathWriter) bool { return w.ServiceKey == m.Service && w.Slot == m.Slot }
 		switch {
-		case len(h.Writers) == 0 || !desired.PathsOverlap(h.Path, m.Path):
-		case slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool { return w.ServiceKey == m.Service && w.Slot == m.Slot }):
+		case !desired.PathsOverlap(h.Path, m.Path):
+		case slices.ContainsFunc(h.Writers, wrote) || slices.ContainsFunc(old, mounted):
 			own = append(own, h.Node)
 		default:
 			others = append(others, h.Node)
 		}
 	}
-	if len(own) == 0 {
+	if saw = len(own) > 0; !saw {
 		own = others
 	}
-	if len(own) == 0 || slices.Contains(own, m.Node) {
-		return ""
+	if len(own) == 0 || slices.Contains(own, m.Node) || slices.Contains(old, m) {
+		return "", false
 	}
-	return slices.Min(own)
+	return slices.Min(own), saw
 }
 
 // uncheckedPaths returns a warning for each path of a new revision that no service has written to yet.

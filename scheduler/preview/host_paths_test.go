@@ -45,6 +45,11 @@ func TestPlanOfHostPaths(t *testing.T) {
 			"blog/backup: host path /srv/db is on node node-2, which cluster.yaml removes", "blog/db: host path /srv/db is on node node-2, which cluster.yaml removes",
 			"host path /srv/db stays on removed node node-2",
 		}},
+		{
+			"constraint without replicas", func() {
+				f.write("deployments/blog/compose.yaml", `services: {db: {image: "db:1", volumes: ["/srv/db:/d"], deploy: {replicas: 0, placement: {constraints: ["node.hostname == node-3"]}}}}`)
+			}, nil, []string{"blog/db will run on node node-3, and will no longer see the data in host path /srv/db on node node-2"},
+		},
 	} {
 		c.change()
 		p := f.plan()
