@@ -56,8 +56,8 @@ func fullStatus() *status.Status {
 		}},
 		Certificates: []status.Certificate{{Domain: "shop.example.com", Issuer: "ACME", NotAfter: &at, State: "valid"}},
 		Volumes:      fullVolumes(at),
-		Jobs:         []status.Job{},
-		Backups:      []status.Backup{},
+		HostPaths:    []status.HostPath{}, Jobs: []status.Job{},
+		Backups: []status.Backup{},
 
 		BackupRequests: []status.BackupRequest{},
 		Tokens: []status.Token{
