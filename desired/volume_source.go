@@ -14,7 +14,7 @@ type VolumeSource struct {
 	Declaration string
 }
 
-// LocateVolume returns the source of a volume. The other parameters are those of CompileWith.
+// LocateVolume returns the source of a volume. See CompileWith for the other parameters.
 func LocateVolume(fsys fs.FS, name, prefix, environment, volume string) (VolumeSource, error) {
 	c := newCompilation(fsys, name, prefix).in(environment)
 	over, _, tree, err := c.read()

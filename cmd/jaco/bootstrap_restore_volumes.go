@@ -120,7 +120,7 @@ func unlistedVolume(st *status.Status) string {
 func restoreVolumes(ctx context.Context, out io.Writer, dir string, st *status.Status) error {
 	volumes := findLostVolumes(st)
 	if len(volumes) == 0 {
-		_, err := fmt.Fprintln(out, "No volume is lost, so nothing was changed.")
+		_, err := fmt.Fprintln(out, "No volume is lost, so no file was changed. The volumes of a node that is down count as lost only once the node is removed.")
 		return err
 	}
 	if _, err := gitHash(ctx, dir, "rev-parse", "--verify", "--quiet", "HEAD"); err == nil &&

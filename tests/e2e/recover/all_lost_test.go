@@ -2,8 +2,7 @@ package recover
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,28 +12,21 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestAllLost powers off every node and restores the cluster on two new machines: the cluster state
-// from an S3 server, and the volume from a directory. The first new machine has the name of an old
-// node but a different address.
+// TestAllLost powers off every node, and follows "All nodes are lost" in docs/disaster.md on two new
+// machines. The first new machine has the name of an old node but a different address.
 func TestAllLost(t *testing.T) {
-	c := stage.NewCluster(t, stage.ClusterConfig{Transport: stage.HTTP, Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
-		if node.Name == "n4" {
-			config.Settings["name"] = "n1"
-		}
-	}})
-	targets := newTargets(t, c)
-	c.Deploy(map[string]string{
-		"cluster.yaml":    targets.clusterFile("ssh"),
-		stage.Path("web"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 2}),
-		stage.Path("db"):  database(""),
+	c := stage.NewCluster(t, stage.ClusterConfig{
+		Transport: stage.HTTP, Images: []rig.Image{rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:1"))},
+		Daemon: func(node *rig.Node, config *rig.DaemonConfig) {
+			if node.Name == "n4" {
+				config.Settings["name"] = "n1"
+			}
+		},
 	})
-	c.Settle(patience)
-	c.Check(os.WriteFile(filepath.Join(databaseFiles(t, c), "rows"), []byte("3 orders"), 0o600))
-	savedFromNow(c)
-	c.Deploy(map[string]string{"cluster.yaml": targets.clusterFile("s3")})
-	savedFromNow(c)
-	t.Logf("$ jaco status backups\n%s", c.Any().Jaco("status", "backups"))
-	s3, ssh := targets.file("s3"), targets.file("ssh")
+	f := &fleet{targets: newTargets(t, c), t: t}
+	f.runUntilStateBackup()
+	s3, ssh := f.file("s3"), f.file("ssh")
+	f.runAfterStateBackup()
 	first, second := c.AddDaemon(), c.AddDaemon()
 	for _, m := range c.Members()[:3] {
 		c.Check(m.Node.PowerOff(t.Context()))
@@ -44,42 +36,87 @@ func TestAllLost(t *testing.T) {
 		t.Errorf("restore on a node with another name = %s, want an error that lists n1, n2, n3", said)
 	}
 	said := first.JacoFails(1, "bootstrap", "restore", "--target", ssh)
-	if t.Logf("$ jaco bootstrap restore --target ssh.yaml </dev/null\n%s", said); !strings.Contains(said, "Found a backup of cluster stage") || !strings.Contains(said, "nothing was changed") {
-		t.Error("restore did not find the backup on the SSH server, or did not require confirmation")
+	if !strings.Contains(said, "Found a backup of cluster stage") || !strings.Contains(said, "nothing was changed") {
+		t.Errorf("restore did not find the backup on the SSH server, or did not require confirmation:\n%s", said)
 	}
-	t.Logf("$ jaco bootstrap restore --target s3.yaml --yes\n%s", first.Jaco("bootstrap", "restore", "--target", s3, "--yes"))
-	t.Logf("$ jaco bootstrap join\n%s", second.Jaco(stage.JoinArgs(first.Server(), first.Token())...))
-	c.Eventually(patience, "the web service to run", func(st *status.Status) (bool, string) {
+	said = first.Jaco("bootstrap", "restore", "--target", s3, "--yes")
+	if t.Logf("$ jaco bootstrap restore --target s3.yaml --yes\n%s", said); !strings.Contains(said, "jaco bootstrap restore volumes") {
+		t.Error("restore does not name the next command")
+	}
+	second.Jaco(stage.JoinArgs(first.Server(), first.Token())...)
+	c.Eventually(2*patience, "web to run, and the services with data to wait", func(st *status.Status) (bool, string) {
 		web := stage.FindService(st, "web", "web")
-		return web != nil && web.Running == 2 && st.Cluster.Ready == 2 && st.Cluster.Nodes == 2, stage.Summary(st)
+		return web != nil && web.Running == 2 && st.Cluster.Ready == 2 && st.Cluster.Nodes == 2 &&
+			advisesRestore(st, "late") && advisesRestore(st, "shop"), stage.Summary(st)
 	}, first, second)
 	t.Logf("$ jaco status\n%s", first.Jaco("status"))
 
-	c.Commit(map[string]string{stage.Path("db"): database("x-jaco-restore: latest, ")})
-	c.Push()
-	c.Deliver(first)
-	c.Settle(2 * patience)
-	if rows, err := os.ReadFile(filepath.Join(databaseFiles(t, c), "rows")); string(rows) != "3 orders" {
-		t.Errorf("rows = %q, %v; want \"3 orders\"", rows, err)
+	before := c.Head()
+	said = first.Jaco("bootstrap", "restore", "volumes", c.Repo.Dir)
+	t.Logf("$ jaco bootstrap restore volumes\n%s", said)
+	for _, placed := range c.Containers() {
+		if deployment := placed.Labels["sh.jaco.deployment"]; deployment != "" && deployment != "web" {
+			t.Errorf("%s has a container before its data was restored: %v", deployment, placed.Names)
+		}
 	}
-	t.Logf("$ jaco status\n%s", first.Jaco("status"))
-	t.Logf("$ jaco audit --type recovered\n%s", first.Jaco("audit", "--type", "recovered", "-o", "wide"))
+	followSteps(t, c, first, said)
+	f.checkData()
+	if commits := rig.Must[string](t)(c.Repo.Git(t.Context(), "rev-list", "--count", before+"..HEAD")); commits != "1" {
+		t.Errorf("the recovery took %s commits, want 1", commits)
+	}
+	if said := first.Jaco("bootstrap", "restore", "volumes", c.Repo.Dir); !strings.Contains(said, "No volume is lost") {
+		t.Errorf("after the restore:\n%s", said)
+	}
+	checkTagsRunOnce(f, first)
 	t.Logf("$ jaco audit verify\n%s", first.Jaco("audit", "verify", "--anchor", c.Anchor))
 	comeBack(t, c, first)
 }
 
-// savedFromNow waits until the volume and each node's cluster state have a successful backup that
-// started after the call.
-func savedFromNow(c *stage.Cluster) {
-	c.T.Helper()
-	now := time.Now()
-	c.EventuallyAny(3*time.Minute, "backups of the data and of each node", func(st *status.Status) (bool, string) {
-		for i := range st.Backups {
-			if b := &st.Backups[i]; b.State != status.BackupOK || b.SavedAt == nil || b.SavedAt.Before(now) {
-				return false, fmt.Sprintf("%+v", *b)
-			}
+// advisesRestore reports whether status shows the line that restores a volume of a deployment.
+func advisesRestore(st *status.Status, deployment string) bool {
+	d := stage.Deployment(st, deployment)
+	return d != nil && strings.Contains(d.Reason, "set `x-jaco-restore: ")
+}
+
+// followSteps runs the commands that the output of `jaco bootstrap restore volumes` ends with.
+func followSteps(t *testing.T, c *stage.Cluster, on stage.Member, output string) {
+	t.Helper()
+	_, steps, _ := strings.Cut(output, "push the edits:\n")
+	for step := range strings.Lines(steps) {
+		var out string
+		switch step = strings.TrimSpace(step); step {
+		case "jaco status plan":
+			out = on.Jaco("status", "plan", c.Repo.Dir)
+		case "jaco status --wait":
+			out = on.Jaco("status", "--wait")
+		default:
+			out = rig.Must[string](t)(c.Repo.Shell(t.Context(), step))
 		}
-		return len(st.Backups) == 4, fmt.Sprintf("%d backups", len(st.Backups))
+		t.Logf("$ %s\n%s", step, out)
+	}
+}
+
+// checkTagsRunOnce checks that no tag from before the loss took effect again, while a new tag does.
+func checkTagsRunOnce(f *fleet, on stage.Member) {
+	f.t.Helper()
+	f.request("run/late/charge/january")
+	st := on.Status()
+	if len(st.Jobs) != 1 || len(st.Jobs[0].Runs) != 1 || len(st.Jobs[0].Waiting) > 0 {
+		f.t.Errorf("want only the run for the new tag, got %+v", st.Jobs)
+	}
+	if slices.ContainsFunc(st.BackupRequests, func(r status.BackupRequest) bool { return strings.HasSuffix(r.Tag, "/last") }) {
+		f.t.Errorf("a backup tag took effect again: %+v", st.BackupRequests)
+	}
+}
+
+// awaitStateBackups waits until each node's cluster state has a backup that started after the given time.
+func awaitStateBackups(c *stage.Cluster, since time.Time) {
+	c.T.Helper()
+	c.EventuallyAny(2*patience, "a backup of each node's state", func(st *status.Status) (bool, string) {
+		saved := slices.DeleteFunc(slices.Clone(st.Backups), func(b status.Backup) bool {
+			return b.Deployment != "cluster" || b.State != status.BackupOK || b.SavedAt == nil || b.SavedAt.Before(since)
+		})
+		return len(saved) == 3, fmt.Sprintf("%+v", st.Backups)
 	})
 }
 
@@ -99,24 +136,4 @@ func comeBack(t *testing.T, c *stage.Cluster, first stage.Member) {
 	if st := first.Status(); st.Cluster.Leader != "n1" || st.Cluster.Nodes != 2 {
 		t.Errorf("the restored cluster was disturbed:\n%s", stage.Summary(st))
 	}
-}
-
-func database(more string) string {
-	return "services:\n  db:\n    image: " + stage.Image + ":1\n    pull_policy: never\n    volumes: [\"data:/data\"]\n" +
-		"volumes:\n  data: {" + more + "x-jaco-backup: {to: nas, schedule: \"* * * * *\"}}\n"
-}
-
-// databaseFiles returns the host path of the running database container's /data directory.
-func databaseFiles(t *testing.T, c *stage.Cluster) string {
-	t.Helper()
-	for _, m := range c.Running() {
-		for _, container := range m.Containers() {
-			if container.State == "running" && container.Labels["sh.jaco.service"] == "db" {
-				details := rig.Must[rig.Details](t)(m.Node.Engine.Inspect(t.Context(), container.ID))
-				return fmt.Sprintf("/proc/%d/root/data", details.State.Pid)
-			}
-		}
-	}
-	t.Fatal("the database is not running")
-	return ""
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
+//rig:program database ./tests/e2e/data/database
+
 func TestMain(m *testing.M) { rig.Main(m, "recover") }
 
 // patience is the timeout for the cluster's automatic reactions, with a margin for busy machines.

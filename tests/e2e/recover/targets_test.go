@@ -50,14 +50,16 @@ func (p *targets) all(seal func(string) string) map[string]map[string]any {
 }
 
 // clusterFile returns a cluster.yaml that declares all targets, and backs up the cluster state to
-// the named target every minute.
-func (p *targets) clusterFile(to string) string {
+// the named target. The schedule never starts a backup, but a new password for that target does.
+func (p *targets) clusterFile(to, password string) string {
 	p.T.Helper()
 	recipient := strings.TrimSpace(p.Any().Jaco("status", "recipient", "cluster"))
-	return p.marshal(map[string]any{"backup": map[string]any{
-		"targets": p.all(func(secret string) string { return rig.Must[string](p.T)(stage.Encrypt(recipient, []byte(secret))) }),
-		"cluster": map[string]any{"to": to, "schedule": "* * * * *"},
-	}})
+	encrypt := func(secret string) string { return rig.Must[string](p.T)(stage.Encrypt(recipient, []byte(secret))) }
+	all := p.all(encrypt)
+	if password != "" {
+		all[to]["password"] = encrypt(password)
+	}
+	return p.marshal(map[string]any{"backup": map[string]any{"targets": all, "cluster": map[string]any{"to": to, "schedule": never}}})
 }
 
 // file writes the target file that an operator keeps outside the cluster for `jaco bootstrap

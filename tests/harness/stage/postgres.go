@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -21,16 +22,25 @@ func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 	if err != nil || len(homes) == 0 {
 		return rig.Image{}, errors.Join(errors.New("the machine has no PostgreSQL; install it with build/deps.sh test"), err, fs.ErrNotExist)
 	}
-	newest := slices.Max(homes)
-	bin := filepath.Dir(newest)
-	home := filepath.Dir(bin)
+	home := filepath.Dir(filepath.Dir(slices.Max(homes)))
+	return PostgresFrom(ctx, ref, home, filepath.Join("/usr/share/postgresql", filepath.Base(home)))
+}
+
+// PostgresFrom is like Postgres for the installation whose bin and lib folders are in home, and whose
+// shared files are in share.
+func PostgresFrom(ctx context.Context, ref, home, share string) (rig.Image, error) {
+	bin := filepath.Join(home, "bin")
 	// initdb needs a shell to run the server.
-	files, err := rig.SharedFiles(ctx, "/bin/sh", newest, bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
+	programs, err := rig.SharedFiles(ctx, "/bin/sh", bin+"/postgres", bin+"/initdb", bin+"/pg_isready", bin+"/psql", bin+"/pg_dump", bin+"/pg_restore", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so")
 	if err != nil {
 		return rig.Image{}, err
 	}
+	files := map[string]string{}
+	for path, source := range programs {
+		files[filepath.Clean(path)] = source
+	}
 	for _, pattern := range postgresFiles {
-		found, err := filepath.Glob(filepath.Join("/usr/share/postgresql", filepath.Base(home), pattern))
+		found, err := filepath.Glob(filepath.Join(share, pattern))
 		if err != nil {
 			return rig.Image{}, err
 		}
@@ -46,4 +56,25 @@ func Postgres(ctx context.Context, ref string) (rig.Image, error) {
 		Ref: ref, Binary: binary, Copies: files, Env: map[string]string{"PATH": bin},
 		Files: map[string]string{"/etc/passwd": "root:x:0:0::/:\npostgres:x:999:999::/data:\n"},
 	}, nil
+}
+
+// RunningContainer returns a running container of a service, and its node.
+func (c *Cluster) RunningContainer(deployment, service string) (*rig.Node, string) {
+	c.T.Helper()
+	for _, m := range c.Running() {
+		for _, one := range m.Containers() {
+			if one.State == "running" && one.Labels["sh.jaco.deployment"] == deployment && one.Labels["sh.jaco.service"] == service {
+				return m.Node, one.ID
+			}
+		}
+	}
+	c.T.Fatal(deployment + "/" + service + " is not running")
+	return nil, ""
+}
+
+// SQL runs a statement in the service db of a deployment, and returns the rows without a header.
+func (c *Cluster) SQL(deployment, statement string) string {
+	c.T.Helper()
+	node, id := c.RunningContainer(deployment, "db")
+	return strings.TrimSpace(rig.Must[string](c.T)(node.Engine.Exec(c.T.Context(), id, "psql", "-At", "-h", "127.0.0.1", "-U", "postgres", "-c", statement)))
 }

@@ -82,7 +82,7 @@ func serve() error {
 			return err
 		}
 	}
-	server, err := program("postgres")
+	server, err := exec.LookPath("postgres")
 	if err != nil {
 		return err
 	}
@@ -167,21 +167,8 @@ func appendTo(path, text string) error {
 	return nil
 }
 
-// program returns the path of a PostgreSQL binary of any installed version.
-func program(name string) (string, error) {
-	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
-	if err != nil || len(found) == 0 {
-		return "", fmt.Errorf("find %s: %w", name, errors.Join(err, fs.ErrNotExist))
-	}
-	return found[0], nil
-}
-
 func execute(input, name string, args ...string) error {
-	path, err := program(name)
-	if err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(context.Background(), path, args...)
+	cmd := exec.CommandContext(context.Background(), name, args...)
 	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("run %s: %w\n%s", name, err, out)
