@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jaco/composeedit"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 )
 
@@ -120,7 +121,7 @@ func editLostVolumes(tree []preview.File, volumes []lostVolume) []fileChange {
 // editDeployment restores volumes of one deployment in the files of a repository, which are keyed by path.
 func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
 	d := volumes[0].deployment
-	r := composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name), Environment: d.Environment}
+	r := composeedit.Restore{Deployment: d.Name, Prefix: "deployments/" + cmp.Or(d.Folder, d.Name)}
 	for _, v := range volumes {
 		r.Volumes = append(r.Volumes, v.edit)
 	}
@@ -128,6 +129,10 @@ func editDeployment(files map[string][]byte, volumes []*lostVolume) error {
 	for path, data := range files {
 		if name, inside := strings.CutPrefix(path, r.Prefix+"/"); inside {
 			folder[name] = data
+			// Status shows the cluster's first environment for a folder without environments too.
+			if d.Environment != "" && strings.HasPrefix(name, desired.EnvironmentPath(d.Environment, "")+"/") {
+				r.Environment = d.Environment
+			}
 		}
 	}
 	edited, err := r.Apply(folder)

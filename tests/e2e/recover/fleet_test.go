@@ -20,7 +20,7 @@ const never = "0 0 29 2 *"
 //	files/plain  never restored
 //	files/again  with x-jaco-restore: latest
 //	files/evict  restored with latest, and then by time
-//	pinned/a, b  with an x-jaco-node that names a node that does not return
+//	pinned/*     two volumes with an x-jaco-node that names a node that does not return
 //	crm/data     with a mapping for x-jaco-restore in the environment's override file
 //	late/data    deployed after the state backup
 type fleet struct {
@@ -29,7 +29,7 @@ type fleet struct {
 }
 
 // fileVolumes lists the volumes other than the database, by deployment.
-var fileVolumes = map[string][]string{"files": {"plain", "again", "evict"}, "pinned": {"a", "b"}, "crm": {"data"}, "late": {"data"}}
+var fileVolumes = map[string][]string{"files": {"plain", "again", "evict"}, "pinned": {"one", "two"}, "crm": {"data"}, "late": {"data"}}
 
 // filesCompose returns the compose file of a deployment in fileVolumes. Each volume gets one line.
 func filesCompose(deployment string, lines ...string) string {
@@ -64,7 +64,8 @@ volumes:
 func (f *fleet) runUntilStateBackup() {
 	f.t.Helper()
 	f.deploy(map[string]string{"trust.yaml": fmt.Sprintf(
-		"version: 2\nroot: {signers: [alice]}\nsigners: {alice: {keys: [%q]}}\nenvironments: [prod]\nclusters: {main: {id: %q, environments: [prod]}}\n",
+		"version: 2\nroot: {signers: [alice]}\nsigners: {alice: {keys: [%q]}}\nenvironments: [prod]\nclusters: {main: {id: %q, environments: [prod]}}\n"+
+			"rules: [{paths: [\"deployments/**\", cluster.yaml], approvals: 1}]\n",
 		strings.TrimSpace(f.Alice.Public), f.Any().Status().Cluster.ID)})
 	const override = "deployments/crm/env/prod/override.yaml"
 	f.deploy(map[string]string{
