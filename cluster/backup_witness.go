@@ -321,6 +321,22 @@ func ExactTime(all []BackupEntry, at time.Time) time.Time {
 	return at.UTC().Truncate(time.Second)
 }
 
+// RestoreSteps returns what the user must do besides adding an x-jaco-restore line to a volume, or "".
+func (w *Witness) RestoreSteps(deployment string, v *desired.Volume) string {
+	text, remove := "put the line "+w.View.VolumePlace(deployment, v.Name), w.obstacles(v)
+	hasEnvironment := w.View.definition(deployment).Environment != ""
+	if hasEnvironment && v.Restore != nil {
+		text += ", with `!override` before its value"
+	}
+	switch {
+	case len(remove) > 0:
+		return text + ", and " + w.View.RemovalAdvice(deployment, remove)
+	case hasEnvironment:
+		return text
+	}
+	return ""
+}
+
 // obstacles returns the settings of a volume that must be removed for a restore.
 func (w *Witness) obstacles(v *desired.Volume) []string {
 	var settings []string

@@ -39,7 +39,7 @@ func (v *View) definition(deployment string) *desired.Deployment {
 	return &desired.Deployment{Name: deployment}
 }
 
-// VolumePlace tells the user where to put a setting of a deployment's volume.
+// VolumePlace describes where to put a setting of a deployment's volume.
 func (v *View) VolumePlace(deployment, volume string) string {
 	return v.definition(deployment).VolumePlace(volume)
 }
@@ -49,7 +49,7 @@ func (v *View) TakeOverLine(deployment, engine string) string {
 	return v.definition(deployment).TakeOverLine(engine)
 }
 
-// RemovalAdvice tells the user how to remove settings from a volume of a deployment.
+// RemovalAdvice describes how to remove settings from a volume of a deployment.
 func (v *View) RemovalAdvice(deployment string, settings []string) string {
 	return v.definition(deployment).RemovalAdvice(settings)
 }

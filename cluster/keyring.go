@@ -3,7 +3,6 @@ package cluster
 import (
 	"slices"
 
-	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -179,8 +178,9 @@ func PlanKeys(s *Snapshot, v *View) KeyPlan {
 		return KeyPlan{}
 	}
 	plan.NeedsUpgrade = meta.format() < FormatRevocation
-	for _, node := range s.Nodes() {
-		if v.Cluster.Nodes[node.Name].Availability == desired.NodeRemoved {
+	members := s.Nodes()
+	for _, node := range members {
+		if v.Removes(node.Name, members) {
 			plan.Leaving = append(plan.Leaving, node.Name)
 		}
 	}

@@ -112,6 +112,7 @@ func (c *compilation) compile(options Options) (*Deployment, error) {
 		return nil, err
 	}
 	d.Ignored, d.Size = rep.sortedNotes(), c.size
+	d.Project = c.projectName
 	d.NearLimits, d.Settings = b.nearLimits(d), c.settingsFile(c.listed)
 	return d, nil
 }
@@ -159,6 +160,7 @@ type compilation struct {
 	folder          string // differs from name in a further environment
 	environmentName string // "" without environments
 	prefix          string
+	projectName     string   // see Deployment.Project
 	listed          []string // the compose files, without those that they include
 	size            Size
 	rep             *report // collects the problems of the whole folder

@@ -182,6 +182,9 @@ func (m *composer) read(name, directory string, variables map[string]string, sec
 	if len(sections) > 0 {
 		tree.entries = slices.DeleteFunc(tree.entries, func(e entry) bool { return !slices.Contains(sections, e.key) })
 	}
+	if project := tree.child("name"); project != nil && slices.Contains(m.listed, name) && objectName.MatchString(project.text) {
+		m.projectName = project.text
+	}
 	tree.shiftLines(len(*rep.sources) << lineBits)
 	*rep.sources = append(*rep.sources, source{file: rep.file, directory: directory, variables: variables})
 	m.check.rep = rep

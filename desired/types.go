@@ -21,6 +21,8 @@ type Deployment struct {
 	NearLimits limit.Warnings `json:"-"`
 	// Settings is set by Compile. Read it with SettingsFile.
 	Settings SettingsFile `json:"-"`
+	// Project is the literal top-level `name` of the compose files, or "".
+	Project string `json:"-"`
 
 	Services []Service // sorted by name
 	Networks []Network // sorted by name; only those that a service uses

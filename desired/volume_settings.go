@@ -47,7 +47,7 @@ func (c *compilation) isOverrideFile(name string) bool {
 	return c.fsys.resolve(name) != name && !slices.Contains(composeFiles(), name)
 }
 
-// VolumePlace tells the user where to put a setting of a volume, as in "under volumes.data in FILE".
+// VolumePlace describes where to put a setting of a volume, as in "under volumes.data in FILE".
 func (d *Deployment) VolumePlace(volume string) string {
 	f := d.SettingsFile()
 	if f.Overlay == "" {
@@ -56,7 +56,7 @@ func (d *Deployment) VolumePlace(volume string) string {
 	return fmt.Sprintf("under volumes.%s in %s (create that file, and set `files: [%s]` in %s)", volume, f.Path, strings.Join(f.Files, ", "), f.Overlay)
 }
 
-// RemovalAdvice tells the user how to remove settings of a volume in the SettingsFile. An environment
+// RemovalAdvice describes how to remove settings of a volume in the SettingsFile. An environment
 // cancels the settings, because they may be in a file that other environments share.
 func (d *Deployment) RemovalAdvice(settings []string) string {
 	if d.Environment == "" {
@@ -81,4 +81,13 @@ func (d *Deployment) TakeOverLine(engine string) string {
 // parameter granted lists the deployment's current privileges.
 func (d *Deployment) VolumeGrantAdvice(granted []string, engine string) string {
 	return grantAdvice(d.Reference(), granted, privilegeVolume+engine)
+}
+
+// ComposeVolume returns the Docker name that Docker Compose gives a volume of the deployment. A further
+// environment ignores the project's `name`, which would lead it to production's volume.
+func (d *Deployment) ComposeVolume(volume string) string {
+	if d.Project == "" || d.furtherEnvironment() != "" {
+		return d.Name + "_" + volume
+	}
+	return d.Project + "_" + volume
 }

@@ -192,6 +192,9 @@ func (p *pass) indexNodes() {
 	for i := range p.in.Nodes {
 		n := &p.in.Nodes[i]
 		settings := p.in.View.Cluster.Nodes[n.Name]
+		if settings.Availability == desired.NodeRemoved && !p.in.View.Removes(n.Name, p.in.Nodes) {
+			settings.Availability = desired.NodeActive
+		}
 		p.nodes = append(p.nodes, node{
 			name:         n.Name,
 			record:       n,

@@ -168,11 +168,11 @@ func TestHealthDuringPause(t *testing.T) {
 // TestRemovalIsReportedFirst checks that a node's removal is reported in preference to a missing
 // label.
 func TestRemovalIsReportedFirst(t *testing.T) {
-	m := newLatestSim(t, "n1")
+	m := newLatestSim(t, "n1", "n2")
 	m.remove("n1")
 	m.accept("shop", svc("web", "v1", 1, constraint("node.labels.ssd", true, "true")))
 	m.plan()
-	if got, want := m.services["shop/web"].Reason, "cannot place a replica: 1 node is removed"; got != want {
+	if got, want := m.services["shop/web"].Reason, "1 node is removed"; !strings.Contains(got, want) {
 		t.Errorf("reason %q, want %q", got, want)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // DepartureTimeout is how long a node that a commit removes may remain a member while its replicas
@@ -45,7 +44,7 @@ func (d *Departures) Due(s *cluster.Snapshot, v *cluster.View, heard map[string]
 	members := s.Nodes()
 	for i := range members {
 		n := &members[i]
-		if v.Cluster.Nodes[n.Name].Availability != desired.NodeRemoved {
+		if !v.Removes(n.Name, members) {
 			continue
 		}
 		known, seen := d.since[n.Name]

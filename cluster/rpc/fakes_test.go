@@ -183,6 +183,9 @@ func (f *fakeNode) Logs(ctx context.Context, request LogsRequest, each func(LogL
 	return f.logs(ctx, request, each)
 }
 
+// FindVolumes implements PeerData.
+func (*fakeNode) FindVolumes(_ context.Context, names []string) ([]string, error) { return names, nil }
+
 // Usage implements PeerData.
 func (f *fakeNode) Usage(_ context.Context, deployment string) (*status.Usage, error) {
 	if f.usage == nil {

@@ -69,6 +69,8 @@ type PeerData interface {
 	Logs(ctx context.Context, request LogsRequest, each func(LogLine) error) error
 	// Usage returns the resource usage that this node has recorded for a deployment.
 	Usage(ctx context.Context, deployment string) (*status.Usage, error)
+	// FindVolumes returns the given Docker volumes that exist on this node.
+	FindVolumes(ctx context.Context, names []string) ([]string, error)
 	// Segment returns a segment's file as it is stored. Only Kind, Catalog, First and Hash are set.
 	Segment(ctx context.Context, s cluster.Segment) ([]byte, error)
 	// Copy sends the files of a volume to the calling node. It returns an error that wraps

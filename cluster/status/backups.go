@@ -37,6 +37,8 @@ type Backup struct {
 	Warnings []cluster.BackupWarning `json:"warnings"`
 	// Entries lists the backups of all clusters in the repository, newest first.
 	Entries []BackupEntry `json:"entries"`
+	// RestoreSteps describes what a restore needs besides its x-jaco-restore line.
+	RestoreSteps string `json:"restore_steps,omitempty"`
 	// Lost is set if no member of the cluster has the volume's data.
 	Lost *LostVolume `json:"lost,omitempty"`
 }
@@ -118,7 +120,7 @@ func backupStatuses(in Input) []Backup {
 		for i := range a.Desired.Volumes {
 			if v := &a.Desired.Volumes[i]; v.Backup != nil {
 				s, due := volumeBackupStatus(in, view, records, name, v, a.Desired.EngineVolume(v.Name))
-				s.Lost = lostVolume(witness, name, v)
+				s.Lost, s.RestoreSteps = lostVolume(witness, name, v), witness.RestoreSteps(name, v)
 				if !due.IsZero() && !due.After(in.Now) {
 					queue = append(queue, dueBackup{len(out), due})
 				}

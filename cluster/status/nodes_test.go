@@ -209,6 +209,9 @@ func TestStatusNodeReasons(t *testing.T) {
 			r.Must(first)
 			first.Node.State, first.Node.Reason = test.node.State, test.node.Reason
 			r.Must(&cluster.UpdateNode{Node: first.Node})
+			if test.view == removed { // the last node cannot be removed
+				r.Must(&cluster.UpdateNode{Node: clustertest.Node("n2")})
+			}
 			if test.waiting {
 				replica := clustertest.Replica(1, 1)
 				replica.Node = "n1"

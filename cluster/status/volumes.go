@@ -49,8 +49,21 @@ type Volume struct {
 	// signed commit has discarded it with a Give-Up trailer.
 	Removable bool `json:"removable"`
 	// Orphan reports that no accepted revision declares the volume and no replica uses it.
-	Orphan bool   `json:"orphan"`
-	Reason string `json:"reason"` // explains the state, and what to do
+	Orphan bool `json:"orphan"`
+	// NodeLeft reports that the copy's node is no longer a member, so State is the last known state.
+	NodeLeft bool   `json:"node_left,omitempty"`
+	Reason   string `json:"reason"` // explains the state, and what to do
+}
+
+// ShownState returns the word for the copy's state in tables.
+func (v Volume) ShownState() string {
+	switch {
+	case v.State != cluster.VolumeHeld:
+		return string(v.State)
+	case v.NodeLeft:
+		return "unreachable"
+	}
+	return "present" // "Held" is the state of a deployment that was rolled back
 }
 
 // VolumeInput holds the inputs of Volumes.
@@ -230,6 +243,7 @@ func (u *volumeUses) statuses() []Volume {
 		s.Orphan = !u.wanted(&v) && len(s.UsedBy) == 0 && !v.IsCopy()
 		s.Origin, s.Parent, s.AsOf, s.Written = v.Origin, v.Parent, optionalTime(v.AsOf), v.Written
 		s.Live, s.Removable = copies.live(&v, len(s.UsedBy) > 0), copies.removable(&v)
+		s.NodeLeft = len(u.Nodes) > 0 && copies.nodes[v.Node] == ""
 		s.Reason = copies.reason(&v, &s)
 		out = append(out, s)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // clusterWarnings returns the warnings that concern the cluster as a whole.
@@ -34,6 +33,9 @@ func clusterWarnings(in Input, nodes []Node) []string {
 		out = append(out, text)
 	}
 	out = append(out, clusterFileWarnings(in.View)...)
+	if in.View != nil && cluster.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
+		out = append(out, "no node is removed, because "+cluster.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
+	}
 	out = append(out, metricsWarnings(in.View)...)
 	out = append(out, giveUpWarnings(in)...)
 	out = append(out, ignoredTagWarnings(in)...)
@@ -111,7 +113,7 @@ func giveUpWarnings(in Input) []string {
 // isSelfRemoved reports whether the answering node has accepted a cluster.yaml that removes it. A
 // removed node receives no further updates.
 func isSelfRemoved(in Input) bool {
-	return in.View != nil && in.View.Cluster.Nodes[in.Soft.Node].Availability == desired.NodeRemoved
+	return in.View.Removes(in.Soft.Node, in.Snapshot.Nodes())
 }
 
 // noLeaderWarning returns the warning for a cluster without quorum. It names the voters that are

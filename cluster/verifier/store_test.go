@@ -59,7 +59,7 @@ func sampleRecord() *Record {
 		Prune:          []cluster.PrunedVolume{{Deployment: "old", Volume: "data", Engine: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []cluster.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
-		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", Engine: "jaco_old_data", Commit: signing.Hash{24}}},
+		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", Engine: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
 		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},
 		Refusal:        &signing.Refusal{Commit: signing.Hash{11}, Reason: signing.ReasonUnsigned, Detail: "no signature"},
 		Heard:          &Heard{Index: 81, At: time.Date(2026, 11, 23, 12, 5, 0, 0, time.UTC)},

@@ -90,6 +90,9 @@ func verifyOptions(anchor string) (cluster.BundleOptions, error) {
 // each claim to claims.
 func verifyLog(ctx context.Context, global *globalFlags, file string, options cluster.BundleOptions, claims *claimList) (report *cluster.BundleReport, err error) {
 	options.EachClaim = func(claim cluster.BundleClaim) error { return errors.Join(ctx.Err(), claims.Append(claim)) }
+	if options.CAHash, err = parseHash(global.caHash); err != nil {
+		return nil, err
+	}
 	if file != "" {
 		report, err = verifyFile(ctx, global, file, options)
 	} else {
@@ -102,9 +105,6 @@ func verifyLog(ctx context.Context, global *globalFlags, file string, options cl
 }
 
 func verifyFile(ctx context.Context, global *globalFlags, file string, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
-	if options.CAHash, err = parseHash(global.caHash); err != nil {
-		return nil, err
-	}
 	bundle, err := os.Open(file)
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
@@ -125,6 +125,10 @@ func verifyFile(ctx context.Context, global *globalFlags, file string, options c
 // remote node's anchor is not used, because a node that supplies both the log and the anchor proves
 // nothing.
 func verifyNode(ctx context.Context, global *globalFlags, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
+	if global.isLocal() { // --ca-hash then pins only the log's CA, because the socket has no certificate
+		local := *global
+		local.caHash, global = "", &local
+	}
 	err = withClient(global, func(client *rpc.Client) (err error) {
 		if options.Anchor == nil && global.isLocal() {
 			status, err := client.Status(ctx)

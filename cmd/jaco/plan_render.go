@@ -204,11 +204,26 @@ func renderVolumeChanges(out io.Writer, p *preview.Plan, _ bool) error {
 		}
 		if v.Restored {
 			note = "restored from a backup"
+		} else if v.Action == preview.VolumeUse || v.Action == preview.VolumeMake {
+			note = cmp.Or(uncertainDataNote(&v, p.Offline), note)
 		}
 		name := environmentPrefix(v.Environment) + v.Engine
 		t.add(textCell(name), cell{action, colour}, textCell(strings.Join(data, ", ")), t.reason(name, note))
 	}
 	return t.flush()
+}
+
+// uncertainDataNote returns the note for a volume whose data the plan has not found, or "".
+func uncertainDataNote(v *preview.Volume, offline bool) string {
+	switch unchecked := offline || len(v.Unchecked) > 0; {
+	case unchecked && v.Action == preview.VolumeMake:
+		return "created empty; existing volumes not checked"
+	case unchecked:
+		return "needs the existing data; not checked"
+	case v.Action == preview.VolumeUse && len(v.Data) == 0:
+		return "needs existing data, but no node has it"
+	}
+	return ""
 }
 
 func volumeNote(a preview.VolumeAction) string {

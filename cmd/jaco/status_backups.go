@@ -121,7 +121,20 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 				textCell(e.Verification.Describe()), textCell(timeText(e.KeepUntil)), textCell(e.Reason), textCell(e.Restore))
 		}
 	}
-	return t.flush()
+	if err := t.flush(); err != nil {
+		return err
+	}
+	for i := range volumes {
+		printRestoreSteps(out, &volumes[i])
+	}
+	return nil
+}
+
+// printRestoreSteps prints what a volume's restore needs besides its x-jaco-restore line.
+func printRestoreSteps(out io.Writer, b *status.Backup) {
+	if b.RestoreSteps != "" && len(b.Entries)+len(b.Kept) > 0 {
+		fmt.Fprintln(out, sanitize(fmt.Sprintf("To restore %s/%s, %s.", b.Deployment, b.Volume, b.RestoreSteps)))
+	}
 }
 
 // renderBackups prints one line per volume. Wide output also shows how to restore each backup.
@@ -143,6 +156,7 @@ func renderBackups(out io.Writer, st *status.Status, wide bool) error {
 			}
 			fmt.Fprintln(out, "  "+line)
 		}
+		printRestoreSteps(out, b)
 	}
 	return nil
 }

@@ -70,10 +70,7 @@ func volumeOwner(v *status.Volume) string {
 }
 
 func volumeCell(v *status.Volume) cell {
-	state := string(v.State)
-	if v.State == cluster.VolumeHeld {
-		state = "present" // "Held" is the state of a deployment that was rolled back
-	}
+	state := v.ShownState()
 	switch {
 	case v.CopiedFrom != "":
 		done := ""
@@ -85,7 +82,7 @@ func volumeCell(v *status.Volume) cell {
 		return cell{state, grey}
 	case v.GivenUp != "":
 		return cell{"given up by " + shortID(v.GivenUp), yellow}
-	case v.State == cluster.VolumeMissing:
+	case v.State == cluster.VolumeMissing || v.NodeLeft && !v.Orphan:
 		return cell{state, red}
 	case v.Orphan:
 		return cell{state + ", orphan", yellow}

@@ -146,6 +146,8 @@ type Volume struct {
 	Data        []VolumeCopy `json:"data"`               // the existing copies
 	To          string       `json:"to,omitempty"`       // the target node of a move
 	Restored    bool         `json:"restored,omitempty"` // a new volume is created from a backup
+	// Unchecked lists the nodes that may have existing data for the volume, but did not answer.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // VolumeAction is the kind of change to a volume.

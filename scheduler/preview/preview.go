@@ -43,6 +43,8 @@ type Input struct {
 	// Key returns the decryption key of a deployment or of cluster.yaml. It is nil for an offline
 	// preview.
 	Key func(ctx context.Context, unit string) (Key, error)
+	// FindVolumes asks the nodes for Docker volumes. It is nil for an offline preview.
+	FindVolumes func(ctx context.Context, names []string) VolumeSearch
 }
 
 // Compute returns the preview. If ctx is done during the simulation, it returns early with a plan
@@ -83,6 +85,7 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p.warnPolicyEffects()
 	p.warnLogins()
 	p.warnLimits()
+	p.searchVolumes(ctx)
 	p.leftVolumes()
 	p.addDeployments()
 	p.simulate(ctx)
@@ -104,6 +107,7 @@ type planner struct {
 	committed    desired.Cluster                // the unchanged cluster.yaml, in an offline plan
 	renaming     cluster.Renaming
 	left         []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
+	unchecked    map[string][]string  // the nodes that could not be searched, by Docker volume name
 
 	neverApproved     map[string]bool          // units that no set of signatures can approve
 	clusterValues     []desired.EncryptedValue // the encrypted values of a changed cluster.yaml
@@ -347,6 +351,11 @@ func (p *planner) readCluster(blob signing.Hash) error {
 	}
 	settings, err := p.parseCluster(data)
 	if p.refuseIfInvalid(signing.ClusterUnit, err) {
+		p.settings = nil
+		return nil
+	}
+	if p.State != nil && cluster.RemovesAll(settings, p.State.Nodes) {
+		p.refuseIfInvalid(signing.ClusterUnit, desired.Problems{{File: p.clusterFile(), Field: "nodes", Message: "refused: " + cluster.LastNodeAdvice}})
 		p.settings = nil
 		return nil
 	}

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -354,5 +357,61 @@ func TestSeveralCommitsAtOnce(t *testing.T) {
 				t.Errorf("advice: %s %s", warnings, f.reason("late"))
 			}
 		})
+	}
+}
+
+func TestRemovalOfAllNodes(t *testing.T) {
+	f := newRenameFleet(t)
+	f.deploy("crm", "")
+	f.submit("crm")
+	before := f.running()
+	f.write("cluster.yaml", "nodes: {node-1: {availability: removed}, node-2: {availability: removed}, node-3: {availability: removed}}\n")
+	if refused := fmt.Sprint(f.plan().Refused); !strings.Contains(refused, "last node") {
+		t.Errorf("refused: %s", refused)
+	}
+	f.submit()
+	view := f.verifier.View()
+	if len(view.Cluster.Nodes) != 3 {
+		t.Fatalf("cluster.yaml was not accepted: %+v", view.Pending)
+	}
+	if changes := happened(before, f.running()); len(changes) > 0 {
+		t.Errorf("replicas changed: %q", changes)
+	}
+	if due := new(liveness.Departures).Due(f.state.Read(), view, nil, f.now); len(due) > 0 {
+		t.Errorf("nodes leave: %v", due)
+	}
+}
+
+// The advice must cancel the shared settings for staging, and leave production as it is.
+func TestRestoreAdviceInAnEnvironment(t *testing.T) {
+	f := newRenameFleet(t)
+	f.write("cluster.yaml", "backup: {targets: {nas: {path: /backups}}}\n")
+	f.submit()
+	f.deploy("wiki", `x-jaco-home: node-1, x-jaco-restore: {backup: latest, volume: other/data}, x-jaco-backup: {schedule: "0 3 * * *"}`, "prod", "staging")
+	f.submit("wiki@prod", "wiki@staging")
+	volume := func(deployment string) *desired.Volume {
+		return f.verifier.View().DeclaredVolume(cluster.DataName{Deployment: deployment, Volume: "data"})
+	}
+	production, at := volume("wiki"), f.now.Add(-time.Hour).Truncate(time.Second)
+	witness := f.state.Read().Witness(f.verifier.View(), f.now)
+	witness.Records = []cluster.Backup{{Deployment: "wiki--staging", Volume: "data", Target: "nas", Entries: []cluster.BackupEntry{{At: at}}}}
+	witness.Records[0].Listing.At = f.now.Add(time.Second)
+	advice := witness.RestoreAdvice("wiki--staging", "data").Text
+	file, files := advisedFile.FindStringSubmatch(advice), advisedFiles.FindStringSubmatch(advice)
+	if file == nil || files == nil {
+		t.Fatalf("advice: %s", advice)
+	}
+	text := "volumes:\n  data:\n"
+	for _, line := range regexp.MustCompile("`(x-jaco-[^`]+)`").FindAllStringSubmatch(advice, -1) {
+		text += "    " + line[1] + "\n"
+	}
+	f.write(file[1], text)
+	f.write(files[2], files[1]+"\n")
+	f.submit("wiki@staging")
+	if v := volume("wiki--staging"); v.Home != "" || v.Restore.Volume != "" || !v.Restore.Started.Equal(at) {
+		t.Errorf("after %q, staging has %+v and %+v", advice, v, v.Restore)
+	}
+	if now := volume("wiki"); now.Engine != production.Engine || now.Home != production.Home || len(f.verifier.View().Pending) > 0 {
+		t.Errorf("production has %+v", now)
 	}
 }

@@ -12,6 +12,9 @@ import (
 // that it would select now.
 func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired.Volume) (cluster.Backup, cluster.BackupEntry, error) {
 	record := view.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
+	if record.Deployment == "" { // the change may also give the volume another Docker name
+		record = p.State.View.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
+	}
 	entries := record.Listed()
 	i, err := cluster.ChooseRestore(entries, view.RestoreOf(v, p.State.ClusterID), p.State.ClusterID, p.Now)
 	if err != nil {

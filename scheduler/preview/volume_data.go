@@ -41,12 +41,12 @@ func (d VolumeCopy) String() string {
 	return fmt.Sprintf("%s (%s)", d.Node, strings.Join(parts, ", "))
 }
 
-// copiesOf returns the volume copies that hold data, have not been given up, and match the filter
-// function.
+// copiesOf returns the volume copies that hold data, are on a member, have not been given up, and
+// match the filter function.
 func copiesOf(volumes []status.Volume, qualifies func(*status.Volume) bool) []VolumeCopy {
 	sets := []VolumeCopy{}
 	for i := range volumes {
-		if v := &volumes[i]; v.State == cluster.VolumeHeld && v.GivenUp == "" && qualifies(v) {
+		if v := &volumes[i]; v.State == cluster.VolumeHeld && v.GivenUp == "" && !v.NodeLeft && qualifies(v) {
 			sets = append(sets, VolumeCopy{Node: v.Node, Size: v.Size, UsedAt: v.UsedAt, UsedBy: v.UsedBy})
 		}
 	}
@@ -59,7 +59,8 @@ func (p *planner) addVolumeData(next *cluster.View) {
 	now := p.volumesNow()
 	for i := range p.plan.Volumes {
 		v := &p.plan.Volumes[i]
-		v.Data = copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.Engine })
+		v.Unchecked = p.unchecked[v.Engine]
+		v.Data = copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.Engine && !slices.Contains(v.Unchecked, s.Node) })
 	}
 	declared := len(p.plan.Volumes)
 	before, after := p.orphans(p.State.View), p.orphans(next)

@@ -37,7 +37,7 @@ func (d *Dashboard) functions() template.FuncMap {
 func tone(state string) string {
 	switch state {
 	case string(status.HealthHealthy), string(status.AxisSynced), string(cluster.Running), string(cluster.Complete), string(cluster.NodeReady),
-		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, string(cluster.VolumeHeld), string(cluster.VerdictAccepted), "ready":
+		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(cluster.VerdictAccepted), "ready":
 		return "good"
 	case string(status.HealthProgressing), string(status.AxisOutOfSync), string(cluster.Assigned), string(cluster.Preparing), string(cluster.Starting),
 		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued), string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
@@ -53,8 +53,6 @@ func tone(state string) string {
 // stateLabel returns the word that pages show for a state. It matches the tables of the CLI.
 func stateLabel(state string) string {
 	switch state {
-	case string(cluster.VolumeHeld):
-		return "present" // "Held" is the state of a deployment that was rolled back
 	case string(status.BackupWaits):
 		return "waiting"
 	case string(status.BackupUnproved):

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -36,7 +38,7 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	in.Key = a.planKey
+	in.Key, in.FindVolumes = a.planKey, a.findVolumes
 	var tree []preview.File
 	for _, f := range files {
 		tree = append(tree, preview.File{Path: f.Path, Mode: preview.Mode(f.Mode), Data: f.Data})
@@ -72,6 +74,53 @@ func (a *controlService) planKey(ctx context.Context, unit string) (preview.Key,
 		key.Earlier = append(key.Earlier, earlier.Recipient())
 	}
 	return key, nil
+}
+
+// findVolumes asks all nodes which of the given Docker volumes they have.
+func (a *controlService) findVolumes(ctx context.Context, names []string) preview.VolumeSearch {
+	m := a.member
+	nodes := m.state.Read().Nodes()
+	found, errs := make([][]string, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i := range nodes {
+		asking.Go(func() {
+			if nodes[i].Name == m.info.Node {
+				found[i], errs[i] = peerService{member: m}.FindVolumes(ctx, names)
+			} else {
+				found[i], errs[i] = m.peers.FindVolumes(ctx, nodes[i].Name, names)
+			}
+		})
+	}
+	asking.Wait()
+	result := preview.VolumeSearch{Nodes: map[string][]string{}}
+	for i := range nodes {
+		if errs[i] != nil {
+			result.Unchecked = append(result.Unchecked, nodes[i].Name)
+		}
+		for _, name := range found[i] {
+			result.Nodes[name] = append(result.Nodes[name], nodes[i].Name)
+		}
+	}
+	return result
+}
+
+// listVolumesTimeout limits how long a plan waits for this node's Docker Engine.
+const listVolumesTimeout = 4 * time.Second
+
+// FindVolumes implements rpc.PeerData.
+func (n peerService) FindVolumes(ctx context.Context, names []string) (found []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listVolumesTimeout)
+	defer cancel()
+	volumes, err := n.member.engine.ListVolumes(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the Docker volumes: %w", err)
+	}
+	for i := range volumes {
+		if slices.Contains(names, volumes[i].Name) {
+			found = append(found, volumes[i].Name)
+		}
+	}
+	return found, nil
 }
 
 // planInput collects this node's view and state for a plan preview.

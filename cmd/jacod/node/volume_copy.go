@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/transfer"
@@ -40,9 +41,21 @@ func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, strea
 		return transfer.Serve(ctx, directory, of.Last, stream)
 	})
 	if errors.Is(err, agent.ErrMoveNotAccepted) {
-		return fmt.Errorf("%w: %w", rpc.ErrForbidden, err)
+		return fmt.Errorf("%w: %w", rpc.ErrForbidden, explainLag(n.member.info.Node, n.member.consensus.Fault(), err))
 	}
 	return err
+}
+
+// explainLag replaces a node's refusal of a request if the node has stopped applying the log. The node then
+// lacks the newest commits, so the refusal would blame a correct request. Both errors may be nil.
+func explainLag(node string, fault, refusal error) error {
+	switch {
+	case refusal == nil || fault == nil || errors.Is(refusal, cluster.ErrTagTooEarly):
+		return refusal
+	case errors.Is(fault, syscall.ENOSPC) || errors.Is(fault, syscall.EDQUOT):
+		return fmt.Errorf("node %s is behind the cluster because its disk is full: %w", node, fault)
+	}
+	return fmt.Errorf("node %s is behind the cluster: %w", node, fault)
 }
 
 // Copy implements agent.Reporter.

@@ -1445,6 +1445,94 @@ func (x *UsageResponse) GetUsageJson() []byte {
 	return nil
 }
 
+type FindVolumesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumesRequest) Reset() {
+	*x = FindVolumesRequest{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumesRequest) ProtoMessage() {}
+
+func (x *FindVolumesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumesRequest.ProtoReflect.Descriptor instead.
+func (*FindVolumesRequest) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *FindVolumesRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type FindVolumesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumesResponse) Reset() {
+	*x = FindVolumesResponse{}
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumesResponse) ProtoMessage() {}
+
+func (x *FindVolumesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumesResponse.ProtoReflect.Descriptor instead.
+func (*FindVolumesResponse) Descriptor() ([]byte, []int) {
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *FindVolumesResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 type IssueTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "join" or "read".
@@ -1469,7 +1557,7 @@ type IssueTokenRequest struct {
 
 func (x *IssueTokenRequest) Reset() {
 	*x = IssueTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1569,7 @@ func (x *IssueTokenRequest) String() string {
 func (*IssueTokenRequest) ProtoMessage() {}
 
 func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[24]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1582,7 @@ func (x *IssueTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenRequest.ProtoReflect.Descriptor instead.
 func (*IssueTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{24}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *IssueTokenRequest) GetKind() string {
@@ -1568,7 +1656,7 @@ type IssueTokenResponse struct {
 
 func (x *IssueTokenResponse) Reset() {
 	*x = IssueTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1668,7 @@ func (x *IssueTokenResponse) String() string {
 func (*IssueTokenResponse) ProtoMessage() {}
 
 func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[25]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1681,7 @@ func (x *IssueTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueTokenResponse.ProtoReflect.Descriptor instead.
 func (*IssueTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{25}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *IssueTokenResponse) GetToken() string {
@@ -1642,7 +1730,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1742,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[26]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1755,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{26}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RevokeTokenRequest) GetNameOrId() string {
@@ -1697,7 +1785,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1797,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[27]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1810,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{27}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RevokeTokenResponse) GetId() string {
@@ -1764,7 +1852,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1864,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[28]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1877,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{28}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JoinClusterRequest) GetServer() string {
@@ -1819,7 +1907,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1919,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[29]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1932,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{29}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JoinClusterResponse) GetClusterId() string {
@@ -1885,7 +1973,7 @@ type ReceiptRequest struct {
 
 func (x *ReceiptRequest) Reset() {
 	*x = ReceiptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +1985,7 @@ func (x *ReceiptRequest) String() string {
 func (*ReceiptRequest) ProtoMessage() {}
 
 func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[30]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +1998,7 @@ func (x *ReceiptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRequest.ProtoReflect.Descriptor instead.
 func (*ReceiptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{30}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReceiptRequest) GetDeployment() string {
@@ -1930,7 +2018,7 @@ type ReceiptResponse struct {
 
 func (x *ReceiptResponse) Reset() {
 	*x = ReceiptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2030,7 @@ func (x *ReceiptResponse) String() string {
 func (*ReceiptResponse) ProtoMessage() {}
 
 func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[31]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2043,7 @@ func (x *ReceiptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptResponse.ProtoReflect.Descriptor instead.
 func (*ReceiptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{31}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReceiptResponse) GetReceipt() string {
@@ -1975,7 +2063,7 @@ type RecipientRequest struct {
 
 func (x *RecipientRequest) Reset() {
 	*x = RecipientRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2075,7 @@ func (x *RecipientRequest) String() string {
 func (*RecipientRequest) ProtoMessage() {}
 
 func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[32]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2088,7 @@ func (x *RecipientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientRequest.ProtoReflect.Descriptor instead.
 func (*RecipientRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{32}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RecipientRequest) GetUnit() string {
@@ -2020,7 +2108,7 @@ type RecipientResponse struct {
 
 func (x *RecipientResponse) Reset() {
 	*x = RecipientResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2120,7 @@ func (x *RecipientResponse) String() string {
 func (*RecipientResponse) ProtoMessage() {}
 
 func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[33]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2133,7 @@ func (x *RecipientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipientResponse.ProtoReflect.Descriptor instead.
 func (*RecipientResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{33}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecipientResponse) GetRecipient() string {
@@ -2065,7 +2153,7 @@ type UnitKeyRequest struct {
 
 func (x *UnitKeyRequest) Reset() {
 	*x = UnitKeyRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2165,7 @@ func (x *UnitKeyRequest) String() string {
 func (*UnitKeyRequest) ProtoMessage() {}
 
 func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[34]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2178,7 @@ func (x *UnitKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnitKeyRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{34}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UnitKeyRequest) GetUnit() string {
@@ -2112,7 +2200,7 @@ type UnitKeyResponse struct {
 
 func (x *UnitKeyResponse) Reset() {
 	*x = UnitKeyResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2212,7 @@ func (x *UnitKeyResponse) String() string {
 func (*UnitKeyResponse) ProtoMessage() {}
 
 func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[35]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2225,7 @@ func (x *UnitKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnitKeyResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{35}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UnitKeyResponse) GetIdentity() string {
@@ -2164,7 +2252,7 @@ type DecryptRequest struct {
 
 func (x *DecryptRequest) Reset() {
 	*x = DecryptRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2264,7 @@ func (x *DecryptRequest) String() string {
 func (*DecryptRequest) ProtoMessage() {}
 
 func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[36]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2277,7 @@ func (x *DecryptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptRequest.ProtoReflect.Descriptor instead.
 func (*DecryptRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{36}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DecryptRequest) GetEncrypted() string {
@@ -2208,7 +2296,7 @@ type DecryptResponse struct {
 
 func (x *DecryptResponse) Reset() {
 	*x = DecryptResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2308,7 @@ func (x *DecryptResponse) String() string {
 func (*DecryptResponse) ProtoMessage() {}
 
 func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[37]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2321,7 @@ func (x *DecryptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecryptResponse.ProtoReflect.Descriptor instead.
 func (*DecryptResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{37}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DecryptResponse) GetPlaintext() []byte {
@@ -2253,7 +2341,7 @@ type RepositoryPasswordsRequest struct {
 
 func (x *RepositoryPasswordsRequest) Reset() {
 	*x = RepositoryPasswordsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2265,7 +2353,7 @@ func (x *RepositoryPasswordsRequest) String() string {
 func (*RepositoryPasswordsRequest) ProtoMessage() {}
 
 func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[38]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2278,7 +2366,7 @@ func (x *RepositoryPasswordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{38}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RepositoryPasswordsRequest) GetTarget() string {
@@ -2305,7 +2393,7 @@ type RepositoryPasswordsResponse struct {
 
 func (x *RepositoryPasswordsResponse) Reset() {
 	*x = RepositoryPasswordsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2405,7 @@ func (x *RepositoryPasswordsResponse) String() string {
 func (*RepositoryPasswordsResponse) ProtoMessage() {}
 
 func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[39]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2418,7 @@ func (x *RepositoryPasswordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryPasswordsResponse.ProtoReflect.Descriptor instead.
 func (*RepositoryPasswordsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{39}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RepositoryPasswordsResponse) GetPasswords() []string {
@@ -2359,7 +2447,7 @@ type AccessBackupsRequest struct {
 
 func (x *AccessBackupsRequest) Reset() {
 	*x = AccessBackupsRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2459,7 @@ func (x *AccessBackupsRequest) String() string {
 func (*AccessBackupsRequest) ProtoMessage() {}
 
 func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[40]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2472,7 @@ func (x *AccessBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AccessBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{40}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AccessBackupsRequest) GetAction() string {
@@ -2455,7 +2543,7 @@ type AccessBackupsResponse struct {
 
 func (x *AccessBackupsResponse) Reset() {
 	*x = AccessBackupsResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2555,7 @@ func (x *AccessBackupsResponse) String() string {
 func (*AccessBackupsResponse) ProtoMessage() {}
 
 func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[41]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2568,7 @@ func (x *AccessBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AccessBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{41}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AccessBackupsResponse) GetChunk() []byte {
@@ -2507,7 +2595,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2607,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[42]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2620,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{42}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProposeRequest) GetEntry() []byte {
@@ -2555,7 +2643,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2655,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[43]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2668,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{43}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -2614,7 +2702,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2626,7 +2714,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[44]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2639,7 +2727,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{44}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HeartbeatRequest) GetHeartbeatJson() []byte {
@@ -2659,7 +2747,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2759,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[45]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2772,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{45}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *HeartbeatResponse) GetTime() *timestamppb.Timestamp {
@@ -2709,7 +2797,7 @@ type SoftRequest struct {
 
 func (x *SoftRequest) Reset() {
 	*x = SoftRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2809,7 @@ func (x *SoftRequest) String() string {
 func (*SoftRequest) ProtoMessage() {}
 
 func (x *SoftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[46]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2822,7 @@ func (x *SoftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftRequest.ProtoReflect.Descriptor instead.
 func (*SoftRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{46}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SoftRequest) GetBrief() bool {
@@ -2768,7 +2856,7 @@ type SoftResponse struct {
 
 func (x *SoftResponse) Reset() {
 	*x = SoftResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2780,7 +2868,7 @@ func (x *SoftResponse) String() string {
 func (*SoftResponse) ProtoMessage() {}
 
 func (x *SoftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[47]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2881,7 @@ func (x *SoftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SoftResponse.ProtoReflect.Descriptor instead.
 func (*SoftResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{47}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SoftResponse) GetSoftJson() []byte {
@@ -2817,7 +2905,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2917,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[48]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2930,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{48}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReleaseRequest) GetIndex() uint64 {
@@ -2874,7 +2962,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2974,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[49]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +2987,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{49}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
 }
 
 type PokeRequest struct {
@@ -2910,7 +2998,7 @@ type PokeRequest struct {
 
 func (x *PokeRequest) Reset() {
 	*x = PokeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3010,7 @@ func (x *PokeRequest) String() string {
 func (*PokeRequest) ProtoMessage() {}
 
 func (x *PokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[50]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3023,7 @@ func (x *PokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeRequest.ProtoReflect.Descriptor instead.
 func (*PokeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{50}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
 }
 
 type PokeResponse struct {
@@ -2946,7 +3034,7 @@ type PokeResponse struct {
 
 func (x *PokeResponse) Reset() {
 	*x = PokeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3046,7 @@ func (x *PokeResponse) String() string {
 func (*PokeResponse) ProtoMessage() {}
 
 func (x *PokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[51]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3059,7 @@ func (x *PokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PokeResponse.ProtoReflect.Descriptor instead.
 func (*PokeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{51}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
 }
 
 type ProbeRequest struct {
@@ -2983,7 +3071,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3083,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[52]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3096,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{52}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -3027,7 +3115,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3127,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[53]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3140,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{53}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProbeResponse) GetAnswers() bool {
@@ -3078,7 +3166,7 @@ type SegmentRequest struct {
 
 func (x *SegmentRequest) Reset() {
 	*x = SegmentRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3178,7 @@ func (x *SegmentRequest) String() string {
 func (*SegmentRequest) ProtoMessage() {}
 
 func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[54]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3191,7 @@ func (x *SegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRequest.ProtoReflect.Descriptor instead.
 func (*SegmentRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{54}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SegmentRequest) GetFirst() uint64 {
@@ -3150,7 +3238,7 @@ type SegmentResponse struct {
 
 func (x *SegmentResponse) Reset() {
 	*x = SegmentResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3250,7 @@ func (x *SegmentResponse) String() string {
 func (*SegmentResponse) ProtoMessage() {}
 
 func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[55]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3263,7 @@ func (x *SegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentResponse.ProtoReflect.Descriptor instead.
 func (*SegmentResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{55}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SegmentResponse) GetChunk() []byte {
@@ -3197,7 +3285,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3297,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[56]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3310,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{56}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HelloRequest) GetTokenId() string {
@@ -3249,7 +3337,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3349,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[57]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3362,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{57}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CheckpointRequest) GetTokenId() string {
@@ -3294,7 +3382,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3394,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[58]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3407,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{58}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CheckpointResponse) GetChunk() []byte {
@@ -3337,7 +3425,7 @@ type CopyCheckpointResponse struct {
 
 func (x *CopyCheckpointResponse) Reset() {
 	*x = CopyCheckpointResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3437,7 @@ func (x *CopyCheckpointResponse) String() string {
 func (*CopyCheckpointResponse) ProtoMessage() {}
 
 func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[59]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3450,7 @@ func (x *CopyCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CopyCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{59}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
 }
 
 type HelloResponse struct {
@@ -3382,7 +3470,7 @@ type HelloResponse struct {
 
 func (x *HelloResponse) Reset() {
 	*x = HelloResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3482,7 @@ func (x *HelloResponse) String() string {
 func (*HelloResponse) ProtoMessage() {}
 
 func (x *HelloResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[60]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3495,7 @@ func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
 func (*HelloResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{60}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *HelloResponse) GetClusterId() string {
@@ -3473,7 +3561,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3485,7 +3573,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[61]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3498,7 +3586,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{61}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JoinRequest) GetTokenId() string {
@@ -3570,7 +3658,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3670,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[62]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3683,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{62}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JoinResponse) GetCertificate() []byte {
@@ -3625,7 +3713,7 @@ type MemberKey struct {
 
 func (x *MemberKey) Reset() {
 	*x = MemberKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3725,7 @@ func (x *MemberKey) String() string {
 func (*MemberKey) ProtoMessage() {}
 
 func (x *MemberKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[63]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3738,7 @@ func (x *MemberKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberKey.ProtoReflect.Descriptor instead.
 func (*MemberKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{63}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MemberKey) GetName() string {
@@ -3685,7 +3773,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3785,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[64]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3798,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{64}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RenewRequest) GetNextPublicKey() []byte {
@@ -3729,7 +3817,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3829,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[65]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3842,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{65}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RenewResponse) GetCertificate() []byte {
@@ -3774,7 +3862,7 @@ type FeedRequest struct {
 
 func (x *FeedRequest) Reset() {
 	*x = FeedRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3786,7 +3874,7 @@ func (x *FeedRequest) String() string {
 func (*FeedRequest) ProtoMessage() {}
 
 func (x *FeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[66]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3799,7 +3887,7 @@ func (x *FeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedRequest.ProtoReflect.Descriptor instead.
 func (*FeedRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{66}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FeedRequest) GetState() []byte {
@@ -3819,7 +3907,7 @@ type FeedResponse struct {
 
 func (x *FeedResponse) Reset() {
 	*x = FeedResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3919,7 @@ func (x *FeedResponse) String() string {
 func (*FeedResponse) ProtoMessage() {}
 
 func (x *FeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[67]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3932,7 @@ func (x *FeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedResponse.ProtoReflect.Descriptor instead.
 func (*FeedResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{67}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *FeedResponse) GetReport() []byte {
@@ -3875,7 +3963,7 @@ type StorageRequest struct {
 
 func (x *StorageRequest) Reset() {
 	*x = StorageRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3975,7 @@ func (x *StorageRequest) String() string {
 func (*StorageRequest) ProtoMessage() {}
 
 func (x *StorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[68]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3988,7 @@ func (x *StorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageRequest.ProtoReflect.Descriptor instead.
 func (*StorageRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{68}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StorageRequest) GetNumber() uint64 {
@@ -3977,7 +4065,7 @@ type StorageResponse struct {
 
 func (x *StorageResponse) Reset() {
 	*x = StorageResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4077,7 @@ func (x *StorageResponse) String() string {
 func (*StorageResponse) ProtoMessage() {}
 
 func (x *StorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[69]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4090,7 @@ func (x *StorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageResponse.ProtoReflect.Descriptor instead.
 func (*StorageResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{69}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StorageResponse) GetNumber() uint64 {
@@ -4088,7 +4176,7 @@ type StorageEntry struct {
 
 func (x *StorageEntry) Reset() {
 	*x = StorageEntry{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4188,7 @@ func (x *StorageEntry) String() string {
 func (*StorageEntry) ProtoMessage() {}
 
 func (x *StorageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[70]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4201,7 @@ func (x *StorageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageEntry.ProtoReflect.Descriptor instead.
 func (*StorageEntry) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{70}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StorageEntry) GetKey() string {
@@ -4154,7 +4242,7 @@ type StorageFence struct {
 
 func (x *StorageFence) Reset() {
 	*x = StorageFence{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4254,7 @@ func (x *StorageFence) String() string {
 func (*StorageFence) ProtoMessage() {}
 
 func (x *StorageFence) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[71]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4267,7 @@ func (x *StorageFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StorageFence.ProtoReflect.Descriptor instead.
 func (*StorageFence) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{71}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StorageFence) GetLock() string {
@@ -4204,7 +4292,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4304,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[72]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4317,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{72}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
 }
 
 type ReadIndexResponse struct {
@@ -4241,7 +4329,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4253,7 +4341,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[73]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4266,7 +4354,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{73}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -4289,7 +4377,7 @@ type MoveRepositoryRequest struct {
 
 func (x *MoveRepositoryRequest) Reset() {
 	*x = MoveRepositoryRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4389,7 @@ func (x *MoveRepositoryRequest) String() string {
 func (*MoveRepositoryRequest) ProtoMessage() {}
 
 func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[74]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4402,7 @@ func (x *MoveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{74}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *MoveRepositoryRequest) GetUrl() string {
@@ -4355,7 +4443,7 @@ type MoveRepositoryResponse struct {
 
 func (x *MoveRepositoryResponse) Reset() {
 	*x = MoveRepositoryResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4455,7 @@ func (x *MoveRepositoryResponse) String() string {
 func (*MoveRepositoryResponse) ProtoMessage() {}
 
 func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[75]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4468,7 @@ func (x *MoveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MoveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{75}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *MoveRepositoryResponse) GetLines() []string {
@@ -4399,7 +4487,7 @@ type ReanchorRequest struct {
 
 func (x *ReanchorRequest) Reset() {
 	*x = ReanchorRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4499,7 @@ func (x *ReanchorRequest) String() string {
 func (*ReanchorRequest) ProtoMessage() {}
 
 func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[76]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4512,7 @@ func (x *ReanchorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorRequest.ProtoReflect.Descriptor instead.
 func (*ReanchorRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{76}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReanchorRequest) GetCommit() []byte {
@@ -4446,7 +4534,7 @@ type ReanchorResponse struct {
 
 func (x *ReanchorResponse) Reset() {
 	*x = ReanchorResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4546,7 @@ func (x *ReanchorResponse) String() string {
 func (*ReanchorResponse) ProtoMessage() {}
 
 func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[77]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4559,7 @@ func (x *ReanchorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReanchorResponse.ProtoReflect.Descriptor instead.
 func (*ReanchorResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{77}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReanchorResponse) GetTrustVersion() int64 {
@@ -4508,7 +4596,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4520,7 +4608,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[78]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4533,7 +4621,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{78}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RecoverRequest) GetConfirmed() bool {
@@ -4569,7 +4657,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4669,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[79]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4682,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{79}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RecoverResponse) GetLost() []string {
@@ -4629,7 +4717,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4641,7 +4729,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[80]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4654,7 +4742,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{80}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RestoreRequest) GetTarget() []byte {
@@ -4702,7 +4790,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4802,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[81]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4815,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{81}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RestoreResponse) GetBackup() string {
@@ -4752,7 +4840,7 @@ type BackupKeysRequest struct {
 
 func (x *BackupKeysRequest) Reset() {
 	*x = BackupKeysRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4764,7 +4852,7 @@ func (x *BackupKeysRequest) String() string {
 func (*BackupKeysRequest) ProtoMessage() {}
 
 func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[82]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4777,7 +4865,7 @@ func (x *BackupKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysRequest.ProtoReflect.Descriptor instead.
 func (*BackupKeysRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{82}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
 }
 
 type BackupKeysResponse struct {
@@ -4791,7 +4879,7 @@ type BackupKeysResponse struct {
 
 func (x *BackupKeysResponse) Reset() {
 	*x = BackupKeysResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +4891,7 @@ func (x *BackupKeysResponse) String() string {
 func (*BackupKeysResponse) ProtoMessage() {}
 
 func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[83]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +4904,7 @@ func (x *BackupKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeysResponse.ProtoReflect.Descriptor instead.
 func (*BackupKeysResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{83}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *BackupKeysResponse) GetKeys() []*BackupKey {
@@ -4844,7 +4932,7 @@ type BackupKeyFailure struct {
 
 func (x *BackupKeyFailure) Reset() {
 	*x = BackupKeyFailure{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4856,7 +4944,7 @@ func (x *BackupKeyFailure) String() string {
 func (*BackupKeyFailure) ProtoMessage() {}
 
 func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[84]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4869,7 +4957,7 @@ func (x *BackupKeyFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKeyFailure.ProtoReflect.Descriptor instead.
 func (*BackupKeyFailure) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{84}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *BackupKeyFailure) GetTarget() string {
@@ -4898,7 +4986,7 @@ type BackupKey struct {
 
 func (x *BackupKey) Reset() {
 	*x = BackupKey{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4910,7 +4998,7 @@ func (x *BackupKey) String() string {
 func (*BackupKey) ProtoMessage() {}
 
 func (x *BackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[85]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4923,7 +5011,7 @@ func (x *BackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
 func (*BackupKey) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{85}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *BackupKey) GetTarget() string {
@@ -4955,7 +5043,7 @@ type LogEndRequest struct {
 
 func (x *LogEndRequest) Reset() {
 	*x = LogEndRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +5055,7 @@ func (x *LogEndRequest) String() string {
 func (*LogEndRequest) ProtoMessage() {}
 
 func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[86]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5068,7 @@ func (x *LogEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndRequest.ProtoReflect.Descriptor instead.
 func (*LogEndRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{86}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
 }
 
 type LogEndResponse struct {
@@ -5000,7 +5088,7 @@ type LogEndResponse struct {
 
 func (x *LogEndResponse) Reset() {
 	*x = LogEndResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5100,7 @@ func (x *LogEndResponse) String() string {
 func (*LogEndResponse) ProtoMessage() {}
 
 func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[87]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5113,7 @@ func (x *LogEndResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndResponse.ProtoReflect.Descriptor instead.
 func (*LogEndResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{87}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *LogEndResponse) GetIndex() uint64 {
@@ -5080,7 +5168,7 @@ type CutOffRequest struct {
 
 func (x *CutOffRequest) Reset() {
 	*x = CutOffRequest{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5180,7 @@ func (x *CutOffRequest) String() string {
 func (*CutOffRequest) ProtoMessage() {}
 
 func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[88]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5193,7 @@ func (x *CutOffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffRequest.ProtoReflect.Descriptor instead.
 func (*CutOffRequest) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{88}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CutOffRequest) GetEpoch() uint64 {
@@ -5130,7 +5218,7 @@ type CutOffResponse struct {
 
 func (x *CutOffResponse) Reset() {
 	*x = CutOffResponse{}
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5230,7 @@ func (x *CutOffResponse) String() string {
 func (*CutOffResponse) ProtoMessage() {}
 
 func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_jaco_v1_rpc_proto_msgTypes[89]
+	mi := &file_jaco_v1_rpc_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5243,7 @@ func (x *CutOffResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOffResponse.ProtoReflect.Descriptor instead.
 func (*CutOffResponse) Descriptor() ([]byte, []int) {
-	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{89}
+	return file_jaco_v1_rpc_proto_rawDescGZIP(), []int{91}
 }
 
 var File_jaco_v1_rpc_proto protoreflect.FileDescriptor
@@ -5272,7 +5360,11 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"deployment\".\n" +
 	"\rUsageResponse\x12\x1d\n" +
 	"\n" +
-	"usage_json\x18\x01 \x01(\fR\tusageJson\"\xed\x01\n" +
+	"usage_json\x18\x01 \x01(\fR\tusageJson\"*\n" +
+	"\x12FindVolumesRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"+\n" +
+	"\x13FindVolumesResponse\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xed\x01\n" +
 	"\x11IssueTokenRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
@@ -5540,7 +5632,7 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRecover\x12\x17.jaco.v1.RecoverRequest\x1a\x18.jaco.v1.RecoverResponse\x12E\n" +
 	"\n" +
 	"BackupKeys\x12\x1a.jaco.v1.BackupKeysRequest\x1a\x1b.jaco.v1.BackupKeysResponse\x12<\n" +
-	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\x9a\f\n" +
+	"\aRestore\x12\x17.jaco.v1.RestoreRequest\x1a\x18.jaco.v1.RestoreResponse2\xe4\f\n" +
 	"\x04Peer\x12<\n" +
 	"\aPropose\x12\x17.jaco.v1.ProposeRequest\x1a\x18.jaco.v1.ProposeResponse\x12B\n" +
 	"\tHeartbeat\x12\x19.jaco.v1.HeartbeatRequest\x1a\x1a.jaco.v1.HeartbeatResponse\x123\n" +
@@ -5567,7 +5659,8 @@ const file_jaco_v1_rpc_proto_rawDesc = "" +
 	"\aRelease\x12\x17.jaco.v1.ReleaseRequest\x1a\x18.jaco.v1.ReleaseResponse\x129\n" +
 	"\x06LogEnd\x12\x16.jaco.v1.LogEndRequest\x1a\x17.jaco.v1.LogEndResponse\x129\n" +
 	"\x06CutOff\x12\x16.jaco.v1.CutOffRequest\x1a\x17.jaco.v1.CutOffResponse\x126\n" +
-	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse2\xf4\x01\n" +
+	"\x05Usage\x12\x15.jaco.v1.UsageRequest\x1a\x16.jaco.v1.UsageResponse\x12H\n" +
+	"\vFindVolumes\x12\x1b.jaco.v1.FindVolumesRequest\x1a\x1c.jaco.v1.FindVolumesResponse2\xf4\x01\n" +
 	"\x04Join\x126\n" +
 	"\x05Hello\x12\x15.jaco.v1.HelloRequest\x1a\x16.jaco.v1.HelloResponse\x12G\n" +
 	"\n" +
@@ -5591,7 +5684,7 @@ func file_jaco_v1_rpc_proto_rawDescGZIP() []byte {
 	return file_jaco_v1_rpc_proto_rawDescData
 }
 
-var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_jaco_v1_rpc_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*MetricsRequest)(nil),              // 0: jaco.v1.MetricsRequest
 	(*MetricsResponse)(nil),             // 1: jaco.v1.MetricsResponse
@@ -5617,201 +5710,205 @@ var file_jaco_v1_rpc_proto_goTypes = []any{
 	(*LogsResponse)(nil),                // 21: jaco.v1.LogsResponse
 	(*UsageRequest)(nil),                // 22: jaco.v1.UsageRequest
 	(*UsageResponse)(nil),               // 23: jaco.v1.UsageResponse
-	(*IssueTokenRequest)(nil),           // 24: jaco.v1.IssueTokenRequest
-	(*IssueTokenResponse)(nil),          // 25: jaco.v1.IssueTokenResponse
-	(*RevokeTokenRequest)(nil),          // 26: jaco.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),         // 27: jaco.v1.RevokeTokenResponse
-	(*JoinClusterRequest)(nil),          // 28: jaco.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),         // 29: jaco.v1.JoinClusterResponse
-	(*ReceiptRequest)(nil),              // 30: jaco.v1.ReceiptRequest
-	(*ReceiptResponse)(nil),             // 31: jaco.v1.ReceiptResponse
-	(*RecipientRequest)(nil),            // 32: jaco.v1.RecipientRequest
-	(*RecipientResponse)(nil),           // 33: jaco.v1.RecipientResponse
-	(*UnitKeyRequest)(nil),              // 34: jaco.v1.UnitKeyRequest
-	(*UnitKeyResponse)(nil),             // 35: jaco.v1.UnitKeyResponse
-	(*DecryptRequest)(nil),              // 36: jaco.v1.DecryptRequest
-	(*DecryptResponse)(nil),             // 37: jaco.v1.DecryptResponse
-	(*RepositoryPasswordsRequest)(nil),  // 38: jaco.v1.RepositoryPasswordsRequest
-	(*RepositoryPasswordsResponse)(nil), // 39: jaco.v1.RepositoryPasswordsResponse
-	(*AccessBackupsRequest)(nil),        // 40: jaco.v1.AccessBackupsRequest
-	(*AccessBackupsResponse)(nil),       // 41: jaco.v1.AccessBackupsResponse
-	(*ProposeRequest)(nil),              // 42: jaco.v1.ProposeRequest
-	(*ProposeResponse)(nil),             // 43: jaco.v1.ProposeResponse
-	(*HeartbeatRequest)(nil),            // 44: jaco.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),           // 45: jaco.v1.HeartbeatResponse
-	(*SoftRequest)(nil),                 // 46: jaco.v1.SoftRequest
-	(*SoftResponse)(nil),                // 47: jaco.v1.SoftResponse
-	(*ReleaseRequest)(nil),              // 48: jaco.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),             // 49: jaco.v1.ReleaseResponse
-	(*PokeRequest)(nil),                 // 50: jaco.v1.PokeRequest
-	(*PokeResponse)(nil),                // 51: jaco.v1.PokeResponse
-	(*ProbeRequest)(nil),                // 52: jaco.v1.ProbeRequest
-	(*ProbeResponse)(nil),               // 53: jaco.v1.ProbeResponse
-	(*SegmentRequest)(nil),              // 54: jaco.v1.SegmentRequest
-	(*SegmentResponse)(nil),             // 55: jaco.v1.SegmentResponse
-	(*HelloRequest)(nil),                // 56: jaco.v1.HelloRequest
-	(*CheckpointRequest)(nil),           // 57: jaco.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),          // 58: jaco.v1.CheckpointResponse
-	(*CopyCheckpointResponse)(nil),      // 59: jaco.v1.CopyCheckpointResponse
-	(*HelloResponse)(nil),               // 60: jaco.v1.HelloResponse
-	(*JoinRequest)(nil),                 // 61: jaco.v1.JoinRequest
-	(*JoinResponse)(nil),                // 62: jaco.v1.JoinResponse
-	(*MemberKey)(nil),                   // 63: jaco.v1.MemberKey
-	(*RenewRequest)(nil),                // 64: jaco.v1.RenewRequest
-	(*RenewResponse)(nil),               // 65: jaco.v1.RenewResponse
-	(*FeedRequest)(nil),                 // 66: jaco.v1.FeedRequest
-	(*FeedResponse)(nil),                // 67: jaco.v1.FeedResponse
-	(*StorageRequest)(nil),              // 68: jaco.v1.StorageRequest
-	(*StorageResponse)(nil),             // 69: jaco.v1.StorageResponse
-	(*StorageEntry)(nil),                // 70: jaco.v1.StorageEntry
-	(*StorageFence)(nil),                // 71: jaco.v1.StorageFence
-	(*ReadIndexRequest)(nil),            // 72: jaco.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),           // 73: jaco.v1.ReadIndexResponse
-	(*MoveRepositoryRequest)(nil),       // 74: jaco.v1.MoveRepositoryRequest
-	(*MoveRepositoryResponse)(nil),      // 75: jaco.v1.MoveRepositoryResponse
-	(*ReanchorRequest)(nil),             // 76: jaco.v1.ReanchorRequest
-	(*ReanchorResponse)(nil),            // 77: jaco.v1.ReanchorResponse
-	(*RecoverRequest)(nil),              // 78: jaco.v1.RecoverRequest
-	(*RecoverResponse)(nil),             // 79: jaco.v1.RecoverResponse
-	(*RestoreRequest)(nil),              // 80: jaco.v1.RestoreRequest
-	(*RestoreResponse)(nil),             // 81: jaco.v1.RestoreResponse
-	(*BackupKeysRequest)(nil),           // 82: jaco.v1.BackupKeysRequest
-	(*BackupKeysResponse)(nil),          // 83: jaco.v1.BackupKeysResponse
-	(*BackupKeyFailure)(nil),            // 84: jaco.v1.BackupKeyFailure
-	(*BackupKey)(nil),                   // 85: jaco.v1.BackupKey
-	(*LogEndRequest)(nil),               // 86: jaco.v1.LogEndRequest
-	(*LogEndResponse)(nil),              // 87: jaco.v1.LogEndResponse
-	(*CutOffRequest)(nil),               // 88: jaco.v1.CutOffRequest
-	(*CutOffResponse)(nil),              // 89: jaco.v1.CutOffResponse
-	nil,                                 // 90: jaco.v1.LogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil),       // 91: google.protobuf.Timestamp
-	(*CopyRequest)(nil),                 // 92: jaco.v1.CopyRequest
-	(*CopyResponse)(nil),                // 93: jaco.v1.CopyResponse
+	(*FindVolumesRequest)(nil),          // 24: jaco.v1.FindVolumesRequest
+	(*FindVolumesResponse)(nil),         // 25: jaco.v1.FindVolumesResponse
+	(*IssueTokenRequest)(nil),           // 26: jaco.v1.IssueTokenRequest
+	(*IssueTokenResponse)(nil),          // 27: jaco.v1.IssueTokenResponse
+	(*RevokeTokenRequest)(nil),          // 28: jaco.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),         // 29: jaco.v1.RevokeTokenResponse
+	(*JoinClusterRequest)(nil),          // 30: jaco.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),         // 31: jaco.v1.JoinClusterResponse
+	(*ReceiptRequest)(nil),              // 32: jaco.v1.ReceiptRequest
+	(*ReceiptResponse)(nil),             // 33: jaco.v1.ReceiptResponse
+	(*RecipientRequest)(nil),            // 34: jaco.v1.RecipientRequest
+	(*RecipientResponse)(nil),           // 35: jaco.v1.RecipientResponse
+	(*UnitKeyRequest)(nil),              // 36: jaco.v1.UnitKeyRequest
+	(*UnitKeyResponse)(nil),             // 37: jaco.v1.UnitKeyResponse
+	(*DecryptRequest)(nil),              // 38: jaco.v1.DecryptRequest
+	(*DecryptResponse)(nil),             // 39: jaco.v1.DecryptResponse
+	(*RepositoryPasswordsRequest)(nil),  // 40: jaco.v1.RepositoryPasswordsRequest
+	(*RepositoryPasswordsResponse)(nil), // 41: jaco.v1.RepositoryPasswordsResponse
+	(*AccessBackupsRequest)(nil),        // 42: jaco.v1.AccessBackupsRequest
+	(*AccessBackupsResponse)(nil),       // 43: jaco.v1.AccessBackupsResponse
+	(*ProposeRequest)(nil),              // 44: jaco.v1.ProposeRequest
+	(*ProposeResponse)(nil),             // 45: jaco.v1.ProposeResponse
+	(*HeartbeatRequest)(nil),            // 46: jaco.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),           // 47: jaco.v1.HeartbeatResponse
+	(*SoftRequest)(nil),                 // 48: jaco.v1.SoftRequest
+	(*SoftResponse)(nil),                // 49: jaco.v1.SoftResponse
+	(*ReleaseRequest)(nil),              // 50: jaco.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),             // 51: jaco.v1.ReleaseResponse
+	(*PokeRequest)(nil),                 // 52: jaco.v1.PokeRequest
+	(*PokeResponse)(nil),                // 53: jaco.v1.PokeResponse
+	(*ProbeRequest)(nil),                // 54: jaco.v1.ProbeRequest
+	(*ProbeResponse)(nil),               // 55: jaco.v1.ProbeResponse
+	(*SegmentRequest)(nil),              // 56: jaco.v1.SegmentRequest
+	(*SegmentResponse)(nil),             // 57: jaco.v1.SegmentResponse
+	(*HelloRequest)(nil),                // 58: jaco.v1.HelloRequest
+	(*CheckpointRequest)(nil),           // 59: jaco.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),          // 60: jaco.v1.CheckpointResponse
+	(*CopyCheckpointResponse)(nil),      // 61: jaco.v1.CopyCheckpointResponse
+	(*HelloResponse)(nil),               // 62: jaco.v1.HelloResponse
+	(*JoinRequest)(nil),                 // 63: jaco.v1.JoinRequest
+	(*JoinResponse)(nil),                // 64: jaco.v1.JoinResponse
+	(*MemberKey)(nil),                   // 65: jaco.v1.MemberKey
+	(*RenewRequest)(nil),                // 66: jaco.v1.RenewRequest
+	(*RenewResponse)(nil),               // 67: jaco.v1.RenewResponse
+	(*FeedRequest)(nil),                 // 68: jaco.v1.FeedRequest
+	(*FeedResponse)(nil),                // 69: jaco.v1.FeedResponse
+	(*StorageRequest)(nil),              // 70: jaco.v1.StorageRequest
+	(*StorageResponse)(nil),             // 71: jaco.v1.StorageResponse
+	(*StorageEntry)(nil),                // 72: jaco.v1.StorageEntry
+	(*StorageFence)(nil),                // 73: jaco.v1.StorageFence
+	(*ReadIndexRequest)(nil),            // 74: jaco.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),           // 75: jaco.v1.ReadIndexResponse
+	(*MoveRepositoryRequest)(nil),       // 76: jaco.v1.MoveRepositoryRequest
+	(*MoveRepositoryResponse)(nil),      // 77: jaco.v1.MoveRepositoryResponse
+	(*ReanchorRequest)(nil),             // 78: jaco.v1.ReanchorRequest
+	(*ReanchorResponse)(nil),            // 79: jaco.v1.ReanchorResponse
+	(*RecoverRequest)(nil),              // 80: jaco.v1.RecoverRequest
+	(*RecoverResponse)(nil),             // 81: jaco.v1.RecoverResponse
+	(*RestoreRequest)(nil),              // 82: jaco.v1.RestoreRequest
+	(*RestoreResponse)(nil),             // 83: jaco.v1.RestoreResponse
+	(*BackupKeysRequest)(nil),           // 84: jaco.v1.BackupKeysRequest
+	(*BackupKeysResponse)(nil),          // 85: jaco.v1.BackupKeysResponse
+	(*BackupKeyFailure)(nil),            // 86: jaco.v1.BackupKeyFailure
+	(*BackupKey)(nil),                   // 87: jaco.v1.BackupKey
+	(*LogEndRequest)(nil),               // 88: jaco.v1.LogEndRequest
+	(*LogEndResponse)(nil),              // 89: jaco.v1.LogEndResponse
+	(*CutOffRequest)(nil),               // 90: jaco.v1.CutOffRequest
+	(*CutOffResponse)(nil),              // 91: jaco.v1.CutOffResponse
+	nil,                                 // 92: jaco.v1.LogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil),       // 93: google.protobuf.Timestamp
+	(*CopyRequest)(nil),                 // 94: jaco.v1.CopyRequest
+	(*CopyResponse)(nil),                // 95: jaco.v1.CopyResponse
 }
 var file_jaco_v1_rpc_proto_depIdxs = []int32{
 	3,  // 0: jaco.v1.InitRequest.signers:type_name -> jaco.v1.Signer
 	11, // 1: jaco.v1.CommitsResponse.commits:type_name -> jaco.v1.BranchCommit
-	91, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
-	91, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
-	90, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
-	91, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	91, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
-	91, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
-	63, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
-	70, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
-	71, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
-	71, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
-	91, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
-	91, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
-	85, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
-	84, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
-	91, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
-	91, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
-	91, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
+	93, // 2: jaco.v1.AuditRequest.since:type_name -> google.protobuf.Timestamp
+	93, // 3: jaco.v1.LogsRequest.since:type_name -> google.protobuf.Timestamp
+	92, // 4: jaco.v1.LogsRequest.from:type_name -> jaco.v1.LogsRequest.FromEntry
+	93, // 5: jaco.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	93, // 6: jaco.v1.IssueTokenResponse.expires_at:type_name -> google.protobuf.Timestamp
+	93, // 7: jaco.v1.HeartbeatResponse.time:type_name -> google.protobuf.Timestamp
+	65, // 8: jaco.v1.JoinResponse.members:type_name -> jaco.v1.MemberKey
+	72, // 9: jaco.v1.StorageRequest.entries:type_name -> jaco.v1.StorageEntry
+	73, // 10: jaco.v1.StorageRequest.held:type_name -> jaco.v1.StorageFence
+	73, // 11: jaco.v1.StorageResponse.fences:type_name -> jaco.v1.StorageFence
+	93, // 12: jaco.v1.StorageEntry.modified:type_name -> google.protobuf.Timestamp
+	93, // 13: jaco.v1.RestoreRequest.before:type_name -> google.protobuf.Timestamp
+	87, // 14: jaco.v1.BackupKeysResponse.keys:type_name -> jaco.v1.BackupKey
+	86, // 15: jaco.v1.BackupKeysResponse.failed:type_name -> jaco.v1.BackupKeyFailure
+	93, // 16: jaco.v1.LogEndResponse.time:type_name -> google.protobuf.Timestamp
+	93, // 17: jaco.v1.CutOffRequest.time:type_name -> google.protobuf.Timestamp
+	93, // 18: jaco.v1.LogsRequest.FromEntry.value:type_name -> google.protobuf.Timestamp
 	2,  // 19: jaco.v1.Control.Init:input_type -> jaco.v1.InitRequest
 	5,  // 20: jaco.v1.Control.Status:input_type -> jaco.v1.StatusRequest
 	7,  // 21: jaco.v1.Control.Refresh:input_type -> jaco.v1.RefreshRequest
 	9,  // 22: jaco.v1.Control.Commits:input_type -> jaco.v1.CommitsRequest
 	12, // 23: jaco.v1.Control.Audit:input_type -> jaco.v1.AuditRequest
 	14, // 24: jaco.v1.Control.Trace:input_type -> jaco.v1.TraceRequest
-	30, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
+	32, // 25: jaco.v1.Control.Receipt:input_type -> jaco.v1.ReceiptRequest
 	16, // 26: jaco.v1.Control.Export:input_type -> jaco.v1.ExportRequest
 	20, // 27: jaco.v1.Control.Logs:input_type -> jaco.v1.LogsRequest
 	22, // 28: jaco.v1.Control.Usage:input_type -> jaco.v1.UsageRequest
-	24, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	26, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	28, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
-	32, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
+	26, // 29: jaco.v1.Control.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	28, // 30: jaco.v1.Control.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	30, // 31: jaco.v1.Control.JoinCluster:input_type -> jaco.v1.JoinClusterRequest
+	34, // 32: jaco.v1.Control.Recipient:input_type -> jaco.v1.RecipientRequest
 	18, // 33: jaco.v1.Control.Plan:input_type -> jaco.v1.PlanRequest
-	76, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
-	74, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
-	78, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
-	82, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
-	80, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
-	42, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
-	44, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
-	46, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
-	50, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
+	78, // 34: jaco.v1.Control.Reanchor:input_type -> jaco.v1.ReanchorRequest
+	76, // 35: jaco.v1.Control.MoveRepository:input_type -> jaco.v1.MoveRepositoryRequest
+	80, // 36: jaco.v1.Control.Recover:input_type -> jaco.v1.RecoverRequest
+	84, // 37: jaco.v1.Control.BackupKeys:input_type -> jaco.v1.BackupKeysRequest
+	82, // 38: jaco.v1.Control.Restore:input_type -> jaco.v1.RestoreRequest
+	44, // 39: jaco.v1.Peer.Propose:input_type -> jaco.v1.ProposeRequest
+	46, // 40: jaco.v1.Peer.Heartbeat:input_type -> jaco.v1.HeartbeatRequest
+	48, // 41: jaco.v1.Peer.Soft:input_type -> jaco.v1.SoftRequest
+	52, // 42: jaco.v1.Peer.Poke:input_type -> jaco.v1.PokeRequest
 	7,  // 43: jaco.v1.Peer.Refresh:input_type -> jaco.v1.RefreshRequest
-	52, // 44: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
+	54, // 44: jaco.v1.Peer.Probe:input_type -> jaco.v1.ProbeRequest
 	20, // 45: jaco.v1.Peer.Logs:input_type -> jaco.v1.LogsRequest
-	54, // 46: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
-	92, // 47: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
-	24, // 48: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
-	57, // 49: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	57, // 50: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
-	26, // 51: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
-	61, // 52: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
-	32, // 53: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
-	34, // 54: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
-	36, // 55: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
-	38, // 56: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
-	40, // 57: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
-	72, // 58: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
-	48, // 59: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
-	86, // 60: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
-	88, // 61: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
+	56, // 46: jaco.v1.Peer.Segment:input_type -> jaco.v1.SegmentRequest
+	94, // 47: jaco.v1.Peer.Copy:input_type -> jaco.v1.CopyRequest
+	26, // 48: jaco.v1.Peer.IssueToken:input_type -> jaco.v1.IssueTokenRequest
+	59, // 49: jaco.v1.Peer.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	59, // 50: jaco.v1.Peer.CopyCheckpoint:input_type -> jaco.v1.CheckpointRequest
+	28, // 51: jaco.v1.Peer.RevokeToken:input_type -> jaco.v1.RevokeTokenRequest
+	63, // 52: jaco.v1.Peer.Join:input_type -> jaco.v1.JoinRequest
+	34, // 53: jaco.v1.Peer.Recipient:input_type -> jaco.v1.RecipientRequest
+	36, // 54: jaco.v1.Peer.UnitKey:input_type -> jaco.v1.UnitKeyRequest
+	38, // 55: jaco.v1.Peer.Decrypt:input_type -> jaco.v1.DecryptRequest
+	40, // 56: jaco.v1.Peer.RepositoryPasswords:input_type -> jaco.v1.RepositoryPasswordsRequest
+	42, // 57: jaco.v1.Peer.AccessBackups:input_type -> jaco.v1.AccessBackupsRequest
+	74, // 58: jaco.v1.Peer.ReadIndex:input_type -> jaco.v1.ReadIndexRequest
+	50, // 59: jaco.v1.Peer.Release:input_type -> jaco.v1.ReleaseRequest
+	88, // 60: jaco.v1.Peer.LogEnd:input_type -> jaco.v1.LogEndRequest
+	90, // 61: jaco.v1.Peer.CutOff:input_type -> jaco.v1.CutOffRequest
 	22, // 62: jaco.v1.Peer.Usage:input_type -> jaco.v1.UsageRequest
-	56, // 63: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
-	57, // 64: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
-	61, // 65: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
-	64, // 66: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
-	66, // 67: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
-	68, // 68: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
-	0,  // 69: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
-	4,  // 70: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
-	6,  // 71: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
-	8,  // 72: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
-	10, // 73: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
-	13, // 74: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
-	15, // 75: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
-	31, // 76: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
-	17, // 77: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
-	21, // 78: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
-	23, // 79: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
-	25, // 80: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	27, // 81: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	29, // 82: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
-	33, // 83: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
-	19, // 84: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
-	77, // 85: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
-	75, // 86: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
-	79, // 87: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
-	83, // 88: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
-	81, // 89: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
-	43, // 90: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
-	45, // 91: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
-	47, // 92: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
-	51, // 93: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
-	8,  // 94: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
-	53, // 95: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
-	21, // 96: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
-	55, // 97: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
-	93, // 98: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
-	25, // 99: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
-	58, // 100: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	59, // 101: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
-	27, // 102: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
-	62, // 103: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
-	33, // 104: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
-	35, // 105: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
-	37, // 106: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
-	39, // 107: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
-	41, // 108: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
-	73, // 109: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
-	49, // 110: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
-	87, // 111: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
-	89, // 112: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
-	23, // 113: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
-	60, // 114: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
-	58, // 115: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
-	62, // 116: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
-	65, // 117: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
-	67, // 118: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
-	69, // 119: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
-	1,  // 120: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
-	70, // [70:121] is the sub-list for method output_type
-	19, // [19:70] is the sub-list for method input_type
+	24, // 63: jaco.v1.Peer.FindVolumes:input_type -> jaco.v1.FindVolumesRequest
+	58, // 64: jaco.v1.Join.Hello:input_type -> jaco.v1.HelloRequest
+	59, // 65: jaco.v1.Join.Checkpoint:input_type -> jaco.v1.CheckpointRequest
+	63, // 66: jaco.v1.Join.Join:input_type -> jaco.v1.JoinRequest
+	66, // 67: jaco.v1.Join.Renew:input_type -> jaco.v1.RenewRequest
+	68, // 68: jaco.v1.Edge.Feed:input_type -> jaco.v1.FeedRequest
+	70, // 69: jaco.v1.Edge.Storage:input_type -> jaco.v1.StorageRequest
+	0,  // 70: jaco.v1.Edge.Metrics:input_type -> jaco.v1.MetricsRequest
+	4,  // 71: jaco.v1.Control.Init:output_type -> jaco.v1.InitResponse
+	6,  // 72: jaco.v1.Control.Status:output_type -> jaco.v1.StatusResponse
+	8,  // 73: jaco.v1.Control.Refresh:output_type -> jaco.v1.RefreshResponse
+	10, // 74: jaco.v1.Control.Commits:output_type -> jaco.v1.CommitsResponse
+	13, // 75: jaco.v1.Control.Audit:output_type -> jaco.v1.AuditResponse
+	15, // 76: jaco.v1.Control.Trace:output_type -> jaco.v1.TraceResponse
+	33, // 77: jaco.v1.Control.Receipt:output_type -> jaco.v1.ReceiptResponse
+	17, // 78: jaco.v1.Control.Export:output_type -> jaco.v1.ExportResponse
+	21, // 79: jaco.v1.Control.Logs:output_type -> jaco.v1.LogsResponse
+	23, // 80: jaco.v1.Control.Usage:output_type -> jaco.v1.UsageResponse
+	27, // 81: jaco.v1.Control.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	29, // 82: jaco.v1.Control.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	31, // 83: jaco.v1.Control.JoinCluster:output_type -> jaco.v1.JoinClusterResponse
+	35, // 84: jaco.v1.Control.Recipient:output_type -> jaco.v1.RecipientResponse
+	19, // 85: jaco.v1.Control.Plan:output_type -> jaco.v1.PlanResponse
+	79, // 86: jaco.v1.Control.Reanchor:output_type -> jaco.v1.ReanchorResponse
+	77, // 87: jaco.v1.Control.MoveRepository:output_type -> jaco.v1.MoveRepositoryResponse
+	81, // 88: jaco.v1.Control.Recover:output_type -> jaco.v1.RecoverResponse
+	85, // 89: jaco.v1.Control.BackupKeys:output_type -> jaco.v1.BackupKeysResponse
+	83, // 90: jaco.v1.Control.Restore:output_type -> jaco.v1.RestoreResponse
+	45, // 91: jaco.v1.Peer.Propose:output_type -> jaco.v1.ProposeResponse
+	47, // 92: jaco.v1.Peer.Heartbeat:output_type -> jaco.v1.HeartbeatResponse
+	49, // 93: jaco.v1.Peer.Soft:output_type -> jaco.v1.SoftResponse
+	53, // 94: jaco.v1.Peer.Poke:output_type -> jaco.v1.PokeResponse
+	8,  // 95: jaco.v1.Peer.Refresh:output_type -> jaco.v1.RefreshResponse
+	55, // 96: jaco.v1.Peer.Probe:output_type -> jaco.v1.ProbeResponse
+	21, // 97: jaco.v1.Peer.Logs:output_type -> jaco.v1.LogsResponse
+	57, // 98: jaco.v1.Peer.Segment:output_type -> jaco.v1.SegmentResponse
+	95, // 99: jaco.v1.Peer.Copy:output_type -> jaco.v1.CopyResponse
+	27, // 100: jaco.v1.Peer.IssueToken:output_type -> jaco.v1.IssueTokenResponse
+	60, // 101: jaco.v1.Peer.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	61, // 102: jaco.v1.Peer.CopyCheckpoint:output_type -> jaco.v1.CopyCheckpointResponse
+	29, // 103: jaco.v1.Peer.RevokeToken:output_type -> jaco.v1.RevokeTokenResponse
+	64, // 104: jaco.v1.Peer.Join:output_type -> jaco.v1.JoinResponse
+	35, // 105: jaco.v1.Peer.Recipient:output_type -> jaco.v1.RecipientResponse
+	37, // 106: jaco.v1.Peer.UnitKey:output_type -> jaco.v1.UnitKeyResponse
+	39, // 107: jaco.v1.Peer.Decrypt:output_type -> jaco.v1.DecryptResponse
+	41, // 108: jaco.v1.Peer.RepositoryPasswords:output_type -> jaco.v1.RepositoryPasswordsResponse
+	43, // 109: jaco.v1.Peer.AccessBackups:output_type -> jaco.v1.AccessBackupsResponse
+	75, // 110: jaco.v1.Peer.ReadIndex:output_type -> jaco.v1.ReadIndexResponse
+	51, // 111: jaco.v1.Peer.Release:output_type -> jaco.v1.ReleaseResponse
+	89, // 112: jaco.v1.Peer.LogEnd:output_type -> jaco.v1.LogEndResponse
+	91, // 113: jaco.v1.Peer.CutOff:output_type -> jaco.v1.CutOffResponse
+	23, // 114: jaco.v1.Peer.Usage:output_type -> jaco.v1.UsageResponse
+	25, // 115: jaco.v1.Peer.FindVolumes:output_type -> jaco.v1.FindVolumesResponse
+	62, // 116: jaco.v1.Join.Hello:output_type -> jaco.v1.HelloResponse
+	60, // 117: jaco.v1.Join.Checkpoint:output_type -> jaco.v1.CheckpointResponse
+	64, // 118: jaco.v1.Join.Join:output_type -> jaco.v1.JoinResponse
+	67, // 119: jaco.v1.Join.Renew:output_type -> jaco.v1.RenewResponse
+	69, // 120: jaco.v1.Edge.Feed:output_type -> jaco.v1.FeedResponse
+	71, // 121: jaco.v1.Edge.Storage:output_type -> jaco.v1.StorageResponse
+	1,  // 122: jaco.v1.Edge.Metrics:output_type -> jaco.v1.MetricsResponse
+	71, // [71:123] is the sub-list for method output_type
+	19, // [19:71] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -5829,7 +5926,7 @@ func file_jaco_v1_rpc_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_jaco_v1_rpc_proto_rawDesc), len(file_jaco_v1_rpc_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   91,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

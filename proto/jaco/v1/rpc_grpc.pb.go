@@ -939,6 +939,7 @@ const (
 	Peer_LogEnd_FullMethodName              = "/jaco.v1.Peer/LogEnd"
 	Peer_CutOff_FullMethodName              = "/jaco.v1.Peer/CutOff"
 	Peer_Usage_FullMethodName               = "/jaco.v1.Peer/Usage"
+	Peer_FindVolumes_FullMethodName         = "/jaco.v1.Peer/FindVolumes"
 )
 
 // PeerClient is the client API for Peer service.
@@ -1005,6 +1006,8 @@ type PeerClient interface {
 	CutOff(ctx context.Context, in *CutOffRequest, opts ...grpc.CallOption) (*CutOffResponse, error)
 	// Usage is like Control.Usage, but returns only the called node's own records.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
+	// FindVolumes returns the named Docker volumes that exist on the called node.
+	FindVolumes(ctx context.Context, in *FindVolumesRequest, opts ...grpc.CallOption) (*FindVolumesResponse, error)
 }
 
 type peerClient struct {
@@ -1294,6 +1297,16 @@ func (c *peerClient) Usage(ctx context.Context, in *UsageRequest, opts ...grpc.C
 	return out, nil
 }
 
+func (c *peerClient) FindVolumes(ctx context.Context, in *FindVolumesRequest, opts ...grpc.CallOption) (*FindVolumesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindVolumesResponse)
+	err := c.cc.Invoke(ctx, Peer_FindVolumes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
@@ -1358,6 +1371,8 @@ type PeerServer interface {
 	CutOff(context.Context, *CutOffRequest) (*CutOffResponse, error)
 	// Usage is like Control.Usage, but returns only the called node's own records.
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
+	// FindVolumes returns the named Docker volumes that exist on the called node.
+	FindVolumes(context.Context, *FindVolumesRequest) (*FindVolumesResponse, error)
 	mustEmbedUnimplementedPeerServer()
 }
 
@@ -1439,6 +1454,9 @@ func (UnimplementedPeerServer) CutOff(context.Context, *CutOffRequest) (*CutOffR
 }
 func (UnimplementedPeerServer) Usage(context.Context, *UsageRequest) (*UsageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Usage not implemented")
+}
+func (UnimplementedPeerServer) FindVolumes(context.Context, *FindVolumesRequest) (*FindVolumesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindVolumes not implemented")
 }
 func (UnimplementedPeerServer) mustEmbedUnimplementedPeerServer() {}
 func (UnimplementedPeerServer) testEmbeddedByValue()              {}
@@ -1854,6 +1872,24 @@ func _Peer_Usage_Handler(srv interface{}, ctx context.Context, dec func(interfac
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_FindVolumes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindVolumesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).FindVolumes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_FindVolumes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).FindVolumes(ctx, req.(*FindVolumesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1936,6 +1972,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Usage",
 			Handler:    _Peer_Usage_Handler,
+		},
+		{
+			MethodName: "FindVolumes",
+			Handler:    _Peer_FindVolumes_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -109,6 +109,9 @@ func (liar) Refresh(context.Context, string) (string, bool, error) { return "", 
 // Logs implements rpc.PeerData.
 func (liar) Logs(context.Context, rpc.LogsRequest, func(rpc.LogLine) error) error { return errSilent }
 
+// FindVolumes implements rpc.PeerData.
+func (liar) FindVolumes(context.Context, []string) ([]string, error) { return nil, errSilent }
+
 // Usage implements rpc.PeerData.
 func (liar) Usage(context.Context, string) (*status.Usage, error) { return nil, errSilent }
 
