@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -308,5 +309,26 @@ func TestPlanOfRenameWhileHeld(t *testing.T) {
 	})
 	if all := strings.Join(p.Warnings, "\n"); strings.Contains(all, "`x-jaco-from: shop/data`") || !strings.Contains(all, "`x-jaco-from: shop/data.latest`") {
 		t.Errorf("want advice for shop/data.latest only:\n%s", all)
+	}
+}
+
+func TestPlanNamesTargetOfMoveBesideMissingCopy(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.apply(database(1, "x-jaco-node: node-1"))
+	h.world.records.volumes[cluster.VolumeKey("node-3", "jaco_shop_data")] = cluster.Volume{
+		Node: "node-3", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing,
+	}
+	for range 30 { // the choice must not depend on the order of a map
+		var p planner
+		p.plan, p.State = &Plan{}, new(h.world.input(h.view))
+		key := cluster.VolumeKey("node-1", "jaco_shop_data")
+		records := volumeRecords{volumes: maps.Clone(h.world.records.volumes), moved: map[string]bool{key: true}}
+		moved := records.volumes[key]
+		moved.Node, moved.Generation = "node-2", moved.Generation+1
+		records.volumes[cluster.VolumeKey("node-2", moved.Engine)] = moved
+		p.movedVolumes(h.world.records.volumes, records)
+		if len(p.plan.Volumes) != 1 || p.plan.Volumes[0].To != "node-2" {
+			t.Fatalf("got %+v, want a move to node-2", p.plan.Volumes)
+		}
 	}
 }

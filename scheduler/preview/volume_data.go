@@ -211,10 +211,8 @@ func (p *planner) movedVolumes(before map[string]cluster.Volume, r volumeRecords
 			Deployment: old.Deployment, Name: old.Name, Engine: old.Engine, Action: VolumeMove,
 			Data: copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.Engine && s.Node == old.Node }),
 		}
-		for _, v := range after {
-			if v.Engine == old.Engine && v.Binds() {
-				moved.To = v.Node
-			}
+		if live := cluster.LiveCopy(slices.Collect(maps.Values(after)), old.Engine); live != nil {
+			moved.To = live.Node
 		}
 		p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == old.Engine && v.Action == VolumeUse })
 		p.plan.Volumes = append(p.plan.Volumes, moved)
