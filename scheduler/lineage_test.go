@@ -249,3 +249,15 @@ func TestRenameNamesDataInUse(t *testing.T) {
 		}
 	}
 }
+
+// TestRevertedRenameDoesNotWait checks that no advice names the volume itself in x-jaco-from.
+func TestRevertedRenameDoesNotWait(t *testing.T) {
+	m, _ := newLossSim(t)
+	m.accept("shop", svc("db", "v2", 1, volume("data")))
+	m.options("shop", restoredData())
+	m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", Engine: "jaco_shop_data.latest"}}
+	m.settle(100)
+	if reason := m.reasonOf("shop/db"); strings.Contains(reason, "x-jaco-from") || m.volumes.records[cluster.VolumeKey(m.get(t, "shop", "db", 1).Node, "jaco_shop_data.latest")] == nil {
+		t.Errorf("the restore has not started: %q", reason)
+	}
+}

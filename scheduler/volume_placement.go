@@ -293,6 +293,9 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
 			continue
 		}
+		if u.Restores() && desired.BaseVolume(d.Engine) == desired.BaseVolume(u.Engine) {
+			continue // the rename was reverted, so x-jaco-from would name this volume itself
+		}
 		l.Engine = d.Engine
 		where := "the data is on node " + d.Node
 		if p.node(d.Node) == nil {
