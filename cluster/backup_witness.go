@@ -235,6 +235,7 @@ func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
 	if len(entries) == 0 {
 		return lockedAdvice(v, &own, RestoreAdvice{})
 	}
+	entries = w.withoutAbandoned(entries, v.EngineName(deployment))
 	advice := RestoreAdvice{Backup: entries[0]}
 	if i, err := ChooseRestore(entries, &desired.VolumeRestore{}, w.Cluster.ID, w.Now); err == nil {
 		advice.Backup = entries[i]
@@ -255,6 +256,29 @@ func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
 		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}
 	return lockedAdvice(v, &own, advice)
+}
+
+// withoutAbandoned omits the backups of copies that replaced a lost volume for a while, before the
+// service returned to that volume. It omits nothing if no good backup would remain.
+func (w *Witness) withoutAbandoned(entries []BackupEntry, engine string) []BackupEntry {
+	var lost *Volume
+	for i := range w.Volumes {
+		if o := &w.Volumes[i]; o.Engine == engine && (o.State == VolumeHeld || o.State == VolumeMissing) && (lost == nil || o.UsedAt.After(lost.UsedAt)) {
+			lost = o
+		}
+	}
+	if lost == nil {
+		return entries
+	}
+	rest := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool {
+		return e.Cluster == "" && e.Branch != 0 && e.Branch != lost.Branch && e.At.Before(lost.UsedAt) && slices.ContainsFunc(w.Volumes, func(o Volume) bool {
+			return o.Branch == e.Branch && o.CreateIndex > lost.CreateIndex && o.State != VolumeMissing
+		})
+	})
+	if slices.ContainsFunc(rest, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
+		return rest
+	}
+	return entries
 }
 
 // lockedAdvice asks for a missing password first, if its repository may hold a newer backup.

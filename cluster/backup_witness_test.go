@@ -81,3 +81,19 @@ func TestRestoreDoesNotReplaceOwnDataWithAnotherClusters(t *testing.T) {
 		t.Errorf("with the cluster named: %s", why)
 	}
 }
+
+func TestAdviceSkipsBackupsOfAnAbandonedCopy(t *testing.T) {
+	at := func(hour int) time.Time { return start.Add(time.Duration(hour) * time.Hour) }
+	d := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data", Backup: &desired.VolumeBackup{}}}}
+	w := &Witness{
+		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: FormatChanges, Cluster: Era{ID: "self", Since: start}, Now: at(5),
+		Records: []Backup{{Deployment: "shop", Volume: "data", Listing: BackupListing{At: at(4)}, Entries: []BackupEntry{{At: at(2), Branch: 2}, {At: at(1), Branch: 1}}}},
+		Volumes: []Volume{
+			{Node: "n1", Engine: "jaco_shop_data", State: VolumeMissing, CreateIndex: 1, UsedAt: at(3), Lineage: Lineage{Branch: 3}},
+			{Node: "n2", Engine: "jaco_shop_data", State: VolumeSuperseded, CreateIndex: 2, Lineage: Lineage{Branch: 2}},
+		},
+	}
+	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
+		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
+	}
+}
