@@ -12,30 +12,40 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+	"testing/fstest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jacod/node"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // archive is the backup target, which is outside of all machines.
 type archive struct {
-	mu           sync.Mutex // guards the fields below
-	away         bool
-	spoilNext    bool        // the next backup will fail its verification
-	restoresFail bool        // restores fail, except for verification
-	saved        []backup    // oldest first, including removed backups
-	uses         []backupUse // what JACO did with them, for TestDataSafety to check
-	restored     int         // the contents of the last backup that was restored for a service
-	restores     int         // the number of such restores
+	mu            sync.Mutex // guards the fields below
+	away          bool
+	encrypted     bool              // each password of the target has its own repositories
+	passwords     []string          // the passwords that nodes have used, oldest first
+	spoilNext     bool              // the next backup will fail its verification
+	slowFailure   bool              // the verification of a bad backup takes slowFailureTime
+	stateFolders  map[string]string // the repository of the cluster's state for each password
+	restoredState backup            // the last backup that `jaco bootstrap restore` read
+	restoresFail  bool              // restores fail, except for verification
+	saved         []backup          // oldest first, including removed backups
+	uses          []backupUse       // what JACO did with them, for TestDataSafety to check
+	restored      int               // the contents of the last backup that was restored for a service
+	restores      int               // the number of such restores
 }
 
 // backup is a saved copy of a volume.
 type backup struct {
 	agent.BackupInfo
-	holds    int // its contents, as in engine.written
+	password string
+	files    fstest.MapFS // the contents of a backup of the cluster's state
+	passedAt time.Time    // when its successful verification was stored
+	holds    int          // its contents, as in engine.written
 	removed  bool
 	bad      bool      // it can be restored, but fails verification
 	failedAt time.Time // when it first failed verification
@@ -81,8 +91,8 @@ func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time,
 // saver is one node's access to the archive. The last element of a volume's path is its name.
 type saver struct {
 	*archive
-	engine  *simEngine
-	cluster string
+	engine *simEngine
+	config node.ArchiveConfig
 }
 
 var (
@@ -92,6 +102,9 @@ var (
 
 // archiveTime is how long each call of the archive takes.
 const archiveTime = 3 * time.Second
+
+// slowFailureTime is long enough for a restore to finish during a verification.
+const slowFailureTime = 45 * time.Second
 
 // do waits for archiveTime, and then calls effect with the engine and the archive locked.
 func (s saver) do(ctx context.Context, effect func() error) error {
@@ -121,29 +134,43 @@ func (s saver) with(ctx context.Context, id string, effect func(i int, b *backup
 	})
 }
 
-func (s saver) Save(ctx context.Context, _ *desired.BackupTarget, name agent.DataName, from agent.Contents) (saved agent.BackupInfo, err error) {
+func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.DataName, from agent.Contents) (saved agent.BackupInfo, err error) {
 	began := cmp.Or(from.At, time.Now())
+	passwords, err := s.targetPasswords(ctx, to)
+	var files fstest.MapFS
+	if err == nil && name.Deployment == cluster.StateBackup {
+		files, err = readFiles(from.Directory)
+	}
+	if err != nil {
+		return saved, err
+	}
 	err = s.do(ctx, func() error {
 		volume := filepath.Base(from.Directory)
-		if _, exists := s.engine.volumes[volume]; !exists {
+		if _, exists := s.engine.volumes[volume]; !exists && files == nil {
 			return fmt.Errorf("read %s: %w", from.Directory, os.ErrNotExist)
 		}
-		b := s.addLocked(s.cluster, name, began, s.engine.written[volume])
+		b := s.addLocked(s.config.Cluster, name, began, s.engine.written[volume])
 		b.Engine, b.Branch, b.KeepUntil, b.Reason = from.Engine, from.Branch, from.KeepUntil, from.Reason
 		if from.Pending {
 			b.Verification = cluster.VerificationPending
 		}
-		b.bad, s.spoilNext = s.spoilNext, false
+		if b.password, b.files = passwords[0], files; files == nil {
+			b.bad, s.spoilNext = s.spoilNext, false
+		}
 		saved = b.BackupInfo
 		return nil
 	})
 	return saved, err
 }
 
-func (s saver) List(ctx context.Context, _ *desired.BackupTarget, name agent.DataName) (all []agent.BackupInfo, err error) {
+func (s saver) List(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (all []agent.BackupInfo, err error) {
+	passwords, err := s.targetPasswords(ctx, at)
+	if err != nil {
+		return nil, err
+	}
 	err = s.do(ctx, func() error {
 		for _, b := range s.saved {
-			if b.Name == name && !b.removed {
+			if b.Name == name && !b.removed && b.opensWith(passwords) {
 				all = append(all, b.BackupInfo)
 			}
 		}
@@ -153,12 +180,11 @@ func (s saver) List(ctx context.Context, _ *desired.BackupTarget, name agent.Dat
 	return all, err
 }
 
-func (s saver) Locked(context.Context, *desired.BackupTarget, agent.DataName) ([]agent.LockedRepository, error) {
-	return nil, nil
-}
-
 func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, to agent.Destination) error {
 	return s.with(ctx, id, func(i int, b *backup) error {
+		if b.files != nil {
+			return writeFiles(to.Directory, b.files)
+		}
 		into := place{s.engine.name, filepath.Base(to.Directory)}
 		volume, exists := s.engine.volumes[into.volume]
 		switch {
@@ -178,6 +204,13 @@ func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, 
 }
 
 func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directory string) error {
+	var slow bool
+	s.set(func() {
+		slow = s.slowFailure && slices.ContainsFunc(s.saved, func(b backup) bool { return b.ID == id && b.bad })
+	})
+	if slow {
+		sleep(ctx, slowFailureTime)
+	}
 	return s.with(ctx, id, func(i int, b *backup) error {
 		if !b.bad && b.holds == s.engine.written[filepath.Base(directory)] {
 			s.uses = append(s.uses, backupUse{kind: backupVerified, backup: i})
@@ -193,7 +226,9 @@ func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directo
 
 func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id string, result cluster.Verification) error {
 	return s.with(ctx, id, func(_ int, b *backup) error {
-		b.Verification = result
+		if b.Verification = result; result.Passed() && b.passedAt.IsZero() {
+			b.passedAt = time.Now()
+		}
 		return nil
 	})
 }
@@ -201,7 +236,7 @@ func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id 
 func (s saver) Remove(ctx context.Context, _ *desired.BackupTarget, _ agent.DataName, ids []string) error {
 	return s.do(ctx, func() error {
 		for i := range s.saved {
-			if b := &s.saved[i]; b.Cluster == s.cluster && !b.removed && slices.Contains(ids, b.ID) {
+			if b := &s.saved[i]; b.Cluster == s.config.Cluster && !b.removed && slices.Contains(ids, b.ID) {
 				b.removed = true
 				s.uses = append(s.uses, backupUse{kind: backupRemoved, backup: i})
 			}

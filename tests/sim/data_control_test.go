@@ -20,8 +20,18 @@ type planOutput struct {
 	Refused []struct {
 		Message string `json:"message"`
 	} `json:"refused"`
-	Warnings     []string       `json:"warnings"`
-	HiddenWrites []hiddenWrites `json:"hidden_writes"`
+	Volumes      []plannedVolume `json:"volumes"`
+	Warnings     []string        `json:"warnings"`
+	HiddenWrites []hiddenWrites  `json:"hidden_writes"`
+}
+
+// plannedVolume is one row of the plan's table of volumes.
+type plannedVolume struct {
+	Deployment string `json:"deployment"`
+	Engine     string `json:"engine"`
+	Action     string `json:"action"`
+	To         string `json:"to"`
+	Restored   bool   `json:"restored"`
 }
 
 // hiddenWrites announces that the writes in one copy of a volume will no longer be visible.
@@ -76,6 +86,16 @@ func (m *machine) refresh() error {
 		_, err := api.Refresh(ctx, &jacov1.RefreshRequest{})
 		return err
 	})
+}
+
+// recipient runs `jaco status recipient cluster`.
+func (m *machine) recipient() (recipient string, err error) {
+	err = m.control(func(ctx context.Context, api jacov1.ControlClient) error {
+		answer, err := api.Recipient(ctx, &jacov1.RecipientRequest{Unit: "cluster"})
+		recipient = answer.GetRecipient()
+		return err
+	})
+	return recipient, err
 }
 
 // lastFailover returns the newest failed-over record of the audit log, or a zero record.

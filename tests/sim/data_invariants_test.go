@@ -24,11 +24,12 @@ const (
 
 // database is a running container of the db service.
 type database struct {
-	machine *machine
-	place   place
-	started time.Time
-	serving bool // it is healthy, and its node's edge sends clients to it
-	holds   int
+	machine    *machine
+	deployment string
+	place      place
+	started    time.Time
+	serving    bool // it is healthy, and its node's edge sends clients to it
+	holds      int
 }
 
 // pass lets time pass while clients write and the invariants are checked.
@@ -36,9 +37,12 @@ func (d *dataRun) pass(duration time.Duration) {
 	for end := time.Now().Add(duration); time.Now().Before(end) && d.failed() == ""; {
 		<-time.After(writeInterval)
 		d.otherClusterBacksUp()
-		d.serveClient()
-		d.checkCopies()
 		d.checkArchive()
+		d.serveClient()
+		d.serveWiki()
+		d.checkKeptVolumes()
+		d.checkCopies()
+		d.checkProduction()
 		if time.Since(d.adviceChecked) >= adviceInterval {
 			d.adviceChecked = time.Now()
 			status := d.status()
@@ -64,10 +68,10 @@ func (d *dataRun) databases() (all []database) {
 		}
 		m.engine.mu.Lock()
 		for _, c := range m.engine.containers {
-			if c.Status == engine.StatusRunning && c.Labels[engine.LabelService] == "db" {
+			if c.Status == engine.StatusRunning && c.Labels[engine.LabelService] == "db" && !d.isProduction(c) {
 				volume := c.Mounts[0].Volume
 				all = append(all, database{
-					machine: m, place: place{m.name, volume}, started: c.StartedAt, holds: m.engine.written[volume],
+					machine: m, deployment: c.Labels[engine.LabelDeployment], place: place{m.name, volume}, started: c.StartedAt, holds: m.engine.written[volume],
 					serving: c.Health == engine.HealthHealthy && ready[c.Labels[engine.LabelReplica]],
 				})
 			}
@@ -154,6 +158,12 @@ func (d *dataRun) checkSwitch(next *database) {
 	if len(hidden) > 0 {
 		d.lastRewind = time.Now()
 	}
+	afterLoss := d.liveDestroyed
+	hidden = slices.DeleteFunc(hidden, func(id int) bool { return d.writes[id].unrecoverable })
+	for _, id := range d.writes.missing(next.holds) {
+		d.writes[id].destroyed, d.writes[id].unrecoverable = false, false
+	}
+	d.liveDestroyed = false
 	silent, sameVolume := hidden, next.place.volume == from.volume
 	notice, failedOver := d.takeFailoverNotice(next.machine)
 	if failedOver {
@@ -166,9 +176,14 @@ func (d *dataRun) checkSwitch(next *database) {
 		return len(d.uncovered(unexplained, a)) < len(unexplained) || !sameVolume && a.place() == from
 	})
 	switch {
+	case len(silent) > 0 && afterLoss:
+		d.fail("incomplete recovery: the service runs on %s, which lacks %s that were in a verified backup or a reachable copy; plan announced %v",
+			next.place, d.writes.describe(silent), planned)
 	case len(silent) > 0:
 		d.fail("silent loss: the live copy changed from %s to %s, which lacks %s; plan announced %v, and the failover notice %v",
 			from, next.place, d.writes.describe(silent), planned, notice)
+	case afterLoss:
+		d.count(eventRecovered)
 	case len(unexplained) > 0 || !sameVolume:
 		d.countSwitch(next)
 	case !failedOver:
@@ -218,17 +233,18 @@ func (d *dataRun) copies() map[place]int {
 	d.archive.mu.Lock()
 	defer d.archive.mu.Unlock()
 	for i := range d.archive.saved {
-		if b := &d.archive.saved[i]; !b.removed && !b.bad && !d.writes[b.holds].foreign {
+		if b := &d.archive.saved[i]; !b.removed && !b.bad && b.files == nil && !d.writes[b.holds].foreign {
 			all[place{volume: b.ID}] = b.holds
 		}
 	}
 	return all
 }
 
-// lostWrites returns the writes of a set that none of the copies has and no Give-Up discarded.
+// lostWrites returns the writes of a set that none of the copies has, unless they were discarded or a
+// fault destroyed them.
 func (d *dataRun) lostWrites(set int, copies map[place]int) []int {
 	return slices.DeleteFunc(d.writes.missing(set, slices.Collect(maps.Values(copies))...), func(id int) bool {
-		return d.writes[id].discarded || d.writes[id].foreign
+		return d.writes[id].discarded || d.writes[id].destroyed || d.writes[id].foreign
 	})
 }
 
@@ -321,10 +337,14 @@ func (d *dataRun) checkArchive() {
 	defer d.archive.mu.Unlock()
 	for _, use := range d.archive.uses {
 		b := &d.archive.saved[use.backup]
+		if b.files != nil {
+			continue
+		}
 		switch use.kind {
 		case backupRestored:
 			d.say("archive: backup %s of %s is restored into %s", b.ID, clockTime(b.At), use.into)
 			d.restoredInto[use.into] = true
+			d.checkRestoredBackup(use.into, b)
 			failed := !b.failedAt.IsZero() && time.Since(b.failedAt) > recordTimeout
 			if failed && !d.askedByTime(use.into.volume, b.At) {
 				d.fail("failed backup restored: backup %s failed verification at %s, and %s was restored from it", b.ID, clockTime(b.failedAt), use.into)
@@ -349,11 +369,13 @@ func (d *dataRun) checkArchive() {
 	d.archive.uses = nil
 }
 
+var minutePattern = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d`)
+
 // askedByTime reports whether a commit asked for this volume by a time that selects the backup.
 func (d *dataRun) askedByTime(volume string, taken time.Time) bool {
 	return slices.ContainsFunc(d.commits, func(c composeFile) bool {
-		minute, err := time.Parse(minuteFormat, c.restore)
-		return err == nil && strings.HasSuffix(volume, minute.Format(".20060102T1504")) && taken.Before(minute.Add(time.Minute))
+		minute, err := time.Parse(minuteFormat, minutePattern.FindString(c.restore))
+		return err == nil && strings.Contains(volume, minute.Format(".20060102T1504")) && taken.Before(minute.Add(time.Minute))
 	})
 }
 

@@ -17,22 +17,38 @@ const minuteFormat = "2006-01-02T15:04"
 // folders are the names that the deployment has in turn.
 var folders = []string{"shop", "store", "market"}
 
-// composeFile is the only deployment: a database with one volume, and a web service.
+// composeFile is the deployment under test: a database with one volume, and a web service.
 type composeFile struct {
 	folder string
 	web    string // the image
 	keep   int    // how many backups retention keeps
 	// The values of the volume's x-jaco-* fields; empty if absent. Failover is enabled unless home
 	// is set.
-	from, restore, node, home string
+	from, restore, node, home, ignoreBackups string
+
+	// With an environment, the settings above are in its override file, and production runs only the
+	// shared file. sharedFrom is x-jaco-from in that file.
+	environment, sharedFrom string
+	prune                   bool
+}
+
+// name returns the name of the deployment that clients write to.
+func (c composeFile) name() string {
+	if c.environment == "" {
+		return c.folder
+	}
+	return c.folder + "--" + c.environment
 }
 
 // fields returns the volume's fields that the operator edits.
 func (c composeFile) fields() (text string) {
-	for _, field := range [][2]string{{"from", c.from}, {"restore", c.restore}, {"node", c.node}, {"home", c.home}} {
+	for _, field := range [][2]string{{"from", c.from}, {"restore", c.restore}, {"node", c.node}, {"home", c.home}, {"ignore-backups", c.ignoreBackups}} {
 		if field[1] != "" {
-			text += fmt.Sprintf(", x-jaco-%s: %q", field[0], field[1])
+			text += fmt.Sprintf(", x-jaco-%s: %s", field[0], field[1])
 		}
+	}
+	if c.prune {
+		text += ", x-jaco-prune: true"
 	}
 	if c.home == "" {
 		text += ", x-jaco-failover: restore"
@@ -40,24 +56,41 @@ func (c composeFile) fields() (text string) {
 	return text
 }
 
-func (c composeFile) String() string { return c.folder + ", " + c.web + c.fields() }
+func (c composeFile) String() string { return c.name() + ", " + c.web + c.fields() }
 
 // files returns the working tree with the compose file.
 func (d *dataRun) files(c composeFile) map[string]string {
 	files := d.git.baseFiles()
-	files["deployments/"+c.folder+"/compose.yaml"] = fmt.Sprintf(`services:
-  web:
-    image: %s
-    stop_grace_period: 1s
-    healthcheck: {test: [CMD, "true"], interval: 2s}
+	if d.wiki != nil {
+		files["deployments/wiki/compose.yaml"] = wikiFile(c)
+	}
+	const db = `
   db:
     image: db:1
     stop_grace_period: 1s
     healthcheck: {test: [CMD, "true"], interval: 2s}
     volumes: ["data:/data"]
-volumes:
-  data: {x-jaco-backup: {schedule: "* * * * *", keep: {last: %d}}%s}
-`, c.web, c.keep, c.fields())
+`
+	web := fmt.Sprintf(`
+  web:
+    image: %s
+    stop_grace_period: 1s
+    healthcheck: {test: [CMD, "true"], interval: 2s}
+`, c.web)
+	volumes := fmt.Sprintf("volumes:\n  data: {x-jaco-backup: {schedule: \"* * * * *\", keep: {last: %d}}%s}\n", c.keep, c.fields())
+	folder := "deployments/" + c.folder + "/"
+	if c.environment == "" {
+		files[folder+"compose.yaml"] = "services:" + web + db + volumes
+		return files
+	}
+	shared := ""
+	if c.sharedFrom != "" {
+		shared = "x-jaco-from: " + c.sharedFrom
+	}
+	files[folder+"compose.yaml"] = "services:" + db + "volumes:\n  data: {" + shared + "}\n"
+	files[folder+"env/prod/.gitkeep"] = ""
+	files[folder+"env/"+c.environment+"/jaco.yaml"] = "files: [compose.yaml, override.yaml]\n"
+	files[folder+"env/"+c.environment+"/override.yaml"] = "services:" + web + volumes
 	return files
 }
 
@@ -71,6 +104,11 @@ func (d *dataRun) edit() composeFile {
 	if d.dice.IntN(2) == 0 {
 		c.node = ""
 	}
+	c.prune = false
+	return d.withWorkingWeb(c)
+}
+
+func (d *dataRun) withWorkingWeb(c composeFile) composeFile {
 	if strings.HasSuffix(c.web, "-sick") {
 		c.web = fmt.Sprintf("web:%d", len(d.commits))
 	}
@@ -96,7 +134,7 @@ func (d *dataRun) status() *status.Status {
 // deployment returns the status of the deployment, or a zero status.
 func (d *dataRun) deployment(st *status.Status) status.Deployment {
 	for _, deployment := range st.Deployments {
-		if deployment.Name == d.file().folder {
+		if len(d.commits) > 0 && deployment.Name == d.file().name() {
 			return deployment
 		}
 	}
@@ -110,7 +148,7 @@ func (d *dataRun) settled() bool {
 	}
 	st := d.status()
 	state, c := d.deployment(st), d.file()
-	return st.Sync.Accepted == d.git.head && state.Health == status.HealthHealthy &&
+	return st.Sync.Accepted == d.git.head && len(st.Sync.Pending) == 0 && state.Health == status.HealthHealthy &&
 		(state.Sync == status.AxisHeld || state.Sync == status.AxisSynced && (c.node == "" || c.node == d.live.place.node))
 }
 
@@ -149,6 +187,9 @@ func (d *dataRun) ask(c composeFile) planOutput {
 // submit asks for the plan and pushes the commit, unless the plan says that it would be refused.
 func (d *dataRun) submit(c composeFile, message string) bool {
 	plan := d.ask(c)
+	if d.grantPrivileges(plan) {
+		plan = d.ask(c)
+	}
 	if len(plan.Refused) > 0 {
 		d.say("operator: plan refuses %q (%s): %s", message, c, plan.Refused[0].Message)
 		d.count(eventRefused)
@@ -157,19 +198,27 @@ func (d *dataRun) submit(c composeFile, message string) bool {
 	if d.failed() != "" {
 		return false
 	}
-	d.say("git: %q (%s); plan hides %v and warns %q", message, c, plan.HiddenWrites, plan.Warnings)
-	for _, h := range plan.HiddenWrites {
-		d.announced = append(d.announced, announcement{h, d.held[place{h.Node, h.Engine}]})
-	}
+	d.say("git: %q (%s); plan lists %v, hides %v and warns %q", message, c, plan.Volumes, plan.HiddenWrites, plan.Warnings)
+	d.expect(c, plan)
 	d.commits, d.pushed, d.rollbackCopy = append(d.commits, c), time.Now(), place{}
-	d.git.commit(d.files(c), message, time.Now())
-	if err := d.console.refresh(); err != nil {
-		d.say("operator: the leader will find the commit by polling: %v", err)
-	}
+	d.pushFiles(d.files(c), message)
+	d.approve()
+	return true
+}
+
+// pushFiles pushes a commit, and waits until the cluster has accepted it.
+func (d *dataRun) pushFiles(files map[string]string, message string) {
+	d.git.commit(files, message, time.Now())
+	d.fetch()
 	if !d.await(2*time.Minute, func() bool { return d.status().Sync.Accepted == d.git.head }) {
 		d.fail("the commit is not accepted: %+v", d.status().Sync)
 	}
-	return true
+}
+
+func (d *dataRun) fetch() {
+	if err := d.console.refresh(); err != nil {
+		d.say("operator: the leader will find the push by polling: %v", err)
+	}
 }
 
 func (h hiddenWrites) String() string {
@@ -186,7 +235,7 @@ func (h hiddenWrites) String() string {
 func (d *dataRun) withRestore(c composeFile) composeFile {
 	c.restore, c.home = "latest", ""
 	for _, b := range d.status().Backups {
-		if len(b.Kept) > 0 && d.dice.IntN(5) < 3 {
+		if b.Deployment != cluster.StateBackup && len(b.Kept) > 0 && d.dice.IntN(5) < 3 {
 			c.restore = b.Kept[d.dice.IntN(len(b.Kept))].UTC().Format(minuteFormat)
 		}
 	}
@@ -249,6 +298,10 @@ var fromAdvice = regexp.MustCompile(`x-jaco-from: (\w+/[\w.]*\w)`)
 // rename renames the deployment's folder and adds the line that plan suggests. Sometimes the
 // operator overlooks the warning, and adds the line when status asks for it.
 func (d *dataRun) rename() {
+	if d.file().environment != "" {
+		d.renameEnvironment()
+		return
+	}
 	c := d.edit()
 	c.folder = folders[(slices.Index(folders, c.folder)+1+d.dice.IntN(len(folders)-1))%len(folders)]
 	if c.from == c.folder+"/data" {
@@ -311,7 +364,7 @@ func (d *dataRun) giveUp() {
 	if len(unused) > 0 && d.settled() {
 		v := unused[d.dice.IntN(len(unused))]
 		at := place{v.Node, v.Engine}
-		if d.submit(d.file(), "Discard an old copy\n\nGive-Up: "+at.String()) {
+		if d.submit(d.file(), "Discard an old copy\n\nGive-Up: "+d.giveUpValue(at)) {
 			for _, id := range d.writes.missing(d.held[at], d.live.holds) {
 				d.writes[id].discarded = true
 			}
@@ -327,10 +380,15 @@ func (d *dataRun) cleanUp() {
 	status := d.status()
 	d.checkAdvice(status)
 	for at := range removalAdvice(status) {
-		e := d.machine(at.node).engine
+		m := d.machine(at.node)
+		if m == nil {
+			continue
+		}
+		e := m.engine
 		e.mu.Lock()
 		if _, exists := e.volumes[at.volume]; exists && !e.dark && len(e.usersLocked(at.volume)) == 0 {
 			e.removeVolumeLocked(at.volume)
+			delete(d.promised.kept, at)
 			d.say("operator: docker volume rm %s", at)
 			d.count(eventVolumeRemoved)
 		}

@@ -25,10 +25,19 @@ import (
 // from the cluster's status, so they cannot be prepared, and running git would cost more than the
 // simulation.
 type repository struct {
-	t    *testing.T
-	dir  string
-	key  ssh.Signer
-	head string
+	t     *testing.T
+	dir   string
+	key   ssh.Signer
+	head  string
+	files map[string]string // of the head
+
+	// The settings in trust.yaml and cluster.yaml.
+	trustEdits        int
+	environments      string // the lines that declare environments
+	rotations         int
+	allow             string   // the entries of "allow"
+	stateSchedule     string   // "" for no backups of the cluster's state
+	previousPasswords []string // encrypted and quoted
 }
 
 // rootKey is the key of the only signer.
@@ -48,28 +57,53 @@ func newAnchorFleet(t *testing.T) *fleet {
 
 // baseFiles returns the files outside of deployments/.
 func (r *repository) baseFiles() map[string]string {
-	return map[string]string{
-		"trust.yaml": trust, "keys/alice.pub": string(ssh.MarshalAuthorizedKey(r.key.PublicKey())), "cluster.yaml": "rebalance: false\n" + somewhere,
+	policy := strings.Replace(trust, "version: 1", fmt.Sprintf("version: %d", 1+r.trustEdits), 1) + r.environments
+	if r.rotations > 0 {
+		policy += fmt.Sprintf("cluster_keys: {secret: %d}\n", 1+r.rotations)
 	}
+	if r.allow != "" {
+		policy += "allow:\n" + r.allow
+	}
+	settings := "rebalance: false\nbackup:\n  targets: {main: {path: /backups"
+	if len(r.previousPasswords) > 0 {
+		settings += ", previous_passwords: [" + strings.Join(r.previousPasswords, ", ") + "]"
+	}
+	settings += "}}\n"
+	if r.stateSchedule != "" {
+		settings += fmt.Sprintf("  cluster: {schedule: %q}\n", r.stateSchedule)
+	}
+	return map[string]string{"trust.yaml": policy, "keys/alice.pub": string(ssh.MarshalAuthorizedKey(r.key.PublicKey())), "cluster.yaml": settings}
 }
 
 // commit adds a signed commit with exactly these files to the branch.
 func (r *repository) commit(files map[string]string, message string, at time.Time) {
+	r.files = files
 	headers := fmt.Sprintf("tree %s\n", r.tree(files))
 	if r.head != "" {
 		headers += "parent " + r.head + "\n"
 	}
 	headers += fmt.Sprintf("author Alice <alice@example.com> %[1]d +0000\ncommitter Alice <alice@example.com> %[1]d +0000\n", at.Unix())
 	body := "\n" + message + "\n"
-	signature := rig.Must[*sshsig.Signature](r.t)(sshsig.Sign(strings.NewReader(headers+body), r.key, sshsig.HashSHA512, "git"))
-	headers += "gpgsig -----BEGIN SSH SIGNATURE-----\n"
-	const width = 70 // of the lines that ssh-keygen writes
-	for line := range slices.Chunk([]byte(base64.StdEncoding.EncodeToString(signature.Marshal())), width) {
-		headers += " " + string(line) + "\n"
-	}
-	headers += " -----END SSH SIGNATURE-----\n"
+	headers += "gpgsig " + strings.ReplaceAll(r.sign(headers+body), "\n", "\n ") + "\n"
 	r.head = r.object(signing.CommitObject, []byte(headers+body)).String()
 	r.write("refs/heads/main", []byte(r.head+"\n"))
+}
+
+// tag adds a signed tag.
+func (r *repository) tag(name, commit, message string, at time.Time) {
+	text := fmt.Sprintf("object %s\ntype commit\ntag %s\ntagger Alice <alice@example.com> %d +0000\n\n%s\n", commit, name, at.Unix(), message)
+	r.write("refs/tags/"+name, []byte(r.object(signing.TagObject, []byte(text+r.sign(text)+"\n")).String()+"\n"))
+}
+
+// sign returns an armored signature without the final line break.
+func (r *repository) sign(text string) string {
+	signature := rig.Must[*sshsig.Signature](r.t)(sshsig.Sign(strings.NewReader(text), r.key, sshsig.HashSHA512, "git"))
+	armored := "-----BEGIN SSH SIGNATURE-----\n"
+	const width = 70 // of the lines that ssh-keygen writes
+	for line := range slices.Chunk([]byte(base64.StdEncoding.EncodeToString(signature.Marshal())), width) {
+		armored += string(line) + "\n"
+	}
+	return armored + "-----END SSH SIGNATURE-----"
 }
 
 func (r *repository) tree(files map[string]string) signing.Hash {

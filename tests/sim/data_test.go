@@ -1,12 +1,8 @@
 package sim
 
 import (
-	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -26,7 +22,12 @@ import (
 //   - a backup that failed verification is restored only when a commit asks for it by time;
 //   - the newest verified backup is never deleted;
 //   - there is one writer at a time;
-//   - once the faults stop, the service runs again or status says what it waits for.
+//   - the plan's statement about each volume and backup comes true, unless the service waits with a
+//     reason;
+//   - an operator who applies the first remedy in status ends with a serving service, and with every
+//     unannounced write that was in a verified backup or a reachable copy;
+//   - advice for another environment never changes production's volume;
+//   - a service with a writable host path runs only on the node that has its writes.
 func TestDataSafety(t *testing.T) {
 	counts := &eventCounts{counts: map[event]int{}}
 	t.Cleanup(func() { counts.report(t) })
@@ -66,17 +67,24 @@ type dataRun struct {
 	*eventCounts
 	dice *rand.Rand
 
-	git     *repository
-	pushed  time.Time // when the last commit was pushed
-	commits []composeFile
-	console *machine // where the operator runs jaco
+	git      *repository
+	pushed   time.Time // when the last commit was pushed
+	deployed time.Time // when the first deployment was pushed
+	commits  []composeFile
+	console  *machine // where the operator runs jaco
 
-	lost     *machine // the node that is cut off or without power
-	returned map[*machine]time.Time
+	lost        *machine  // the node that is cut off or without power
+	recoveredAt time.Time // when all nodes were last lost
+	returned    map[*machine]time.Time
 	// otherDue is when the other cluster makes its next backup, zero if there is no such cluster.
 	otherDue time.Time
 
 	writes         history
+	wiki           *wiki // nil in a history without a host path
+	promised       promises
+	liveDestroyed  bool // a fault has destroyed the live copy, and no other copy has served yet
+	obeying        bool // the operator applies a remedy, and does not read the plan
+	machinesMade   int
 	live           database  // the replica that last served a client
 	serving        bool      // it still does
 	lastRewind     time.Time // when writes last left the live copy
@@ -93,18 +101,41 @@ type dataRun struct {
 
 func (d *dataRun) play() {
 	d.count(eventHistory)
+	d.git.files = d.git.baseFiles()
 	d.returned = map[*machine]time.Time{}
 	if d.dice.IntN(2) == 0 {
 		d.otherDue = time.Now()
 	}
-	d.submit(composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 1 + d.dice.IntN(4)}, "Deploy")
+	d.machinesMade = len(d.machines)
+	d.archive.set(func() { d.archive.encrypted = true })
+	first := composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 1 + d.dice.IntN(4)}
+	if d.dice.IntN(5) == 0 {
+		d.declareEnvironments()
+		first.environment = environments[0]
+	}
+	if d.dice.IntN(2) == 0 {
+		d.backUpState()
+	}
+	if d.dice.IntN(5) == 0 {
+		d.wiki = &wiki{writes: map[*machine]int{}}
+	}
+	d.submit(first, "Deploy")
 	if !d.await(3*backupTimeout, func() bool { return d.settled() && d.newestVerified >= 0 }) {
 		d.fail("the first commit was not deployed and backed up: %s", d.reasons())
 	}
 	steps := []func(){
 		d.restore, d.restore, d.abandonRestore, d.revert, d.revert, d.rename, d.rename, d.breakWeb, d.breakWeb, d.moveVolume, d.moveVolume,
 		d.chooseHome, d.chooseHome, d.loseNode, d.loseNode, d.loseNode, d.spoilBackup, d.spoilBackup, d.failRestore, d.giveUp, d.giveUp,
-		d.interrupt, d.interrupt,
+		d.interrupt, d.interrupt, d.loseDisk, d.loseDisk, d.restoreDuringVerification,
+	}
+	if d.git.stateSchedule != "" {
+		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes, d.rotateKeys, d.rotateKeys, d.rotateKeys)
+	}
+	if first.environment != "" {
+		steps = append(steps, d.rename, d.rename)
+	}
+	if d.wiki != nil {
+		steps = append(steps, d.loseWikiNode, d.loseWikiNode, d.loseWikiNode)
 	}
 	for range dataSteps {
 		if d.failed() != "" {
@@ -133,15 +164,13 @@ func (d *dataRun) pause() {
 		return
 	}
 	d.announced = nil
+	d.checkLiveVolume()
 	if event, err := d.console.lastFailover(); err == nil {
 		d.failoverSeen = max(d.failoverSeen, event.Number)
 	}
 }
 
-// waitsForData matches a reason that names the data that a service waits for.
-var waitsForData = regexp.MustCompile(`volume ((jaco_)?(shop|store|market)[_/])?data\b`)
-
-// finish ends all faults, and checks that the service runs or that status explains why it cannot.
+// finish ends all faults, and applies remedies until the service runs.
 func (d *dataRun) finish() {
 	if d.failed() != "" {
 		return
@@ -152,20 +181,18 @@ func (d *dataRun) finish() {
 	d.pause()
 	d.cleanUp()
 	d.pause()
-	if d.await(3*time.Minute, func() bool { return d.serving }) {
+	if d.obey() {
 		d.count(eventEndedServing)
-		return
 	}
-	d.count(eventEndedWaiting)
-	reasons := d.reasons()
-	d.say("the database waits: %s", reasons)
-	if !waitsForData.MatchString(reasons) || d.deployment(d.status()).Health == status.HealthHealthy {
-		d.fail("no service: the database is not running, and status does not name a volume that it is waiting for: %q", reasons)
-	}
+	d.awaitWiki()
 }
 
+// machine returns the machine of that name, or nil if it is lost for ever.
 func (d *dataRun) machine(name string) *machine {
-	return d.machines[slices.IndexFunc(d.machines, func(m *machine) bool { return m.name == name })]
+	if i := slices.IndexFunc(d.machines, func(m *machine) bool { return m.name == name }); i >= 0 {
+		return d.machines[i]
+	}
+	return nil
 }
 
 // connected reports whether the machine is up and has had time to catch up with the cluster.
@@ -236,7 +263,7 @@ func (d *dataRun) lose(m *machine) {
 // backedUp reports whether status shows a verified backup that was taken since the last restore.
 func (d *dataRun) backedUp() bool {
 	return slices.ContainsFunc(d.status().Backups, func(b status.Backup) bool {
-		return b.ProvedAt != nil && b.ProvedAt.After(d.lastRewind)
+		return b.Deployment == d.file().name() && b.ProvedAt != nil && b.ProvedAt.After(d.lastRewind)
 	})
 }
 
@@ -308,83 +335,4 @@ func (d *dataRun) otherClusterBacksUp() {
 		}
 	})
 	d.count(eventOtherCluster)
-}
-
-// event is something that really happened in a history, as opposed to a step that was only tried.
-type event string
-
-const (
-	eventHistory             event = "history"
-	eventRestoreByTime       event = "restore by time"
-	eventRestoreLatest       event = "restore of latest"
-	eventRestoreNone         event = "return by restore: none"
-	eventHome                event = "return by x-jaco-home"
-	eventOtherSwitch         event = "other announced switch"
-	eventRevert              event = "revert"
-	eventRename              event = "rename"
-	eventRollback            event = "rollback"
-	eventRollbackWithRestore event = "rollback of a commit with a restore"
-	eventMove                event = "move"
-	eventFailover            event = "failover"
-	eventNodeReturn          event = "node return"
-	eventInterrupted         event = "node lost during a move or restore"
-	eventRetention           event = "backup removed by retention"
-	eventVerificationFailed  event = "failed verification"
-	eventRestoreFailed       event = "failed restore"
-	eventOtherCluster        event = "backup of the other cluster"
-	eventGiveUp              event = "Give-Up"
-	eventVolumeRemoved       event = "docker volume rm"
-	eventRefused             event = "commit refused by plan"
-	eventEndedServing        event = "ended serving"
-	eventEndedWaiting        event = "ended waiting, with a reason"
-)
-
-var (
-	// requiredEvents must all occur in a long run.
-	requiredEvents = []event{
-		eventHistory, eventRestoreByTime, eventRestoreLatest, eventRestoreNone, eventHome, eventRevert, eventRename, eventRollback,
-		eventRollbackWithRestore, eventMove, eventFailover, eventNodeReturn, eventRetention, eventVerificationFailed, eventRestoreFailed,
-		eventInterrupted, eventOtherCluster, eventGiveUp, eventVolumeRemoved, eventEndedServing,
-	}
-	optionalEvents = []event{eventEndedWaiting, eventOtherSwitch, eventRefused}
-)
-
-// countSwitch counts a change of the live copy that a commit caused.
-func (d *dataRun) countSwitch(next *database) {
-	c, restored := d.file(), d.restoredInto[next.place] && !d.wasLive[next.place]
-	switch {
-	case restored && strings.HasSuffix(next.place.volume, ".latest"):
-		d.count(eventRestoreLatest)
-	case restored:
-		d.count(eventRestoreByTime)
-	case c.home == next.place.node && next.place.volume == d.live.place.volume:
-		d.count(eventHome)
-	case c.restore == "none":
-		d.count(eventRestoreNone)
-	default:
-		d.count(eventOtherSwitch)
-	}
-}
-
-// eventCounts counts the events of all histories.
-type eventCounts struct {
-	mu     sync.Mutex // guards the field below
-	counts map[event]int
-}
-
-func (e *eventCounts) count(kind event) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.counts[kind]++
-}
-
-// report prints the counts. It fails a long run in which a kind of event never happened.
-func (e *eventCounts) report(t *testing.T) {
-	const longRun = 100
-	for _, kind := range slices.Concat(requiredEvents, optionalEvents) {
-		fmt.Printf("%8d  %s\n", e.counts[kind], kind) // t.Log would need -v, which prints every history
-		if e.counts[kind] == 0 && e.counts[eventHistory] >= longRun && slices.Contains(requiredEvents, kind) {
-			t.Errorf("%q never happened in %d histories", kind, e.counts[eventHistory])
-		}
-	}
 }

@@ -11,8 +11,12 @@ type write struct {
 	at     time.Time
 	// foreign marks a write of the other cluster.
 	foreign bool
-	// discarded marks a write that a signed Give-Up allows JACO to destroy.
+	// discarded marks a write that a signed Give-Up or an announced prune allows JACO to destroy.
 	discarded bool
+	// destroyed marks a write whose last volume a fault has destroyed, until the write is live again.
+	destroyed bool
+	// unrecoverable marks a destroyed write that was in no verified backup.
+	unrecoverable bool
 }
 
 // history lists all writes; the index identifies a write. A volume or backup holds a set of writes,

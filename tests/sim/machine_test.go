@@ -105,17 +105,18 @@ func (m *machine) jacod(process context.Context) *node.Node {
 			return nil
 		},
 		Archive: func(config node.ArchiveConfig) agent.Archive {
-			return saver{m.world.archive, m.engine, config.Cluster}
+			return saver{m.world.archive, m.engine, config}
 		},
-		Memory:    func(string) agent.LineFiles { return m.memory },
-		Routes:    func(netip.Prefix) ([]string, error) { return nil, nil },
-		Addresses: func() ([]host.Address, error) { return []host.Address{{Interface: "eth0", Address: m.address}}, nil },
-		Proc:      fstest.MapFS{}, // a kernel without load statistics
-		Check:     func(context.Context, preflight.Node) []preflight.Finding { return nil },
-		Disk:      atomicfile.Disk{Sync: m.disk.sync},
-		Random:    rand.Float64,
-		Retention: m.world.retention,
-		PollOnly:  true,
+		Repositories: func(string) node.RepositoryReader { return stateReader{m.world.archive} },
+		Memory:       func(string) agent.LineFiles { return m.memory },
+		Routes:       func(netip.Prefix) ([]string, error) { return nil, nil },
+		Addresses:    func() ([]host.Address, error) { return []host.Address{{Interface: "eth0", Address: m.address}}, nil },
+		Proc:         fstest.MapFS{}, // a kernel without load statistics
+		Check:        func(context.Context, preflight.Node) []preflight.Finding { return nil },
+		Disk:         atomicfile.Disk{Sync: m.disk.sync},
+		Random:       rand.Float64,
+		Retention:    m.world.retention,
+		PollOnly:     true,
 
 		ShuttingDown: func(context.Context) bool { return m.shuttingDown.Load() },
 	}

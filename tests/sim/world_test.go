@@ -89,33 +89,37 @@ func (w *world) failed() string {
 
 // newWorld creates machines that do not form a cluster yet. It must be called inside a bubble.
 func newWorld(t *testing.T, f *fleet, machines int) *world {
-	w := &world{t: t, began: time.Now(), dir: t.TempDir(), fleet: f, network: newNetwork(), archive: &archive{}, crashes: map[string]int{}}
+	w := &world{t: t, began: time.Now(), dir: t.TempDir(), fleet: f, network: newNetwork(), archive: &archive{stateFolders: map[string]string{}}, crashes: map[string]int{}}
 	w.repo = filepath.Join(w.dir, "fleet.git")
 	if err := f.copy(w.repo); err != nil {
 		t.Fatal(err)
 	}
 	for i := range machines {
-		name := fmt.Sprintf("n%d", i+1)
-		m := &machine{
-			world: w, name: name, address: netip.AddrFrom4([4]byte{10, 0, byte(i / 250), byte(1 + i%250)}), dir: filepath.Join(w.dir, name),
-			edge: &edge{number: i + 1, delay: time.Duration(i+1) * edgeTime}, memory: &memory{files: map[string][]agentFile{}}, disk: newDisk(),
-		}
-		m.engine = newEngine(name, filepath.Join(w.dir, name+"-volumes"), func(c *container, action engine.EventAction) {
-			w.say("%s: %s %s", name, c.Name, action)
-			if action == engine.ActionStart && c.spec.Container.Image == unsignedImage {
-				w.fail("%s started an unsigned image", name)
-			}
-			if action == engine.ActionDie {
-				w.recordExit(c)
-			}
-			if action == engine.ActionDie && w.calm.Load() {
-				w.missed(c)
-			}
-		})
-		m.engine.subnet = m.edge.subnet
-		w.machines = append(w.machines, m)
+		w.machines = append(w.machines, w.newMachine(i, fmt.Sprintf("n%d", i+1)))
 	}
 	return w
+}
+
+// newMachine returns a machine with empty disks. The index determines its address.
+func (w *world) newMachine(i int, name string) *machine {
+	m := &machine{
+		world: w, name: name, address: netip.AddrFrom4([4]byte{10, 0, byte(i / 250), byte(1 + i%250)}), dir: filepath.Join(w.dir, fmt.Sprintf("n%d", i+1)),
+		edge: &edge{number: i + 1, delay: time.Duration(i+1) * edgeTime}, memory: &memory{files: map[string][]agentFile{}}, disk: newDisk(),
+	}
+	m.engine = newEngine(name, m.dir+"-volumes", func(c *container, action engine.EventAction) {
+		w.say("%s: %s %s", name, c.Name, action)
+		if action == engine.ActionStart && c.spec.Container.Image == unsignedImage {
+			w.fail("%s started an unsigned image", name)
+		}
+		if action == engine.ActionDie {
+			w.recordExit(c)
+		}
+		if action == engine.ActionDie && w.calm.Load() {
+			w.missed(c)
+		}
+	})
+	m.engine.subnet = m.edge.subnet
+	return m
 }
 
 // missed fails if an edge still routes to a container when it exits, because requests would then be
@@ -149,6 +153,12 @@ func (w *world) formInGroups(size int) error {
 	if _, err := first.node.Load().Init(ctx, request); err != nil {
 		return fmt.Errorf("init on %s: %w", first.name, err)
 	}
+	return w.joinInGroups(ctx, size)
+}
+
+// joinInGroups joins the other machines to the cluster of the first machine.
+func (w *world) joinInGroups(ctx context.Context, size int) error {
+	first := w.machines[0]
 	for group := range slices.Chunk(w.machines[1:], size) {
 		var joins errgroup.Group
 		for _, m := range group {
