@@ -66,6 +66,12 @@ func backupRequestStatuses(in Input) []BackupRequest {
 			out = append(out, backupTagStatuses(&state, &q, a, in.Now)...)
 		}
 	}
+	for i := range out {
+		// A node that cannot store the log never receives the request, so it reports no failure.
+		if s, soft := &out[i], in.Soft.FromLeader; s.State == BackupRequestWaiting && soft != nil && soft.Nodes[s.Node].Fault != "" {
+			s.State, s.Reason = BackupRequestFailed, fmt.Sprintf("node %s is behind the cluster: %s", s.Node, soft.Nodes[s.Node].Fault)
+		}
+	}
 	slices.SortStableFunc(out, func(a, b BackupRequest) int { return cmp.Compare(a.Deployment, b.Deployment) })
 	return out
 }

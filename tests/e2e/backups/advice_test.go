@@ -197,12 +197,12 @@ func TestMoveFromAFullDisk(t *testing.T) {
 	c.Commit(map[string]string{stage.Path("full"): withVolume(onDemand + ", x-jaco-node: " + target.Name())})
 	c.Push()
 	c.Deliver(target)
-	behind := "node " + full.Name() + " is behind the cluster because its disk is full"
-	c.awaitReason("full", behind)
+	behind := "node " + full.Name() + " is behind the cluster"
+	c.awaitReason("full", behind+" because its disk is full")
 	c.tag("backup/full/1")
 	c.Eventually(settleTime, "the backup to name the disk", func(st *status.Status) (bool, string) {
 		text := strings.Join(st.Cluster.Warnings, "\n")
-		return regexp.MustCompile("backup/full/1.*" + behind).MatchString(text), text + fmt.Sprintf("\n%+v", st.Backups)
+		return regexp.MustCompile("backup/full/1.*" + behind + ".*no space left on device").MatchString(text), text + fmt.Sprintf("\n%+v", st.Backups)
 	}, target)
 	c.Check(full.FreeDisk(t.Context()))
 	target.Converge()
