@@ -22,7 +22,7 @@ func writeChanges(dir string, changes []fileChange) error {
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }() // it holds only the directory open
 	var undo []func() error
 	for _, c := range changes {
 		path := filepath.FromSlash(c.path)
