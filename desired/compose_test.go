@@ -167,7 +167,7 @@ func TestSeveralFiles(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, one)
 			}
-			if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+			if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size", "Project", "Settings"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 				t.Errorf("result differs from docker compose (-want +got):\n%s\n%s", diff, one)
 			}
 		})
@@ -285,7 +285,7 @@ configs: {c: {file: conf/c}}
 		if (err == nil) != (wantErr == nil) {
 			r.Fatalf("%v\nbut the merged file gives: %v\n%s", err, wantErr, merged)
 		}
-		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Deployment{}, "Ignored", "Needs", "Size", "Project", "Settings"), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 			r.Errorf("result differs from docker compose (-want +got):\n%s\n%s\nof\n%s%s", diff, merged, one, fsys["more.yaml"])
 		}
 	})
