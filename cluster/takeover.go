@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,8 @@ type TakeOver struct {
 	Position signing.Position
 	// Rules is the version of the approval rules.
 	Rules signing.Rules
+	// Holders is set by WithHolders.
+	Holders map[string]string
 	// Approvers limits the signers whose approvals count, by deployment.
 	Approvers map[string]*TakeOverApprovers
 }
@@ -40,29 +43,99 @@ func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired
 // requirement implements Requirement. If no approvals can allow the takeover because it leaves the
 // deployment's environment, it also returns the reason.
 func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired.Need) (r *signing.Requirement, refusal string) {
-	owner, impossible := need.From, &signing.Requirement{Need: 1, Paths: []string{need.File}}
+	impossible := &signing.Requirement{Need: 1, Paths: []string{need.File}}
+	owner, holds := t.ownerOf(deployment, need)
 	switch {
-	case need.Into != "" && t.hasRestore(t.Before[deployment], need), need.Cluster != "" && len(t.Position.Environments) == 0:
+	case holds, need.Cluster != "" && len(t.Position.Environments) == 0:
 		return nil, ""
 	case need.Cluster != "":
 		return impossible, "the backups of cluster " + need.Cluster + " may belong to another environment"
-	}
-	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
-		if need.Into != "" || !holdsVolume(t.Before[name], need.Privilege) {
-			continue
-		}
-		if name == deployment {
-			return nil, ""
-		}
-		owner = name // the current holder, which may have taken the volume over itself
 	}
 	folder, environment := t.Position.Locate(owner)
 	if _, own := t.Position.Locate(deployment); own != environment {
 		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
 	}
 	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
-	needed.Have = t.Approvers[deployment].Filter(need, needed.Have)
+	needed.Have = t.Reviewers(deployment, need, needed.Have)
 	return &needed, ""
+}
+
+// ownerOf returns the deployment whose data a need refers to, and whether the given deployment already
+// has that data.
+func (t TakeOver) ownerOf(deployment string, need desired.Need) (owner string, holds bool) {
+	if need.Into != "" {
+		// A renamed deployment continues its restore. Its x-jaco-from is a need of its own.
+		renamed := t.Rules >= signing.RulesChanges && slices.ContainsFunc(slices.Collect(maps.Values(t.Before)), func(d *desired.Deployment) bool { return t.hasRestore(d, need) })
+		return need.From, renamed || t.hasRestore(t.Before[deployment], need)
+	}
+	owner = cmp.Or(t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))], need.From)
+	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
+		if holdsVolume(t.Before[name], need.Privilege) {
+			if name == deployment {
+				return name, true
+			}
+			owner = name // the current holder, which may have taken the volume over itself
+		}
+	}
+	return owner, false
+}
+
+// Reviewers returns the signers whose approval of the need's file counts for the takeover. They must have
+// seen the line, unless everyone who can have written it may approve the volume's owner too.
+func (t TakeOver) Reviewers(deployment string, need desired.Need, signers []string) []string {
+	owner, _ := t.ownerOf(deployment, need)
+	folder, environment := t.Position.Locate(owner)
+	if t.Rules >= signing.RulesChanges && t.Trust.In(environment).Implies(need.File, "deployments/"+folder+"/compose.yaml") {
+		return signers
+	}
+	return t.Approvers[deployment].Filter(need, signers)
+}
+
+// WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.
+func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
+	if t.Rules < signing.RulesChanges {
+		return t
+	}
+	t.Holders = replaced
+	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
+		if d := t.Before[name]; d != nil {
+			t.Holders = NextHolders(t.Holders, d)
+		}
+	}
+	return t
+}
+
+// CheckReclaims returns an error if a deployment declares a volume under its original name, although
+// a deployment with other signers has taken that volume over since.
+func (t TakeOver) CheckReclaims(d *desired.Deployment, privileges []string) error {
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		engine := desired.BaseVolume(v.EngineName(d.Name))
+		holder := t.Holders[engine]
+		if holder == "" || holder == d.Name || v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") || slices.Contains(privileges, "volume:"+engine) {
+			continue // Missing checks x-jaco-from
+		}
+		own, environment := t.Position.Locate(d.Name)
+		if folder, _ := t.Position.Locate(holder); !t.Trust.In(environment).Implies("deployments/"+own+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: fmt.Sprintf(
+				"refused: %s holds the data of deployment %s, which has other signers; rename the volume, or let a root signer grant the privilege volume:%[1]s", engine, holder)}}
+		}
+	}
+	return nil
+}
+
+// NextHolders returns the value of View.Holders after a revision has been replaced or removed. It does not
+// modify its argument.
+func NextHolders(holders map[string]string, d *desired.Deployment) map[string]string {
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		engine := desired.BaseVolume(v.EngineName(d.Name))
+		if holder := holders[engine]; holder != d.Name && (holder != "" || v.FromEngine() != "") {
+			holders = maps.Collect(maps.All(holders))
+			holders[engine] = d.Name
+		}
+	}
+	return holders
 }
 
 // hasRestore reports whether a revision already restores the same backup into the same volume. The

@@ -49,9 +49,13 @@ type View struct {
 	// them.
 	Prune []PrunedVolume
 	// Approved maps signing.TrustUnit, and each unit that has content, to the commit that was approved last.
+	// It omits a unit whose waiting content comes from another environment's files.
 	Approved map[string]signing.Hash
 	// OwnClusterFile is set if the approved cluster settings come from clusters/ENVIRONMENT.yaml.
 	OwnClusterFile bool
+	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
+	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
+	Holders map[string]string
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.

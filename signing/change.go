@@ -41,6 +41,8 @@ type ChangePart struct {
 	Signers []Approval `json:"signers,omitempty"`
 	// Forge is set if a forge signed the commit.
 	Forge Approval `json:"forge,omitzero"`
+	// Moves is set if the commit may have moved a file to a place where its hidden lines take effect.
+	Moves bool `json:"moves,omitempty"`
 	// Ignored is set if the commit has no signature that counts for another reason.
 	Ignored Ignored `json:"ignored,omitempty"`
 }
@@ -210,6 +212,15 @@ func (l *changeList) commonSigners() []Approval {
 		return nil // the stored form must not depend on whether approvals were removed
 	}
 	return common
+}
+
+// fullReviewers is like commonSigners, without the signatures of commits that may have moved lines.
+func (l *changeList) fullReviewers() []Approval {
+	return slices.DeleteFunc(l.commonSigners(), func(a Approval) bool {
+		return slices.ContainsFunc(l.parts(), func(p ChangePart) bool {
+			return p.Moves && slices.ContainsFunc(p.Signers, func(by Approval) bool { return by.sameKey(a) && by.Tree.IsZero() })
+		})
+	})
 }
 
 // commonForge returns a forge's signature if that forge signed every part, and zero otherwise.

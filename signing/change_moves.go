@@ -30,7 +30,7 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 		weaker := func(from string) bool {
 			rules := [2]*rule{trust.rule(from), trust.rule(c.path)}
 			if _, known := implied[rules]; !known {
-				implied[rules] = trust.impliesApproval(from, c.path)
+				implied[rules] = trust.Implies(from, c.path)
 			}
 			return !implied[rules]
 		}
@@ -41,6 +41,24 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// movesSingleFiles reports whether a commit that adds files to a unit removes any files, other than by
+// renaming one whole folder. A renamed folder uses the same files as before.
+func (s *step) movesSingleFiles(e *edit, to site) (bool, error) {
+	sources, err := s.sourcesOf(e, to.environment)
+	if err != nil || len(sources.folders) != 1 {
+		return len(sources.folders) > 1, err
+	}
+	from, added := sources.folders[0], make(map[string]bool)
+	for _, c := range e.changes[to.path()] {
+		added[strings.TrimPrefix(c.path, to.path())] = c.added
+	}
+	if slices.ContainsFunc(e.changes[from], func(c change) bool { return c.now.id.IsZero() && !added[strings.TrimPrefix(c.path, from)] }) {
+		return true, nil
+	}
+	left, err := s.reader(s.layout.unitIn(affectedUnit(from), to.environment)).contentAt(e.commit.ID)
+	return !left.tree.IsZero(), err
 }
 
 // followsRename reports whether a merge edits a file of the unit that one of its parents lacks. git
@@ -62,9 +80,9 @@ func (r unitReader) followsRename(c *Commit) (bool, error) {
 	return len(edited) > 0 || !complete, err
 }
 
-// impliesApproval reports whether every set of approvals that is enough for the path "from" is also
+// Implies reports whether every set of approvals that is enough for the path "from" is also
 // enough for the path "to".
-func (t *Trust) impliesApproval(from, to string) bool {
+func (t *Trust) Implies(from, to string) bool {
 	return t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, func(s Signer) bool {
 		return t.mayApprove(from, s.Name) && !t.mayApprove(to, s.Name) || t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
 	})
@@ -179,6 +197,8 @@ func (h *history) otherClusterFiles(commit Hash) (map[string]bool, error) {
 type moveSources struct {
 	// unapproved lists the folders whose content was neither approved nor changed only by the edit's signer.
 	unapproved []string
+	// folders lists all folders from which the edit removes files.
+	folders []string
 	// byContent lists the removed files by their content. It has one path for each rule that matches any.
 	byContent map[Hash][]string
 	// unmatched is like an element of byContent, for all files that the edit does not add again unchanged.
@@ -241,6 +261,7 @@ func (s *step) sourcesOf(e *edit, environment string) (moveSources, error) {
 		if len(removed) == before {
 			continue
 		}
+		sources.folders = append(sources.folders, path)
 		approved, err := s.isApprovedSource(source, e)
 		if err != nil {
 			return moveSources{}, err

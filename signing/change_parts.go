@@ -192,6 +192,9 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	if moved {
 		made.part.ignore(IgnoredMoved)
 	}
+	if slices.ContainsFunc(changes, func(c change) bool { return c.added }) && err == nil {
+		made.part.Moves, err = s.movesSingleFiles(e, unit.site)
+	}
 	return made, err
 }
 
@@ -248,7 +251,7 @@ func groupParts(shares []*share) []ChangePart {
 		}
 		paths := slices.Concat(parts[at].Paths, p.Paths)
 		slices.Sort(paths)
-		parts[at].Paths = slices.Compact(paths)
+		parts[at].Paths, parts[at].Moves = slices.Compact(paths), parts[at].Moves || p.Moves
 	}
 	return parts
 }

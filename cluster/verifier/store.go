@@ -93,6 +93,8 @@ type Record struct {
 	GiveUps []cluster.GiveUp `json:"give_ups,omitempty"`
 	// GiveUpProblems lists the most recent Give-Up trailers that had no effect.
 	GiveUpProblems []cluster.GiveUpProblem `json:"give_up_problems,omitempty"`
+	// Holders is cluster.View.Holders.
+	Holders map[string]string `json:"holders,omitempty"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
 	// renamed.
 	LeftVolumes []cluster.LeftVolume `json:"left_volumes,omitempty"`

@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -99,7 +100,7 @@ func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster
 		}
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := result.deployment.Gate(gate); err != nil {
+		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}

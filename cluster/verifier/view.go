@@ -19,11 +19,12 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: make(map[string]*cluster.Accepted, len(record.Units)),
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
-		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes,
+		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders,
 	}
 	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
 	for name, unit := range record.Position.Units {
-		if !unit.Tree.IsZero() {
+		// After a change of environment, files apply that the commit had, but that nobody approved.
+		if !unit.Tree.IsZero() && (len(unit.Changes) == 0 || unit.Changes[len(unit.Changes)-1].Environment == unit.Environment) {
 			view.Approved[name] = unit.Revision
 		}
 	}

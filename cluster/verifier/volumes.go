@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,13 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)
+	for _, name := range slices.Sorted(maps.Keys(record.Units)) {
+		if e.Rules >= signing.RulesChanges && record.Units[name].Active != e.Units[name].Active {
+			if d := renaming.Old(name); d != nil {
+				record.Holders = cluster.NextHolders(record.Holders, d)
+			}
+		}
+	}
 	record.addGiveUps(e.Verdict, claim.Index, at)
 }
 

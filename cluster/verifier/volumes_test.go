@@ -93,9 +93,17 @@ func TestTakeOver(t *testing.T) {
 	b.remove("deployments/new")
 	b.claim(b.deploy(bob, "blog", "blog:2"), nil)
 	b.claim(b.commit(bob, map[string]string{file: volumeFile(from)}), nil)
-	b.wantVolume("once given up", "new", "refused")
+	b.wantVolume("after its removal is reverted", "new", "jaco_old_data")
+}
+
+func TestTakeOverByPrivilege(t *testing.T) {
+	b, bob := newTeams(t)
+	b.remove("deployments/old")
+	b.claim(b.deploy(b.alice, "blog", "blog:1"), nil)
+	b.claim(b.commit(bob, map[string]string{"deployments/new/compose.yaml": volumeFile("x-jaco-from: old/data")}), nil)
+	b.wantVolume("by bob", "new", "refused")
 	b.claim(b.commit(b.alice, map[string]string{
-		"trust.yaml": fmt.Sprintf(twoTeams, 4) + "allow:\n  - {deployment: new, privileges: [\"volume:jaco_old_data\"]}\n",
+		"trust.yaml": fmt.Sprintf(twoTeams, 3) + "allow:\n  - {deployment: new, privileges: [\"volume:jaco_old_data\"]}\n",
 	}), nil)
 	b.wantVolume("allowed by root", "new", "jaco_old_data")
 }

@@ -14,12 +14,18 @@ import (
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 func (p *planner) checkTakeOvers() {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules}
+	if p.State != nil && p.State.View != nil {
+		terms = terms.WithHolders(p.State.View.Holders)
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		terms.Approvers = map[string]*cluster.TakeOverApprovers{name: p.takeOverApprovers(name)}
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
+		if err == nil {
+			err = terms.CheckReclaims(p.next[name], p.privileges(p.policy, name))
+		}
 		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)
 		}
@@ -62,7 +68,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	}
 	signers := r.Have
 	if edited {
-		signers = earlier.Filter(n, r.Eligible)
+		signers = terms.Reviewers(name, n, r.Eligible)
 	}
 	if len(signers) < r.Need {
 		return terms.Missing(name, unit, n)

@@ -152,6 +152,50 @@ func TestRenameDoesNotAllowTakeOver(t *testing.T) {
 			}
 		})
 	}
+	t.Run("unless the restore runs already", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("alice", "web:2", restoreOfShop)
+		f.push()
+		rename(f, restoreOfShop+", x-jaco-from: blog/copy")
+		f.pushAsPlanned("journal", "")
+	})
+}
+
+func TestOldNameDoesNotReclaimVolume(t *testing.T) {
+	const shopFile, pilotFile = "deployments/shop/compose.yaml", "deployments/pilot/compose.yaml"
+	f := newSignedFleet(t, aliceOwnsShop)
+	f.commit("alice", files{pilotFile: volumeCompose("db:1", "data", "")})
+	f.push()
+	f.git("rm", "-q", pilotFile)
+	f.commit("alice", nil)
+	f.commit("alice", files{shopFile: volumeCompose("db:1", "data", "x-jaco-from: pilot/data")})
+	f.pushAsPlanned("shop", "")
+	f.git("rm", "-q", shopFile)
+	f.commit("alice", nil)
+	f.push()
+
+	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "data", "")})
+	f.pushAsPlanned("pilot", "holds the data of deployment shop")
+	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "other", "")})
+	f.pushAsPlanned("pilot", "")
+	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-from: pilot/data")})
+	f.push()
+	f.wantRefusal("blog", "ask alice")
+	f.commit("alice", files{shopFile: volumeCompose("db:1", "data", "x-jaco-from: pilot/data")})
+	f.push()
+	if why := f.refusal("shop"); why != "" {
+		t.Errorf("the holder cannot return: %s", why)
+	}
+}
+
+func TestMovedFileDoesNotAllowTakeOver(t *testing.T) {
+	f := newSignedFleet(t, aliceOwnsShop)
+	f.commit("bob", files{blogFile: webCompose("blog:1", ""), "deployments/blog/worker/compose.yaml": volumeCompose("evil:1", "data", "x-jaco-from: shop/data")})
+	f.push()
+	f.git("mv", "deployments/blog/worker", "deployments/worker")
+	f.commit("alice", nil)
+	f.push()
+	f.wantRefusal("worker", "ask alice")
 }
 
 func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
