@@ -174,7 +174,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"newer phase", wire(t, plan(&jacov1.Replica{Phase: 12})), ErrUnknownCommand},
 		{"negative phase", wire(t, plan(&jacov1.Replica{Phase: -1})), ErrUnknownCommand},
 		{"newer expectation", wire(t, &jacov1.Entry{Command: &jacov1.Entry_ApplyPlan{ApplyPlan: &jacov1.ApplyPlan{
-			Expect: []*jacov1.Expectation{{Kind: 7}}}}}), ErrUnknownCommand},
+			Expect: []*jacov1.Expectation{{Kind: 99}}}}}), ErrUnknownCommand},
 		{"newer type of object", wire(t, &jacov1.Entry{Command: &jacov1.Entry_PutObjects{PutObjects: &jacov1.PutObjects{
 			Objects: []*jacov1.StoredObject{{Type: 6}}}}}), ErrUnknownCommand},
 		{"newer format", wire(t, &jacov1.Entry{Command: &jacov1.Entry_SetFormat{SetFormat: &jacov1.SetFormat{Format: FormatNewest + 1}}}), ErrUnknownCommand},
