@@ -151,7 +151,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupList, era cluster.Era) error {
 	record, _ := l.state.Read().Backup(report.Name.Deployment, report.Name.Volume)
 	old, now := record.Listing, report.Listing
-	current := old.At.After(era.Since)
+	current := old.At.After(era.Since) && record.Describes(report.Engine)
 	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
 	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
 		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
