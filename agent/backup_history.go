@@ -75,7 +75,7 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 //
 // If the error wraps ErrListIncomplete, the result holds the backups that could be listed.
 func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *cluster.View, records []cluster.Backup, volume DataName) ([]BackupInfo, error) {
-	signed := view.BackupNames(nil, volume.Deployment, volume.Volume)
+	signed := view.SignedBackupNames(volume.Deployment, volume.Volume)
 	var all []BackupInfo
 	var incomplete error
 	for _, name := range view.BackupNames(records, volume.Deployment, volume.Volume) {

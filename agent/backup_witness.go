@@ -113,7 +113,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 		err = nil
 	}
 	var locked []LockedRepository
-	for _, stored := range w.View.BackupNames(nil, name.Deployment, name.Volume) {
+	for _, stored := range w.View.SignedBackupNames(name.Deployment, name.Volume) {
 		if err == nil {
 			var more []LockedRepository
 			more, err = l.archive.Locked(ctx, target, stored)
@@ -219,7 +219,7 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 			next := before[engine]
 			if !next.at.After(time.Now()) {
 				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
-				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engine), w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine), w.Cluster) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)
@@ -228,4 +228,17 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 		}
 	}
 	return after, wake
+}
+
+// withSkipped returns a copy of w in which the volume may also have had the names of View.Skipped. Only
+// backups of the same Docker volume count under such a name.
+func withSkipped(w *cluster.Witness, volume, engine string) *cluster.Witness {
+	more := *w
+	more.Records = slices.Clip(w.Records)
+	for _, deployment := range w.View.Skipped {
+		if w.Cluster.Recovered {
+			more.Records = append(more.Records, cluster.Backup{Deployment: deployment, Volume: volume, Engine: engine})
+		}
+	}
+	return &more
 }

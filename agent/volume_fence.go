@@ -175,7 +175,11 @@ func (f *fence) reportFencing(ctx context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, v := range snapshot.VolumesOnNode(f.cfg.Node) {
-		keeps := elsewhere[v.Engine] && v.State != cluster.VolumeSuperseded && slices.Contains(f.volumes, v.Engine)
+		// x-jaco-home supersedes a copy at once, but its replica runs until the other node is ready.
+		writable := v.State != cluster.VolumeSuperseded || v.Fenced && slices.ContainsFunc(snapshot.ReplicasOnNode(f.cfg.Node), func(r cluster.Replica) bool {
+			return !r.Phase.Final() && slices.Contains(view.EngineVolumes(&r), v.Engine)
+		})
+		keeps := elsewhere[v.Engine] && writable && slices.Contains(f.volumes, v.Engine)
 		if news = news || keeps != v.Fenced; keeps {
 			r.Volumes = append(r.Volumes, v.Engine)
 		}

@@ -84,6 +84,16 @@ type BackupEntry struct {
 // first, then the names from before a rename. A former name is omitted if a deployment still
 // declares a volume of that name, because the backups then belong to that volume.
 func (v *View) BackupNames(records []Backup, deployment, volume string) []DataName {
+	return v.backupNames(records, deployment, volume, true)
+}
+
+// SignedBackupNames is like BackupNames, but returns only the names that the compose file implies. Any
+// other name may also hold the backups of a different volume.
+func (v *View) SignedBackupNames(deployment, volume string) []DataName {
+	return v.backupNames(nil, deployment, volume, false)
+}
+
+func (v *View) backupNames(records []Backup, deployment, volume string, unsigned bool) []DataName {
 	names := []DataName{{deployment, volume}}
 	declared := v.DeclaredVolume(names[0])
 	if declared == nil {
@@ -98,7 +108,15 @@ func (v *View) BackupNames(records []Backup, deployment, volume string) []DataNa
 	for i := range records {
 		if b := &records[i]; strings.HasPrefix(b.Engine, base) && desired.BaseVolume(b.Engine) == base {
 			add(DataName{b.Deployment, b.Volume})
+			for _, e := range b.Entries {
+				if from, name, renamed := strings.Cut(e.FormerName, "/"); renamed {
+					add(DataName{from, name})
+				}
+			}
 		}
+	}
+	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
+		add(DataName{holder, volume})
 	}
 	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
 		add(DataName{from, name})

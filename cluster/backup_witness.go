@@ -58,7 +58,9 @@ func (w *Witness) IsOwn(changed time.Time) bool {
 func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
 	engine := v.EngineName(deployment)
 	return w.Format >= FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
-		!slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && (o.Binds() || o.FailingOver()) })
+		!slices.ContainsFunc(w.Volumes, func(o Volume) bool {
+			return o.Engine == engine && (o.State == VolumeHeld && o.Binds() && w.IsMember(o.Node) || o.FailingOver())
+		})
 }
 
 // Objection returns why a volume must not be created, empty or from its x-jaco-restore line, and what
@@ -183,7 +185,7 @@ func (w *Witness) wasRestored(record *Backup, engine string) bool {
 	return record.Engine == engine ||
 		slices.ContainsFunc(w.ownEntries(record), func(e BackupEntry) bool { return e.Engine == engine }) ||
 		slices.ContainsFunc(w.View.GiveUps, func(g GiveUp) bool { return g.Volume == engine }) ||
-		slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && o.Begun && o.State != VolumePlanned })
+		slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && (o.Begun && o.State != VolumePlanned || o.Binds()) })
 }
 
 // askedAt returns the date of the oldest known revision that has had a volume's x-jaco-restore line
@@ -389,7 +391,7 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 	remedies := []string{restore.Text}
 	if other := Survivor(w.Volumes, lost.Engine); other != nil && w.IsMember(other.Node) {
 		text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
-		remedies = slices.Insert(remedies, count(restore.Unknown || restore.Backup.At.After(other.Since)), text)
+		remedies = slices.Insert(remedies, count(restore.Unknown || restore.Backup.At.After(other.UsedAt)), text)
 	}
 	if w.IsMember(lost.Node) {
 		remedies = append(remedies, "restore the volume on that node")

@@ -185,7 +185,7 @@ type backupNamer struct {
 func (b backupNamer) of(name DataName) map[DataName]string {
 	names := map[DataName]string{}
 	for _, view := range b.views {
-		for _, n := range view.BackupNames(nil, name.Deployment, name.Volume) {
+		for _, n := range view.SignedBackupNames(name.Deployment, name.Volume) {
 			names[n] = ""
 		}
 		for _, n := range view.BackupNames(b.records, name.Deployment, name.Volume) {

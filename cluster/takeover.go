@@ -56,7 +56,7 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
 	}
 	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
-	needed.Have = t.Reviewers(deployment, need, needed.Have)
+	needed.Have = t.Approvers[deployment].Filter(need, needed.Have)
 	return &needed, ""
 }
 
@@ -78,17 +78,6 @@ func (t TakeOver) ownerOf(deployment string, need desired.Need) (owner string, h
 		}
 	}
 	return owner, false
-}
-
-// Reviewers returns the signers whose approval of the need's file counts for the takeover. They must have
-// seen the line, unless everyone who can have written it may approve the volume's owner too.
-func (t TakeOver) Reviewers(deployment string, need desired.Need, signers []string) []string {
-	owner, _ := t.ownerOf(deployment, need)
-	folder, environment := t.Position.Locate(owner)
-	if t.Rules >= signing.RulesChanges && t.Trust.In(environment).Implies(need.File, "deployments/"+folder+"/compose.yaml") {
-		return signers
-	}
-	return t.Approvers[deployment].Filter(need, signers)
 }
 
 // WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.

@@ -25,8 +25,10 @@ type TakeOverApprovers struct {
 	Since []string `json:"since,omitempty"`
 }
 
+// takeOverKey identifies the data that a takeover reads. It omits the destination, so that renaming the
+// volume does not make a refused takeover look new.
 func takeOverKey(n desired.Need) string {
-	return fmt.Sprintf("%q", []string{n.Privilege, n.Into, n.Backup.Cluster, n.Backup.Volume, n.Backup.Time})
+	return fmt.Sprintf("%q", []string{n.Privilege, n.Backup.Cluster, n.Backup.Volume, n.Backup.Time})
 }
 
 // Has reports whether the last revision that compiled has the takeover.

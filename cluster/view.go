@@ -56,6 +56,9 @@ type View struct {
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
 	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
 	Holders map[string]string
+	// Skipped lists the latest deployments that were added and removed again within one claim. After a
+	// recovery they may have run, and made backups of a volume that another deployment has now.
+	Skipped []string
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.

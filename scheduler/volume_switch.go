@@ -120,7 +120,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 // avoids stopping the service for a restore that must fail.
 func (p *pass) missingBackup(s *service, u volumeUse) string {
 	v := p.declaration(u.Engine)
-	if v == nil || !v.Restores() {
+	if v == nil || !v.Restores() || p.witness().Objection(s.key.Deployment, v) != "" { // an objection names the right line
 		return ""
 	}
 	target, err := p.in.View.Cluster.BackupTarget(v.RestoreTarget())

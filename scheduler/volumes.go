@@ -250,7 +250,7 @@ func (p *pass) inferCopy(s *service, r *cluster.Replica, u volumeUse) *volumeCop
 		v.State = cluster.VolumePlanned
 	case told && !r.StartedAt.IsZero() && s.specOf(r) != nil:
 		v.State = cluster.VolumeMissing
-	case told:
+	case told, p.volumes.hasRecords && s.specOf(r) == nil && p.node(r.Node) == nil:
 		return nil
 	}
 	d := p.addCopy(v)

@@ -95,6 +95,8 @@ type Record struct {
 	GiveUpProblems []cluster.GiveUpProblem `json:"give_up_problems,omitempty"`
 	// Holders is cluster.View.Holders.
 	Holders map[string]string `json:"holders,omitempty"`
+	// Skipped is cluster.View.Skipped.
+	Skipped []string `json:"skipped,omitempty"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
 	// renamed.
 	LeftVolumes []cluster.LeftVolume `json:"left_volumes,omitempty"`

@@ -25,7 +25,8 @@ func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
 	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
-		At: noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
+		RequestedAt: noon,
+		At:          noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
 		Promotion: &signing.Promotion{Revision: signing.Hash{4}},
 		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
@@ -59,6 +60,8 @@ func sampleRecord() *Record {
 		Prune:          []cluster.PrunedVolume{{Deployment: "old", Volume: "data", Engine: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []cluster.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
+		Skipped:        []string{"between"},
+		Holders:        map[string]string{"jaco_old_data": "new"},
 		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", Engine: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
 		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},
 		Refusal:        &signing.Refusal{Commit: signing.Hash{11}, Reason: signing.ReasonUnsigned, Detail: "no signature"},

@@ -19,7 +19,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: make(map[string]*cluster.Accepted, len(record.Units)),
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
-		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders,
+		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders, Skipped: record.Skipped,
 	}
 	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
 	for name, unit := range record.Position.Units {

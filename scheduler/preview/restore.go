@@ -30,7 +30,7 @@ func (p *planner) restores(view *cluster.View) {
 	for name, d := range p.next {
 		for i := range d.Volumes {
 			switch v := &d.Volumes[i]; {
-			case !v.Restores() || p.holdsData(v.Engine) || w.Objection(name, v) != "": // the simulation reports why a service waits
+			case !v.Restores() || v.Home != "" || p.holdsData(v.Engine) || w.Objection(name, v) != "": // the simulation reports why a service waits
 			case w.IsLost(name, v) && w.RestoreAdvice(name, v.Name).Unknown && w.Cluster.Recovered && v.Restore.Volume == "":
 				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 					"volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text))

@@ -68,7 +68,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	}
 	signers := r.Have
 	if edited {
-		signers = terms.Reviewers(name, n, r.Eligible)
+		signers = earlier.Filter(n, r.Eligible)
 	}
 	if len(signers) < r.Need {
 		return terms.Missing(name, unit, n)

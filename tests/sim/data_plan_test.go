@@ -2,6 +2,8 @@ package sim
 
 import (
 	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -90,6 +92,11 @@ func (d *dataRun) checkRestoredBackup(into place, b *backup) {
 		return // a failover may follow the loss too; checkSwitch checks its result
 	}
 	planned, found := d.promised.backups[into.volume]
+	if !found && d.lost != nil && slices.ContainsFunc(d.status().Volumes, func(v status.Volume) bool {
+		return v.Engine == into.volume && v.Node == d.lost.name && strings.Contains(v.Reason, "failover")
+	}) {
+		return // the failover of a copy that was missing already
+	}
 	switch {
 	case !found:
 		d.fail("plan not kept: no plan announced a restore into %s, which got the backup of %s", into, clockTime(b.At))

@@ -62,7 +62,18 @@ var remedies = []remedy{
 		d.addPreviousPasswords()
 		return ""
 	}},
-	{regexp.MustCompile(`Give-Up: [^\s"]+`), eventRemedyOther, func(_ *dataRun, _ *composeFile, match []string) string { return "\n\n" + match[0] }},
+	{regexp.MustCompile(`Give-Up: [^\s"]+`), eventRemedyOther, func(d *dataRun, _ *composeFile, match []string) string {
+		// The trailer discards only the writes that exist nowhere else.
+		name, _, _ := strings.Cut(strings.TrimPrefix(match[0], "Give-Up: "), "@")
+		node, volume, _ := strings.Cut(name, "/")
+		others := d.copies()
+		held := others[place{node, volume}]
+		delete(others, place{node, volume})
+		for _, id := range d.lostWrites(held, others) {
+			d.writes[id].discarded = true
+		}
+		return "\n\n" + match[0]
+	}},
 	{regexp.MustCompile(`(?:correct|remove) x-jaco-(node|home|from)`), eventRemedyOther, func(_ *dataRun, c *composeFile, match []string) string {
 		c.removeSettings(match[0])
 		return ""

@@ -188,6 +188,14 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 	}
 }
 
+func TestRenamedVolumeDoesNotAllowTakeOver(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.changeBlog("bob", "web:2", restoreOfShop)
+	f.push()
+	f.commit("alice", files{blogFile: volumeCompose("web:2", "scratch", restoreOfShop)})
+	f.pushAsPlanned("blog", askAlice)
+}
+
 func TestMovedFileDoesNotAllowTakeOver(t *testing.T) {
 	f := newSignedFleet(t, aliceOwnsShop)
 	f.commit("bob", files{blogFile: webCompose("blog:1", ""), "deployments/blog/worker/compose.yaml": volumeCompose("evil:1", "data", "x-jaco-from: shop/data")})
