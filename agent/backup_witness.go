@@ -113,7 +113,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 		err = nil
 	}
 	var locked []LockedRepository
-	for _, stored := range w.View.SignedBackupNames(name.Deployment, name.Volume) {
+	for _, stored := range w.View.BackupNames(w.Records, name.Deployment, name.Volume) {
 		if err == nil {
 			var more []LockedRepository
 			more, err = l.archive.Locked(ctx, target, stored)

@@ -81,7 +81,7 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 	if problem == "" {
 		return ""
 	}
-	remedies := []string{w.RestoreAdvice(deployment, v.Name).Text}
+	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), v.EngineName(deployment), 0)
 	if !newest.IsZero() {
 		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
 	}
@@ -388,11 +388,7 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 	if name, found := w.View.nameOf(lost.Engine); found {
 		restore = w.RestoreAdvice(name.Deployment, name.Volume)
 	}
-	remedies := []string{restore.Text}
-	if other := Survivor(w.Volumes, lost.Engine); other != nil && w.IsMember(other.Node) {
-		text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
-		remedies = slices.Insert(remedies, count(restore.Unknown || restore.Backup.At.After(other.UsedAt)), text)
-	}
+	remedies := w.recoveries(restore, lost.Engine, lost.Branch)
 	if w.IsMember(lost.Node) {
 		remedies = append(remedies, "restore the volume on that node")
 	} else {
@@ -404,11 +400,18 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
 }
 
-func count(is bool) int {
-	if is {
-		return 1
+// recoveries returns the ways to get the data of a lost volume back: from a backup, and from a copy that
+// was superseded. The way that keeps the newest data comes first. The branch is that of the lost copy, or 0.
+func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64) []string {
+	other := Survivor(w.Volumes, engine)
+	if other == nil || !w.IsMember(other.Node) {
+		return []string{restore.Text}
 	}
-	return 0
+	text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
+	if b := restore.Backup; restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch == branch && b.Branch != other.Branch {
+		return []string{restore.Text, text}
+	}
+	return []string{text, restore.Text}
 }
 
 // nameOf returns the volume of a newest revision that continues the data of a Docker volume.

@@ -104,6 +104,8 @@ func (d *dataRun) checkRestoredBackup(into place, b *backup) {
 		d.count(eventPlannedBackup)
 	case planned.at.IsZero():
 	case planned.latest && b.At.After(planned.at) && b.At.After(planned.verified) && b.passedAt.After(d.recoveredAt):
+		planned.at = b.At.Truncate(time.Second) // a recovery may repeat this restore
+		d.promised.backups[into.volume] = planned
 	default:
 		d.fail("plan not kept: it named the backup of %s, but %s got the backup of %s (verification: %q)", clockTime(planned.at), into, clockTime(b.At), b.Verification)
 	}
