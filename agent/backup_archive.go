@@ -72,12 +72,13 @@ type Contents struct {
 	Repair bool
 
 	// The fields below are stored with the backup; see BackupInfo.
-	At        time.Time // the backup's start time; zero means now
-	Engine    string
-	Branch    uint64
-	KeepUntil time.Time
-	Reason    string
-	Gaps      int
+	At         time.Time // the backup's start time; zero means now
+	Engine     string
+	Branch     uint64
+	Generation uint64
+	KeepUntil  time.Time
+	Reason     string
+	Gaps       int
 	// Pending gives the backup the result cluster.VerificationPending, until SetVerification replaces it.
 	Pending bool
 }
@@ -101,6 +102,7 @@ type BackupInfo struct {
 
 	Engine       string // the engine's name of the saved volume; "" for the cluster's state and for older backups
 	Branch       uint64 // Volume.Branch of the saved copy; 0 if unknown
+	Generation   uint64 // Volume.Generation of the saved copy; 0 if unknown
 	Verification cluster.Verification
 	KeepUntil    time.Time // retention does not delete the backup before this time
 	Reason       string    // what requested the backup; "" for a scheduled backup

@@ -34,13 +34,14 @@ type backupInput struct {
 
 // backupRun is a backup that is due.
 type backupRun struct {
-	name     DataName
-	volume   *desired.Volume
-	engine   string // the volume's name on the engine
-	accepted *cluster.Accepted
-	target   *desired.BackupTarget
-	before   cluster.Backup
-	branch   uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
+	name       DataName
+	volume     *desired.Volume
+	engine     string // the volume's name on the engine
+	accepted   *cluster.Accepted
+	target     *desired.BackupTarget
+	before     cluster.Backup
+	branch     uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
+	generation uint64 // the volume's Generation
 	// markPending is set if the backup is stored as cluster.VerificationPending at first.
 	markPending bool
 	due         time.Time // when a scheduled backup was due
@@ -147,7 +148,7 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 			if err != nil || holder == nil || holder.Node != in.node {
 				continue // jaco status explains why there is no backup
 			}
-			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engineName, accepted: a, target: target, branch: holder.Branch}
+			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engineName, accepted: a, target: target, branch: holder.Branch, generation: holder.Generation}
 			r.before, r.markPending = in.last(r.name), in.format >= cluster.FormatChanges
 			if hold := in.holds[name]; hold != nil && hold.Running != nil {
 				r.useRunning(hold.Running)
@@ -195,7 +196,7 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 	default:
 		at = at.Add(late)
 	}
-	if r.before.Problem == "" || !r.before.Ended.After(at) || isInFuture(r.before.Ended, now) {
+	if r.before.Problem == "" || r.before.Ended.Before(at) || isInFuture(r.before.Ended, now) {
 		return at
 	}
 	if since.Equal(never) { // it is unknown how long the backup has been overdue

@@ -37,6 +37,14 @@ func problemText(err error) string {
 // save saves the volumes of a set, and returns the results in the order of its runs.
 func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 	var result saveResult
+	for _, r := range set.runs[:set.due] {
+		if r.isStateBackup() {
+			continue
+		}
+		if why := k.lister.staleCopy(ctx, r.name.Deployment, r.volume, r.generation); why != "" {
+			return slices.Repeat([]saveResult{{err: errors.New(why)}}, set.due) // its backup would hide the newer data
+		}
+	}
 	switch r := set.runs[0]; {
 	case r.isStateBackup():
 		result.saved, result.err = k.saveState(ctx, r)
@@ -52,7 +60,7 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 
 // contents returns the options for saving a run's backup.
 func (r *backupRun) contents() Contents {
-	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason, Pending: r.markPending}
+	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, Generation: r.generation, KeepUntil: r.keepUntil, Reason: r.reason, Pending: r.markPending}
 }
 
 func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Contents) (saved BackupInfo, err error) {

@@ -83,7 +83,7 @@ func companionRun(in *backupInput, r *backupRun, v *desired.Volume) *backupRun {
 	name := DataName{Deployment: r.name.Deployment, Volume: v.Name}
 	return &backupRun{
 		name: name, volume: v, engine: engineName, accepted: r.accepted, target: target, before: in.last(name),
-		branch: live.Branch, keepUntil: r.keepUntil, reason: r.reason, markPending: r.markPending,
+		branch: live.Branch, generation: live.Generation, keepUntil: r.keepUntil, reason: r.reason, markPending: r.markPending,
 	}
 }
 

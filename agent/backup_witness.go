@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -24,6 +25,7 @@ const (
 // cluster.Witness for their use.
 type backupLister struct {
 	node, cluster string
+	data          engine.DataEngine // may be nil
 	archive       Archive
 	state         State
 	views         Views
@@ -36,8 +38,10 @@ type backupLister struct {
 // recentListing is the result of backupLister.read.
 type recentListing struct {
 	report *cluster.ReportBackupList
-	at     time.Time
-	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
+	// moved is the good backup from the volume's latest copy, which has the highest generation.
+	moved BackupInfo
+	at    time.Time
+	claim uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
 
 // newBackupLister returns nil if the agent cannot read backups.
@@ -45,7 +49,7 @@ func newBackupLister(a *Agent) *backupLister {
 	if a.Archive == nil {
 		return nil
 	}
-	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
+	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, data: a.Data, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
 }
 
 // objection returns why this node must not create a volume yet, or "". It relies on its own listing of
@@ -60,7 +64,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 		v = newest // its settings may have changed without a new replica
 	}
 	if target, err := backupTargetOf(view, v); err == nil && w.Applies(deployment, v) {
-		report := l.readCached(ctx, w, target, name, v.EngineName(deployment))
+		report := l.readCached(ctx, w, target, name, v.EngineName(deployment)).report
 		_ = l.report(ctx, report, w.Cluster) // the objection below does not depend on it, and the next attempt repeats it
 		if report.Listing.At.IsZero() {
 			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup", v.Name, report.Listing.Problem)
@@ -77,6 +81,31 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 	return why
 }
 
+// staleCopy returns why this node's copy of a volume must not be used, or "". A recovered state may
+// predate a move or a failover of the volume, which a backup of a later generation reveals. The check
+// ends with the volume's first backup after the recovery. It passes if the target cannot be read,
+// because a restart must not depend on the target.
+func (l *backupLister) staleCopy(ctx context.Context, deployment string, v *desired.Volume, generation uint64) string {
+	view, snapshot := l.views.View(), l.state.Read()
+	name, engine := DataName{Deployment: deployment, Volume: v.Name}, v.EngineName(deployment)
+	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
+		v = newest
+	}
+	record, _ := snapshot.Backup(deployment, v.Name)
+	target, err := backupTargetOf(view, v)
+	if era := snapshot.Era(); err != nil || l.data == nil || !era.Recovered || record.Saved.After(era.Since) {
+		return ""
+	}
+	mark, _ := l.data.VolumeMark(ctx, engine) // a volume without a mark has never moved
+	w := snapshot.Witness(view, time.Now())
+	listed := l.readCached(ctx, w, target, name, engine)
+	if listed.moved.Generation <= max(generation, mark.Generation) || !listed.moved.At.Truncate(time.Second).After(v.IgnoreBackups) {
+		return ""
+	}
+	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
+	return w.StaleCopy(deployment, v.Name, l.node, listed.moved.At)
+}
+
 // backupTargetOf returns the target of a volume's own backups.
 func backupTargetOf(view *cluster.View, v *desired.Volume) (*desired.BackupTarget, error) {
 	if v.Backup == nil {
@@ -86,7 +115,7 @@ func backupTargetOf(view *cluster.View, v *desired.Volume) (*desired.BackupTarge
 }
 
 // readCached is like read, but reuses a result for relistDelay.
-func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) *cluster.ReportBackupList {
+func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	l.mu.Lock()
 	maps.DeleteFunc(l.recent, func(_ string, r recentListing) bool {
 		return time.Since(r.at) >= relistDelay || r.claim != w.View.Claim
@@ -94,19 +123,20 @@ func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, targe
 	recent, found := l.recent[engine]
 	l.mu.Unlock()
 	if found {
-		return recent.report
+		return recent
 	}
-	report := l.read(ctx, w, target, name, engine)
+	recent = l.read(ctx, w, target, name, engine)
+	recent.at, recent.claim = time.Now(), w.View.Claim
 	if ctx.Err() == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.recent[engine] = recentListing{report, time.Now(), w.View.Claim}
+		l.recent[engine] = recent
 	}
-	return report
+	return recent
 }
 
 // read lists the backups of a volume. A failure is returned in the report's Listing.
-func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) *cluster.ReportBackupList {
+func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, Engine: engine, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
@@ -122,7 +152,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 	}
 	if err != nil {
 		report.Listing.Problem = problemText(err)
-		return report
+		return recentListing{report: report}
 	}
 	report.Listing.At = time.Now()
 	for _, r := range locked {
@@ -132,9 +162,13 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 	}
 	known := w.View.BackupsOf(w.Records, name)
 	var all []cluster.BackupEntry
+	var moved BackupInfo
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
 			b.completeFrom(&known)
+		}
+		if b.Cluster == l.cluster && b.Engine == engine && !b.Verification.Doubtful() && b.Generation >= moved.Generation {
+			moved = b
 		}
 		e := b.entry(name, l.cluster)
 		e.Engine = b.Engine
@@ -143,7 +177,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 	var limited cluster.Backup
 	limited.SetEntries(all, report.Listing.At)
 	report.Entries = limited.Entries
-	return report
+	return recentListing{report: report, moved: moved}
 }
 
 // report proposes a listing, unless it would add nothing to the cluster's record. Only the first
@@ -219,7 +253,7 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 			next := before[engine]
 			if !next.at.After(time.Now()) {
 				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
-				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine), w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine).report, w.Cluster) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)

@@ -19,32 +19,33 @@ import (
 // starts, and one deployment does not delay another. The loop ensures that actions with the same
 // key never overlap.
 type executor struct {
-	engine   engine.Engine
-	cfg      Config
-	cluster  string
-	put      func(message)
-	gate     Gate
-	traffic  Traffic
-	bridges  *bridgeAllocator
-	prep     *preparer
-	history  *imageHistory
-	secrets  *secretKeeper
-	files    *fileKeeper
-	lines    *lineKeeper
-	saved    LogFiles      // nil if logs are not saved
-	saves    chan struct{} // semaphore for saving long logs
-	log      *slog.Logger
-	starts   chan struct{}      // semaphore for create and start
-	stops    *deploymentLimiter // limits concurrent stops
-	others   *deploymentLimiter // limits all other operations on a container or volume
-	volumes  *volumeLocks
-	commands *commandHistory
-	data     engine.DataEngine // nil if volumes cannot be copied
-	scratch  *scratch          // nil if backups cannot be restored
-	lister   *backupLister     // nil if backups cannot be read
-	choices  backupChoices
-	fence    *fence // nil if this node does not fence
-	state    State
+	engine       engine.Engine
+	cfg          Config
+	cluster      string
+	put          func(message)
+	gate         Gate
+	traffic      Traffic
+	bridges      *bridgeAllocator
+	prep         *preparer
+	history      *imageHistory
+	secrets      *secretKeeper
+	files        *fileKeeper
+	lines        *lineKeeper
+	saved        LogFiles      // nil if logs are not saved
+	saves        chan struct{} // semaphore for saving long logs
+	log          *slog.Logger
+	starts       chan struct{}      // semaphore for create and start
+	stops        *deploymentLimiter // limits concurrent stops
+	others       *deploymentLimiter // limits all other operations on a container or volume
+	volumes      *volumeLocks
+	commands     *commandHistory
+	data         engine.DataEngine // nil if volumes cannot be copied
+	scratch      *scratch          // nil if backups cannot be restored
+	lister       *backupLister     // nil if backups cannot be read
+	checkedPaths sync.Map          // the host paths that have passed checkHostPaths
+	choices      backupChoices
+	fence        *fence // nil if this node does not fence
+	state        State
 	// reportVolumes commits a volume report to the state.
 	reportVolumes func(context.Context, *cluster.ReportVolumes) error
 	measuring     chan struct{} // semaphore for measuring volumes

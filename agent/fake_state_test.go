@@ -72,6 +72,7 @@ type fakeState struct {
 	demanded  fakeDemands
 
 	dropsVolumeReports bool // acknowledges them without recording anything
+	extra              fakeExtras
 }
 
 var (
@@ -98,6 +99,13 @@ type fakeSnapshot struct {
 	arriving  []cluster.Service // the result of MovesTo
 	statuses  []cluster.DeploymentStatus
 	fakeDemands
+	extra fakeExtras
+}
+
+// fakeExtras holds the parts of the state that few tests set.
+type fakeExtras struct {
+	recovered time.Time
+	paths     []cluster.HostPath
 }
 
 func (s fakeSnapshot) Format() uint32 { return s.format }
@@ -167,7 +175,7 @@ func (s *fakeState) Read() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return fakeSnapshot{
-		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded,
+		s.index, slices.Collect(maps.Values(s.replicas)), slices.Clone(s.claims), s.format, slices.Collect(maps.Values(s.volumes)), s.told, s.forgotten, s.elsewhere, nil, maps.Clone(s.backups), s.arriving, s.statuses, s.demanded, s.extra,
 	}
 }
 
@@ -339,7 +347,7 @@ func (s *fakeState) BackupChoice(_ context.Context, r *cluster.ReportBackupChoic
 func (s fakeSnapshot) Witness(view *cluster.View, now time.Time) *cluster.Witness {
 	return &cluster.Witness{
 		View: view, Records: s.Backups(), Volumes: s.volumes, IsMember: func(string) bool { return true },
-		Cluster: cluster.Era{ID: testCluster}, Format: s.format, Now: now,
+		Cluster: s.Era(), Format: s.format, Now: now,
 	}
 }
 
@@ -432,6 +440,8 @@ func (s *fakeState) setElsewhere(why string) {
 	s.changedLocked()
 }
 
-func (fakeSnapshot) HostPaths() []cluster.HostPath         { return nil }
+func (s fakeSnapshot) HostPaths() []cluster.HostPath       { return s.extra.paths }
 func (fakeSnapshot) HostPathsVersion() (v cluster.Version) { return v }
-func (fakeSnapshot) Era() cluster.Era                      { return cluster.Era{} }
+func (s fakeSnapshot) Era() cluster.Era {
+	return cluster.Era{ID: testCluster, Since: s.extra.recovered, Recovered: !s.extra.recovered.IsZero()}
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -39,7 +40,7 @@ func TestPathChecker(t *testing.T) {
 	start := func(recovered time.Time, paths []cluster.HostPath) {
 		var err error
 		if reporter.state, err = cluster.NewMemoryState(cluster.Records{
-			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatChanges, ActionsFrom: recovered}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
+			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatChanges, ActionsFrom: recovered, Recovered: !recovered.IsZero()}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
 		}, 1, time.Unix(2e9, 0)); err != nil {
 			t.Fatal(err)
 		}
@@ -87,4 +88,31 @@ func TestPathChecker(t *testing.T) {
 	check("a recovery on an empty machine", 1, cluster.PathEmpty, true, pathRetryDelay)
 	content = cluster.PathFilled
 	check("the data is put back", 1, cluster.PathFilled, false, 0)
+}
+
+// pathEngine is an engine on which every host path has the same content.
+type pathEngine struct {
+	engine.Engine
+	content cluster.PathContent
+}
+
+func (e *pathEngine) InspectPath(context.Context, string) cluster.PathContent { return e.content }
+
+func TestEmptiedHostPathWaitsAfterReboot(t *testing.T) {
+	for last, waits := range map[cluster.Phase]bool{cluster.Failed: true, cluster.Stopped: false} {
+		replica := cluster.Replica{ID: "a", Node: "n1", Deployment: "shop", Service: "db", StartedAt: noon, Phase: last}
+		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
+		state := &fakeState{replicas: map[string]cluster.Replica{"a": replica}}
+		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Writers: []cluster.PathWriter{writer}}}
+		host := &pathEngine{content: cluster.PathEmpty}
+		x := &executor{engine: host, state: state, cfg: Config{Node: "n1"}}
+		if err := x.checkHostPaths(t.Context(), &action{replica: replica}); (err != nil) != waits {
+			t.Errorf("after a replica that is %s: error %v", last, err)
+		}
+		for _, host.content = range []cluster.PathContent{cluster.PathFilled, cluster.PathEmpty} { // the service may empty it later
+			if err := x.checkHostPaths(t.Context(), &action{replica: replica}); err != nil {
+				t.Errorf("%s: %v", host.content, err)
+			}
+		}
+	}
 }

@@ -151,6 +151,9 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	if a.command != nil {
 		return x.findCommandVolumes(ctx, a, volumes)
 	}
+	if err := x.checkHostPaths(ctx, a); err != nil {
+		return err
+	}
 	unlock, err := x.lockToFill(ctx, a, volumes)
 	if err != nil {
 		return err
@@ -198,6 +201,9 @@ func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replic
 		}
 		// A replica that waits for a missing volume would create it after a Give-Up.
 		if record := a.records[v.Name]; !unused(record) && record.GivenUp.IsZero() {
+			if why := x.lister.staleCopy(ctx, a.replica.Deployment, v.declared, record.Generation); why != "" {
+				return x.retryLater(errors.New(why))
+			}
 			continue
 		}
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })

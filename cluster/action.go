@@ -154,6 +154,7 @@ func (m *Meta) ActionsValidFrom() time.Time {
 func (t *tx) cancelActions() error {
 	m := *metas().get(t.txn, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
+	m.Recovered = t.needFormat(FormatChanges) == nil
 	for _, q := range runRequests().list(t.txn, allRecords()) {
 		if q.Refused != "" || q.SignedAt.Add(RunRequestAge).Before(t.now) || !t.couldRepeat(&q) {
 			continue

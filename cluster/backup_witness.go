@@ -27,7 +27,7 @@ type Witness struct {
 // Era describes the period for which the cluster's state is complete.
 type Era struct {
 	ID string // the cluster's id
-	// Since is when the cluster was created, or last recovered or restored.
+	// Since is when the cluster was created, switched to FormatDelivery, or last recovered or restored.
 	Since     time.Time
 	Recovered bool
 }
@@ -37,7 +37,7 @@ func (m *Meta) Era() Era {
 	if m == nil {
 		return Era{}
 	}
-	return Era{ID: m.ID, Since: m.ActionsValidFrom(), Recovered: !m.ActionsFrom.IsZero()}
+	return Era{ID: m.ID, Since: m.ActionsValidFrom(), Recovered: m.Recovered}
 }
 
 // Witness returns the Witness of the snapshot.
@@ -141,6 +141,13 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *Ba
 		return "has an x-jaco-restore line that is older than its newest backup", newest, all[i].At
 	}
 	return "", time.Time{}, all[i].At
+}
+
+// StaleCopy returns the message for a copy that had moved or failed over before a recovery. The time is
+// that of a backup of the later copy.
+func (w *Witness) StaleCopy(deployment, volume, node string, backup time.Time) string {
+	return JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is out of date, because the volume was on another node when it was last backed up", volume, node),
+		w.RestoreAdvice(deployment, volume).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` instead")
 }
 
 func ignoreLine(at time.Time) string {
@@ -408,7 +415,9 @@ func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64
 		return []string{restore.Text}
 	}
 	text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
-	if b := restore.Backup; restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch == branch && b.Branch != other.Branch {
+	b := restore.Backup
+	leftByHome := b.Engine == engine && slices.Contains(restore.Remove, "x-jaco-home")
+	if restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch != other.Branch && (b.Branch == branch || leftByHome) {
 		return []string{restore.Text, text}
 	}
 	return []string{text, restore.Text}

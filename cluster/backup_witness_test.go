@@ -97,3 +97,15 @@ func TestAdviceSkipsBackupsOfAnAbandonedCopy(t *testing.T) {
 		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
 	}
 }
+
+func TestOnlyRecoveryStartsRecoveredEra(t *testing.T) {
+	r := initialized(t)
+	r.must(&SetFormat{Format: FormatChanges})
+	if r.state.Read().Meta().Era().Recovered {
+		t.Error("a new cluster counts as recovered")
+	}
+	r.must(&RecordEvents{Events: []Event{{Type: EventRecovered}}})
+	if !r.state.Read().Meta().Era().Recovered {
+		t.Error("the recovery is not recorded")
+	}
+}

@@ -13,7 +13,7 @@ func (w *encoder) meta(v Meta) *jacov1.Meta {
 		Repo: &jacov1.Repo{
 			Url: v.Repo.URL, Branch: v.Repo.Branch, Owner: v.Repo.Owner, KnownHosts: v.Repo.KnownHosts,
 		},
-		Anchor: w.hash(v.Anchor), InitializedAt: w.time(v.InitializedAt), ActionsFrom: w.time(v.ActionsFrom),
+		Anchor: w.hash(v.Anchor), InitializedAt: w.time(v.InitializedAt), ActionsFrom: w.time(v.ActionsFrom), Recovered: v.Recovered,
 		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Pool: w.prefix(v.Pool), Format: v.Format,
 	}
 }
@@ -25,7 +25,7 @@ func (r *decoder) meta(m *jacov1.Meta) Meta {
 			URL: m.GetRepo().GetUrl(), Branch: m.GetRepo().GetBranch(), Owner: m.GetRepo().GetOwner(),
 			KnownHosts: r.bytes(m.GetRepo().GetKnownHosts()),
 		},
-		Anchor: r.hash(m.GetAnchor()), InitializedAt: r.time(m.GetInitializedAt()), ActionsFrom: r.time(m.GetActionsFrom()),
+		Anchor: r.hash(m.GetAnchor()), InitializedAt: r.time(m.GetInitializedAt()), ActionsFrom: r.time(m.GetActionsFrom()), Recovered: m.GetRecovered(),
 		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), Pool: r.prefix(m.GetPool()), Format: r.format(m.GetFormat()),
 	}
 }

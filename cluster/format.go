@@ -239,6 +239,8 @@ func (c *ApplyPlan) format() uint32 {
 // format returns the lowest format that can store c.
 func (c *InitCluster) format() uint32 {
 	switch {
+	case c.Meta.Recovered:
+		return FormatChanges
 	case !c.Meta.ActionsFrom.IsZero():
 		return FormatDelivery
 	case len(c.Meta.Environments) > 0:

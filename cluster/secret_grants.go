@@ -83,6 +83,7 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 // nodeNeeds holds the services that a node runs or is about to run, and its volumes by engine name.
 type nodeNeeds struct {
 	services map[ServiceKey]bool
+	all      []Volume        // on all nodes
 	runs     map[string]bool // the deployments that have a replica on the node
 	live     map[string]bool // the node has the live copy
 	used     map[string]bool // this cluster has used the node's copy
@@ -104,6 +105,7 @@ func (s *Snapshot) needsOf(node string) nodeNeeds {
 		n.services[ServiceKey{service.Deployment, service.Name}] = true
 	}
 	all := s.Volumes()
+	n.all = all
 	for _, v := range s.VolumesOnNode(node) {
 		live := LiveCopy(all, v.Engine)
 		n.live[v.Engine], n.planned[v.Engine], n.incoming[v.Engine] = live != nil && live.Node == node, v.State == VolumePlanned, v.Follows()
@@ -117,6 +119,15 @@ func (s *Snapshot) needsOf(node string) nodeNeeds {
 // is not enough, because the node could name any volume that has no copy elsewhere.
 func (n nodeNeeds) holds(deployment, engine string) bool {
 	return n.live[engine] && (n.used[engine] || n.runs[deployment])
+}
+
+// replaces reports whether a replica on the node waits for a volume that no node holds. The replica
+// creates the volume after a Give-Up, and must check its backups first.
+func (n nodeNeeds) replaces(deployment string, d *desired.Deployment, engine string) bool {
+	return n.runs[deployment] && !slices.ContainsFunc(n.all, func(v Volume) bool { return v.Engine == engine && v.Binds() }) &&
+		slices.ContainsFunc(d.Services, func(s desired.Service) bool {
+			return n.services[ServiceKey{deployment, s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.Engine == engine })
+		})
 }
 
 // addRegistries grants the registry passwords that the node needs for one revision. Besides the
@@ -165,7 +176,7 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := d.EngineVolume(v.Name)
-		if v.Backup != nil && (needs.holds(deployment, engine) || needs.planned[engine]) {
+		if v.Backup != nil && (needs.holds(deployment, engine) || needs.planned[engine] || needs.replaces(deployment, d, engine)) {
 			grant(v.Backup.Target, DataName{deployment, v.Name}, BackupManage)
 		}
 		if v.Restores() && needs.planned[engine] {

@@ -29,6 +29,8 @@ type Meta struct {
 	// ActionsFrom is the time of the switch to FormatDelivery, or of the last recovery since then.
 	// Read it with ActionsValidFrom.
 	ActionsFrom time.Time
+	// Recovered is set by a recovery or a restore, from FormatChanges on.
+	Recovered bool
 
 	CreateIndex uint64
 	ModifyIndex uint64

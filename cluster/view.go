@@ -101,6 +101,8 @@ type GiveUp struct {
 	Volume     string       `json:"volume"` // the name on the engine
 	Commit     signing.Hash `json:"commit"`
 	ClaimIndex uint64       `json:"claim_index"` // raft index of the claim that introduced Commit
+	// Date is the commit's date. It is zero before signing.RulesChanges.
+	Date time.Time `json:"date,omitzero"`
 }
 
 // GiveUpProblem describes a Give-Up trailer that had no effect.

@@ -303,6 +303,9 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 		// cluster never used the copy before, it still counts as unused.
 		v.Lineage = Lineage{Origin: OriginFound, Written: !v.Found(), Path: v.Path}
 	}
+	if t.needFormat(FormatChanges) == nil && r.Generation > v.Generation {
+		v.GivenUp = signing.Hash{} // after a recovery: a move has replaced the data that was given up
+	}
 	planned := v.State == VolumePlanned
 	switch {
 	case v.IsCopy():

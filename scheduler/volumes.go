@@ -278,7 +278,8 @@ func (p *pass) applyGiveUps() {
 				continue
 			}
 			switch {
-			case d.isServed() || p.rollbackNeeds(d):
+			// A trailer from before a recovery may refer to data that the lost part of the log has replaced.
+			case d.isServed() || p.rollbackNeeds(d) || p.in.Era.Recovered && g.Date.Before(p.in.Era.Since):
 				d.Heard, d.changed = g.ClaimIndex, true
 			case d.matchesGiveUp(g, p.volumeCopies(g.Volume)):
 				d.Heard, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit

@@ -154,3 +154,20 @@ func TestImportRejectsMalformedExports(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedCacheIsReplaced(t *testing.T) {
+	t.Parallel()
+	client, place := newClient(t), newPlace(t)
+	_, err := client.SaveStream(t.Context(), place, volume, strings.NewReader("orders"))
+	must(t, err)
+	shards, err := filepath.Glob(filepath.Join(client.directory, "*", "cache", "*", ".shards"))
+	if must(t, err); len(shards) == 0 {
+		t.Fatal("the cache has no .shards file")
+	}
+	for _, file := range shards {
+		must(t, os.Truncate(file, 0))
+	}
+	if listed, err := client.Snapshots(t.Context(), place, Source{}); err != nil || len(listed) != 1 {
+		t.Errorf("listed %v, %v", listed, err)
+	}
+}

@@ -78,6 +78,10 @@ func (w *worker) open(ctx context.Context, create bool) (repo.DirectRepository, 
 	// Make kopia use the target that is already open when it resolves storageType.
 	blob.AddSupportedStorage(storageType, struct{}{}, func(context.Context, *struct{}, bool) (blob.Storage, error) { return w.target, nil })
 	opened, err := repo.Open(ctx, file, w.Place.Password, &repo.Options{DisableRepositoryLog: true})
+	if err != nil && !errors.Is(err, repo.ErrInvalidPassword) && ctx.Err() == nil && w.target.failure() == nil &&
+		os.RemoveAll(filepath.Join(filepath.Dir(file), "cache")) == nil { // a power cut can damage the cache
+		opened, err = repo.Open(ctx, file, w.Place.Password, &repo.Options{DisableRepositoryLog: true})
+	}
 	if errors.Is(err, repo.ErrInvalidPassword) {
 		return nil, ErrPassword
 	}

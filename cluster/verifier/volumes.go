@@ -36,6 +36,13 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 		}
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)
+	for i := range record.GiveUps {
+		if g := &record.GiveUps[i]; g.ClaimIndex == claim.Index && e.Rules >= signing.RulesChanges {
+			if c, err := signing.ReadCommit(v.config.Objects, g.Commit); err == nil {
+				g.Date = c.Committer.Time.UTC()
+			}
+		}
+	}
 }
 
 // distance implements cluster.Renaming.Distance, for values up to 2. It follows first parents, and stops

@@ -111,3 +111,23 @@ func TestGiveUpDoesNotStartEmpty(t *testing.T) {
 	c.giveUp(shopData)
 	c.wantRunning("")
 }
+
+func TestGiveUpFromBeforeRecoveryIsIgnored(t *testing.T) {
+	c := newRealCluster(t, database(1, ""))
+	c.apply(&cluster.SetFormat{Format: cluster.FormatChanges})
+	c.push(database(0, ""))
+	signed := c.now
+	c.now = c.now.Add(time.Hour)
+	c.apply(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered}}})
+	for _, step := range []struct {
+		date    time.Time
+		applies bool
+	}{{signed, false}, {c.now, true}} {
+		c.claim()
+		c.view.GiveUps = []cluster.GiveUp{{Node: "n1", Volume: shopData, Commit: [20]byte{1}, ClaimIndex: c.view.ClaimIndex, Date: step.date}}
+		c.settle()
+		if v := c.volume(shopData); (v.GivenUp != "") != step.applies {
+			t.Errorf("after a Give-Up of %s: %+v", step.date, v)
+		}
+	}
+}

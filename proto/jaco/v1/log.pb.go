@@ -3136,7 +3136,9 @@ type Meta struct {
 	// From format 13 on: exec, restart and retry tags from before this time have no effect.
 	ActionsFrom *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=actions_from,json=actionsFrom,proto3" json:"actions_from,omitempty"`
 	// From format 13 on: the environments that were pinned at init.
-	Environments  []string `protobuf:"bytes,13,rep,name=environments,proto3" json:"environments,omitempty"`
+	Environments []string `protobuf:"bytes,13,rep,name=environments,proto3" json:"environments,omitempty"`
+	// From format 14 on: the cluster has been recovered or restored.
+	Recovered     bool `protobuf:"varint,14,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3260,6 +3262,13 @@ func (x *Meta) GetEnvironments() []string {
 		return x.Environments
 	}
 	return nil
+}
+
+func (x *Meta) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
 }
 
 // Keyring records the rotations of the cluster's own keys.
@@ -8917,7 +8926,7 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	"\fStoredObject\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12'\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x13.jaco.v1.ObjectTypeR\x04type\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xb3\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xd1\x03\n" +
 	"\x04Meta\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -8932,7 +8941,8 @@ const file_jaco_v1_log_proto_rawDesc = "" +
 	" \x01(\rR\x06format\x12$\n" +
 	"\x04keys\x18\v \x01(\v2\x10.jaco.v1.KeyringR\x04keys\x12=\n" +
 	"\factions_from\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\vactionsFrom\x12\"\n" +
-	"\fenvironments\x18\r \x03(\tR\fenvironments\"\xa3\x02\n" +
+	"\fenvironments\x18\r \x03(\tR\fenvironments\x12\x1c\n" +
+	"\trecovered\x18\x0e \x01(\bR\trecovered\"\xa3\x02\n" +
 	"\aKeyring\x12\x1d\n" +
 	"\x03cas\x18\x01 \x03(\v2\v.jaco.v1.CAR\x03cas\x12$\n" +
 	"\anext_ca\x18\x02 \x01(\v2\v.jaco.v1.CAR\x06nextCa\x12+\n" +

@@ -258,6 +258,8 @@ func (r reporter) Report(ctx context.Context, report *cluster.ReportReplicas) er
 func (reporter) Backup(context.Context, *cluster.ReportBackup) error             { return nil }
 func (reporter) Copy(context.Context, *cluster.ReportCopy) error                 { return nil }
 func (reporter) BackupResult(context.Context, *cluster.ReportBackupResult) error { return nil }
+func (reporter) BackupList(context.Context, *cluster.ReportBackupList) error     { return nil }
+func (reporter) BackupChoice(context.Context, *cluster.ReportBackupChoice) error { return nil }
 
 func (reporter) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 
