@@ -67,6 +67,11 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 		}
 	}
 	needs := s.needsOf(node)
+	for _, given := range view.GiveUps {
+		if given.Node == node {
+			needs.givenUp = append(needs.givenUp, given.Volume)
+		}
+	}
 	names := backupNamer{records: s.Backups(), views: []*View{view, view.InForce(s.DeploymentStatuses())}}
 	for deployment, newest := range view.Deployments {
 		// Earlier revisions still run during a rollout, and again after a rollback.
@@ -83,6 +88,7 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 // nodeNeeds holds the services that a node runs or is about to run, and its volumes by engine name.
 type nodeNeeds struct {
 	services map[ServiceKey]bool
+	givenUp  []string        // the node's copies that a Give-Up trailer names
 	all      []Volume        // on all nodes
 	runs     map[string]bool // the deployments that have a replica on the node
 	live     map[string]bool // the node has the live copy
@@ -121,10 +127,10 @@ func (n nodeNeeds) holds(deployment, engine string) bool {
 	return n.live[engine] && (n.used[engine] || n.runs[deployment])
 }
 
-// replaces reports whether a replica on the node waits for a volume that no node holds. The replica
-// creates the volume after a Give-Up, and must check its backups first.
+// replaces reports whether a replica on the node waits for a volume that was given up there. The replica
+// creates the volume again, and must check its backups first.
 func (n nodeNeeds) replaces(deployment string, d *desired.Deployment, engine string) bool {
-	return n.runs[deployment] && !slices.ContainsFunc(n.all, func(v Volume) bool { return v.Engine == engine && v.Binds() }) &&
+	return n.runs[deployment] && slices.Contains(n.givenUp, engine) && !slices.ContainsFunc(n.all, func(v Volume) bool { return v.Engine == engine && v.Binds() }) &&
 		slices.ContainsFunc(d.Services, func(s desired.Service) bool {
 			return n.services[ServiceKey{deployment, s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.Engine == engine })
 		})

@@ -116,3 +116,17 @@ func TestOnlyIngressNodesGetTheACMEKey(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaMayListBackupsAfterGiveUp(t *testing.T) {
+	s := initialized(t)
+	s.must(&SetFormat{Format: FormatNewest})
+	s.must(&ApplyPlan{Create: []Replica{{
+		ID: ReplicaID("0123456789abcdef", "blog", "web", 1, 1), Deployment: "blog", Service: "web", Slot: 1, Serial: 1, Node: "node-1",
+		Revision: signing.Hash{1}, SpecHash: strings.Repeat("a", 64), Phase: Assigned,
+	}}})
+	view := grantsView()
+	view.GiveUps = []GiveUp{{Node: "node-1", Volume: "jaco_blog_data"}}
+	if grants := s.state.Read().SecretGrants(view, "node-1"); !grants.Repositories[BackupRepository{"ssh", "blog"}] {
+		t.Errorf("grants: %+v", grants)
+	}
+}
