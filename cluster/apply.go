@@ -75,6 +75,15 @@ func (t *tx) apply(e Entry) error {
 		return t.reportFencing(c)
 	case *ReportCopy:
 		return t.reportCopy(c)
+	case keyringCommand:
+		return c.apply(t)
+	}
+	return t.applyBackupReport(e.Command)
+}
+
+// applyBackupReport executes a node's report about backups, and refuses any other command.
+func (t *tx) applyBackupReport(command Command) error {
+	switch c := command.(type) {
 	case *ReportBackup:
 		return t.reportBackup(c)
 	case *ReportBackupList:
@@ -83,10 +92,8 @@ func (t *tx) apply(e Entry) error {
 		return t.reportBackupChoice(c)
 	case *ReportBackupResult:
 		return t.reportBackupResult(c)
-	case keyringCommand:
-		return c.apply(t)
 	}
-	return fmt.Errorf("%w: %T", ErrUnknownCommand, e.Command)
+	return fmt.Errorf("%w: %T", ErrUnknownCommand, command)
 }
 
 // recordEvents only validates the events. They change no table, and are stored only in the audit

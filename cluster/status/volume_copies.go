@@ -90,7 +90,7 @@ func (c *volumeCopies) removable(v *cluster.Volume) bool {
 func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 	nodeProblem := map[cluster.NodeState]string{"": "its node is no longer in the cluster", cluster.NodeDown: "its node is down"}[c.nodes[v.Node]]
 	remove := fmt.Sprintf("to remove it, run `docker volume rm %s` on node %s", v.Engine, v.Node)
-	text := ""
+	var text string
 	switch {
 	case v.Follows() && v.Problem != "":
 		text = "copying failed and will be retried: " + v.Problem

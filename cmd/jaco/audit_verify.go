@@ -94,7 +94,7 @@ func verifyLog(ctx context.Context, global *globalFlags, file string, options cl
 		return nil, err
 	}
 	if file != "" {
-		report, err = verifyFile(ctx, global, file, options)
+		report, err = verifyFile(ctx, file, options)
 	} else {
 		report, err = verifyNode(ctx, global, options)
 	}
@@ -104,7 +104,7 @@ func verifyLog(ctx context.Context, global *globalFlags, file string, options cl
 	return report, err
 }
 
-func verifyFile(ctx context.Context, global *globalFlags, file string, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
+func verifyFile(ctx context.Context, file string, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
 	bundle, err := os.Open(file)
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
