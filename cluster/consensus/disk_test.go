@@ -56,6 +56,9 @@ func TestLeaderWithFullDiskStepsDown(t *testing.T) {
 		t.Errorf("transfer to the full node: %v, want %v", err, ErrNotTransferred)
 	}
 	second.mustPropose("three")
+	for _, n := range r.nodes { // raft grants no vote to a candidate whose log is shorter
+		n.state.waitFor(t, "one two three")
+	}
 	second = r.leader(r.others(full)...)
 
 	// With the second leader gone, the node with the full disk must vote for the third node.
