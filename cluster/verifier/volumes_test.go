@@ -235,7 +235,7 @@ func TestPruneOfATakenVolume(t *testing.T) {
 // commitMessage creates a signed commit with the given message.
 func (b *bench) commitMessage(key *rig.Key, message string) signing.Hash {
 	b.t.Helper()
-	text := rig.Must[string](b.t)(b.repo.CommitFiles(b.t.Context(), map[string]string{"README": message}, rig.CommitOptions{Message: message, Key: key}))
+	text := rig.Must[string](b.t)(b.repo.CommitFiles(b.t.Context(), map[string]string{"README": message}, rig.CommitOptions{Message: message, Key: key, Date: b.now}))
 	return rig.Must[signing.Hash](b.t)(signing.ParseHash(text))
 }
 
@@ -249,8 +249,8 @@ func TestGiveUps(t *testing.T) {
 	second := b.commitMessage(b.alice, "Again\n\nGive-Up: n3/jaco_old_data")
 	b.claim(second, nil)
 	want := []cluster.GiveUp{
-		{Node: "n3", Volume: "jaco_keep_data", Commit: first, ClaimIndex: index},
-		{Node: "n3", Volume: "jaco_old_data", Commit: second, ClaimIndex: b.View().ClaimIndex},
+		{Node: "n3", Volume: "jaco_keep_data", Commit: first, ClaimIndex: index, Date: b.now},
+		{Node: "n3", Volume: "jaco_old_data", Commit: second, ClaimIndex: b.View().ClaimIndex, Date: b.now},
 	}
 	if index == b.View().ClaimIndex {
 		t.Fatal("both claims have one index")
