@@ -31,8 +31,15 @@ func (m *sim) expel(name string) {
 	}
 }
 
+// isRemoved reports whether cluster.yaml removes the node. The removal of all members has no effect.
 func (w *world) isRemoved(node string) bool {
-	return w.view.Cluster.Nodes[node].Availability == desired.NodeRemoved
+	listed := func(name string) bool { return w.view.Cluster.Nodes[name].Availability == desired.NodeRemoved }
+	for name := range w.nodes {
+		if !listed(name) {
+			return listed(node)
+		}
+	}
+	return false
 }
 
 // join adds a new or returning node.
