@@ -146,7 +146,13 @@ func (o *oracle) tagApproves(t *tag, u unit, waiting []*commit, i int) bool {
 	bases := o.mergeBases(t.target, landed.onto)
 	return slices.Contains(waiting[:i], landed.onto) && landed.sameAs(t.target, u) &&
 		len(bases) == 1 && (t.base == nil || t.base == bases[0]) && o.unchanged(u, bases[0], landed.onto) &&
-		!o.mayMove(u, bases[0], t.target, last(o.mainline))
+		!o.mayMove(u, bases[0], t.target, last(o.mainline)) && !switchesFiles(u, bases[0], t.target)
+}
+
+// switchesFiles reports whether the unit's content differs between two commits in lines that their diff
+// does not show. For example, adding env/prod/ makes the deployment's shared files apply to prod.
+func switchesFiles(u unit, from, to *commit) bool {
+	return !slices.Equal(u.editsOf(diff(from.files, to.files)), diff(from.contentOf(u), to.contentOf(u)))
 }
 
 // unchanged reports whether both commits are on the mainline, and no commit between them changes the
@@ -171,11 +177,7 @@ func (o *oracle) isPlain(u unit, before *commit, commits []*commit) bool {
 			if len(c.parents) > 1 && slices.ContainsFunc(o.madeBy(u, c), func(e edit) bool { return c.files.hasPrefix(e.path) && !parent.files.hasPrefix(e.path) }) {
 				return false // the merge edits a file that one side lacks
 			}
-			edits := diff(parent.files, c.files)
-			if !slices.Equal(u.editsOf(edits), diff(parent.contentOf(u), c.contentOf(u))) {
-				return false
-			}
-			if o.mayMove(u, parent, c, before) {
+			if switchesFiles(u, parent, c) || o.mayMove(u, parent, c, before) {
 				return false
 			}
 			if before.contains(parent) && !o.unchanged(u, parent, before) && !o.alwaysRan(u, parent, before) {
