@@ -117,7 +117,12 @@ func (f *signedFleet) sync() *status.Status {
 		last, _ := m.state.Read().LastClaim()
 		return m.verifier.View() != nil && m.verifier.View().Claim >= last.Number
 	})
-	return rig.Must[*status.Status](f.t)(f.node.client.Status(f.t.Context()))
+	var st *status.Status
+	f.node.eventually(f.t, "the end of the fetch", func() bool { // a new claim starts another round
+		st = rig.Must[*status.Status](f.t)(f.node.client.Status(f.t.Context()))
+		return st.Sync.State != cluster.SyncFetching
+	})
+	return st
 }
 
 // accepted returns the revision that the node would run, or nil.
