@@ -52,7 +52,7 @@ const emptyTree = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
 
 // reviewCommand returns the shell command that shows a waiting change, or "". It has full hashes,
 // because git prefers a tag to an abbreviated hash of the same spelling. Its options keep renames and
-// .gitattributes from hiding lines.
+// .gitattributes from hiding lines, and cat -v does the same for terminal escape codes.
 func reviewCommand(view *cluster.View, p signing.Pending) string {
 	folder, _ := view.Locate(p.Unit)
 	paths := ShellQuote("deployments/" + folder)
@@ -65,7 +65,7 @@ func reviewCommand(view *cluster.View, p signing.Pending) string {
 		paths = "cluster.yaml clusters"
 	}
 	diff := func(base, paths string) string {
-		return fmt.Sprintf(`git -C "$(git rev-parse --show-toplevel)" diff --no-renames --text %s %s -- %s`, base, p.Revision, paths)
+		return fmt.Sprintf(`git -C "$(git rev-parse --show-toplevel)" diff --no-renames --text %s %s -- %s | cat -v`, base, p.Revision, paths)
 	}
 	command := "git fetch origin && " + diff(cmp.Or(hashText(view.Approved[p.Unit]), emptyTree), paths)
 	if p.Unit == signing.ClusterUnit && view.OwnClusterFile {

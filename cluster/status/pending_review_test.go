@@ -30,13 +30,13 @@ func TestReviewCommandShowsEveryWaitingLine(t *testing.T) {
 		return id
 	}
 	approved := commit("git init -q; git remote add origin .; mkdir -p deployments/shop; echo old > deployments/shop/a; echo moved > b; echo '* -diff' > .gitattributes")
-	commit("echo first > deployments/shop/a")
+	commit(`printf "first\033[8mconcealed\n" > deployments/shop/a`)
 	sh("git tag " + approved.Short())
 	waiting := commit("git mv b deployments/shop/b")
 	view := &cluster.View{Approved: map[string]signing.Hash{"shop": approved}}
 	for _, view := range []*cluster.View{view, {}} { // also for a new deployment
 		diff := sh("cd deployments; " + reviewCommand(view, signing.Pending{Unit: "shop", Revision: waiting, Command: "git tag"}))
-		if !strings.Contains(diff, "+first") || !strings.Contains(diff, "+moved") {
+		if !strings.Contains(diff, "+first^[[8mconcealed") || !strings.Contains(diff, "+moved") {
 			t.Errorf("the review lacks a line:\n%s", diff)
 		}
 	}
