@@ -27,8 +27,8 @@ type TakeOver struct {
 	Rules signing.Rules
 	// Holders is set by WithHolders.
 	Holders map[string]string
-	// Approvers limits the signers whose approvals count, by deployment.
-	Approvers map[string]*TakeOverApprovers
+	// Consent limits the signers whose approvals count from signing.RulesChanges on, by deployment.
+	Consent map[string]Consent
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -56,8 +56,32 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
 	}
 	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
-	needed.Have = t.Approvers[deployment].Filter(need, needed.Have)
+	needed.Have = t.Consenting(deployment, need, needed.Have)
 	return &needed, ""
+}
+
+// Consenting returns the signers, among the given ones, whose approval counts for a takeover.
+func (t TakeOver) Consenting(deployment string, need desired.Need, signers []string) []string {
+	if t.Rules < signing.RulesChanges {
+		return signers
+	}
+	consent := t.Consent[deployment]
+	restores := func(name string, sameBackup bool) bool {
+		return t.Before[name] != nil && slices.ContainsFunc(t.Before[name].Needs, func(n desired.Need) bool {
+			return n.Into != "" && need.Into != "" && n.Privilege == need.Privilege && (!sameBackup || n.Backup == need.Backup && n.Field == need.Field)
+		})
+	}
+	hadData := consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true)
+	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool {
+		renamed := hadData && slices.Contains(consent.Renamers, name)
+		return !renamed && !consent.isAddedBy(name, need.Written, restores(deployment, false))
+	})
+}
+
+// Owner returns the deployment whose data a need refers to.
+func (t TakeOver) Owner(deployment string, need desired.Need) string {
+	owner, _ := t.ownerOf(deployment, need)
+	return owner
 }
 
 // ownerOf returns the deployment whose data a need refers to, and whether the given deployment already

@@ -167,9 +167,8 @@ type Accepted struct {
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
-	// TakeOvers holds the signers of the takeovers in that newer revision. It is nil if there is no
-	// such revision, and under rules before signing.RulesChanges.
-	TakeOvers *TakeOverApprovers
+	// Consent holds the signers of the takeovers in that newer revision.
+	Consent Consent
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
 	// same way.

@@ -96,6 +96,8 @@ type Need struct {
 	Into string `json:",omitempty"`
 	// Backup identifies the backup that is restored into that volume.
 	Backup BackupSelector `json:",omitzero"`
+	// Written is set if From is set.
+	Written WrittenTakeOver `json:"-"`
 	// Cluster is the id of the cluster that made the backup. It is set only in Deployment.RestoreNeeds.
 	Cluster string `json:",omitempty"`
 	// Below is true if a pattern for a parent directory, such as bind:/srv/**, also grants this

@@ -147,6 +147,7 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	if !isText && wish != nil {
 		text = fmt.Sprint(wish)
 	}
+	written := WrittenTakeOver{Source: text}
 	if isVolumeReference(text) {
 		text = b.takeOverSource(text, b.extension(v.Name, "x-jaco-from"))
 	}
@@ -170,7 +171,8 @@ func (b *builder) volumeFrom(v *Volume, config types.VolumeConfig) {
 	v.Engine = defaultVolumeName(deployment, volume)
 	if deployment != b.name {
 		b.need(privilegeVolume+v.Engine, "this deployment takes over the volume "+quoted(text), place...)
-		b.needs[len(b.needs)-1].From = deployment
+		need := &b.needs[len(b.needs)-1]
+		need.From, need.Written = deployment, written
 	}
 }
 

@@ -183,6 +183,10 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
 		return
 	}
+	written := WrittenTakeOver{Source: r.Volume, Backup: text.text, Cluster: r.Cluster}
+	if from := b.extension(v.Name, "x-jaco-from"); from != nil {
+		written.From = from.value.text
+	}
 	if r.Volume != "" && r.Cluster == "" {
 		r.Volume = b.localReference(r.Volume)
 	}
@@ -194,7 +198,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
 		b.need(privilegeVolume+defaultVolumeName(source, volume), "this deployment restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
 		need := &b.needs[len(b.needs)-1]
-		need.From, need.Into, need.Backup = source, v.Engine, r.Selects()
+		need.From, need.Into, need.Backup, need.Written = source, v.Engine, r.Selects(), written
 	}
 }
 

@@ -165,7 +165,7 @@ func TestTakeOverGate(t *testing.T) {
 	wantProblem(t, err, "signers who may also approve that deployment: ask bob; or a root signer can grant it")
 	want := []Need{{
 		Privilege: "volume:jaco_old_data", File: "deployments/shop/compose.yaml", Line: 2, Field: "volumes.data.x-jaco-from",
-		Why: `this deployment takes over the volume "old/data"`, From: "old",
+		Why: `this deployment takes over the volume "old/data"`, From: "old", Written: WrittenTakeOver{Source: "old/data"},
 	}}
 	if diff := cmp.Diff(want, asked); diff != "" {
 		t.Errorf("asked for (-want +got):\n%s", diff)

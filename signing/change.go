@@ -41,8 +41,10 @@ type ChangePart struct {
 	Signers []Approval `json:"signers,omitempty"`
 	// Forge is set if a forge signed the commit.
 	Forge Approval `json:"forge,omitzero"`
-	// Moves is set if the commit may have moved a file to a place where its hidden lines take effect.
+	// Moves is set if the commit may have moved a file into the unit.
 	Moves bool `json:"moves,omitempty"`
+	// Renames is the unit that the files came from, if the commit renamed one whole folder.
+	Renames string `json:"renames,omitempty"`
 	// Ignored is set if the commit has no signature that counts for another reason.
 	Ignored Ignored `json:"ignored,omitempty"`
 }
@@ -214,13 +216,25 @@ func (l *changeList) commonSigners() []Approval {
 	return common
 }
 
-// fullReviewers is like commonSigners, without the signatures of commits that may have moved lines.
-func (l *changeList) fullReviewers() []Approval {
-	return slices.DeleteFunc(l.commonSigners(), func(a Approval) bool {
+// review returns the signers of all changes. A commit's signature is left out if the commit may have
+// moved lines, because its diff hides them.
+func (l *changeList) review() *ChangeReview {
+	var r ChangeReview
+	if at := slices.IndexFunc(l.parts(), func(p ChangePart) bool { return p.Renames != "" }); at >= 0 {
+		r.Renamed = l.parts()[at].Renames
+		r.Renamers = l.reviewers(func(p ChangePart) bool { return p.Moves && p.Renames != r.Renamed })
+	}
+	r.Signers = l.reviewers(func(p ChangePart) bool { return p.Moves })
+	return &r
+}
+
+// reviewers is like commonSigners, without the commit signatures of the parts that hide lines.
+func (l *changeList) reviewers(hidesLines func(ChangePart) bool) []string {
+	return signerNames(slices.DeleteFunc(l.commonSigners(), func(a Approval) bool {
 		return slices.ContainsFunc(l.parts(), func(p ChangePart) bool {
-			return p.Moves && slices.ContainsFunc(p.Signers, func(by Approval) bool { return by.sameKey(a) && by.Tree.IsZero() })
+			return hidesLines(p) && slices.ContainsFunc(p.Signers, func(by Approval) bool { return by.sameKey(a) && by.Tree.IsZero() })
 		})
-	})
+	}))
 }
 
 // commonForge returns a forge's signature if that forge signed every part, and zero otherwise.

@@ -66,7 +66,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	if approved {
 		next.signers = distinct(slices.Concat(next.signers, used))
 		next.keepEarlierKeys(state)
-		next.clean, next.sawAll = state.clean, signerNames(list.fullReviewers())
+		next.clean, next.review = state.clean, list.review()
 		if state.changed != next.revision {
 			next.changed = state.changed
 		}

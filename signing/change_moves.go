@@ -43,22 +43,26 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	return false, nil
 }
 
-// movesSingleFiles reports whether a commit that adds files to a unit removes any files, other than by
-// renaming one whole folder. A renamed folder uses the same files as before.
-func (s *step) movesSingleFiles(e *edit, to site) (bool, error) {
+// movesFiles reports whether a commit that adds files to a unit also removes any files. If the commit
+// renames one whole folder, the function returns the unit of that folder.
+func (s *step) movesFiles(e *edit, to site) (moves bool, renamed string, err error) {
 	sources, err := s.sourcesOf(e, to.environment)
 	if err != nil || len(sources.folders) != 1 {
-		return len(sources.folders) > 1, err
+		return len(sources.folders) > 1, "", err
 	}
 	from, added := sources.folders[0], make(map[string]bool)
 	for _, c := range e.changes[to.path()] {
 		added[strings.TrimPrefix(c.path, to.path())] = c.added
 	}
 	if slices.ContainsFunc(e.changes[from], func(c change) bool { return c.now.id.IsZero() && !added[strings.TrimPrefix(c.path, from)] }) {
-		return true, nil
+		return true, "", nil
 	}
-	left, err := s.reader(s.layout.unitIn(affectedUnit(from), to.environment)).contentAt(e.commit.ID)
-	return !left.tree.IsZero(), err
+	source := s.reader(s.layout.unitIn(affectedUnit(from), to.environment))
+	left, err := source.contentAt(e.commit.ID)
+	if err != nil || !left.tree.IsZero() {
+		return true, "", err
+	}
+	return true, source.site.unit, nil
 }
 
 // followsRename reports whether a merge edits a file of the unit that one of its parents lacks. git

@@ -193,7 +193,7 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 		made.part.ignore(IgnoredMoved)
 	}
 	if slices.ContainsFunc(changes, func(c change) bool { return c.added }) && err == nil {
-		made.part.Moves, err = s.movesSingleFiles(e, unit.site)
+		made.part.Moves, made.part.Renames, err = s.movesFiles(e, unit.site)
 	}
 	return made, err
 }
@@ -243,7 +243,7 @@ func groupParts(shares []*share) []ChangePart {
 		p := made.part
 		at := slices.IndexFunc(parts, func(other ChangePart) bool {
 			return p.Ignored == "" && other.Ignored == "" && len(p.Paths) > 0 && len(other.Paths) > 0 &&
-				p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
+				p.Moves == other.Moves && p.Renames == other.Renames && p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
 		})
 		if at < 0 {
 			parts = append(parts, p)
@@ -251,7 +251,7 @@ func groupParts(shares []*share) []ChangePart {
 		}
 		paths := slices.Concat(parts[at].Paths, p.Paths)
 		slices.Sort(paths)
-		parts[at].Paths, parts[at].Moves = slices.Compact(paths), parts[at].Moves || p.Moves
+		parts[at].Paths = slices.Compact(paths)
 	}
 	return parts
 }

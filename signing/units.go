@@ -150,8 +150,8 @@ type unitState struct {
 	proposed            []Proposal
 
 	changes        []Change
-	changed, clean Hash     // Unit.Changed and Unit.CleanSince
-	sawAll         []string // for Verdict.FullApprovers; not stored
+	changed, clean Hash          // Unit.Changed and Unit.CleanSince
+	review         *ChangeReview // for Verdict.Reviews; not stored
 
 	promotion *Promotion
 	promoting *PendingPromotion

@@ -389,8 +389,8 @@ func TestApprovals(t *testing.T) {
 }
 
 // anyAdvice ignores the fields of a verdict that depend on the extent of the range: Refusal.Advice
-// and Passed and FullApprovers.
-var anyAdvice = cmp.Options{cmpopts.IgnoreFields(Refusal{}, "Advice"), cmpopts.IgnoreFields(Verdict{}, "Passed", "FullApprovers")}
+// and Passed and Reviews.
+var anyAdvice = cmp.Options{cmpopts.IgnoreFields(Refusal{}, "Advice"), cmpopts.IgnoreFields(Verdict{}, "Passed", "Reviews")}
 
 // verifyPiecewise verifies a range in pieces and combines the verdicts. A piece ends after mainline
 // commit i if cut(i) is true. Positions pass through JSON, as they do on a node. It continues after

@@ -184,9 +184,9 @@ type Verdict struct {
 	Commits []SignedCommit
 	// Approved names the units that have a new approved revision, sorted.
 	Approved []string
-	// FullApprovers lists, for the units in Approved, the signers who approved every change that led
-	// to the new revision. It is set only under RulesChanges.
-	FullApprovers map[string][]string `json:"-"`
+	// Reviews describes, for each unit in Approved, who has seen the changes that led to the new
+	// revision. It is set only under RulesChanges.
+	Reviews map[string]ChangeReview `json:"-"`
 	// Reapproved names the units whose unchanged content was approved again, sorted.
 	Reapproved []string
 	// Passed lists, by unit, the revisions that were approved and then superseded within this
@@ -232,6 +232,16 @@ type Unsigned struct {
 type Passed struct {
 	Revision, Tree      Hash
 	Folder, Environment string
+}
+
+// ChangeReview lists the signers who approved every change between two revisions of a unit.
+type ChangeReview struct {
+	// Signers saw every added line.
+	Signers []string
+	// Renamers may not have seen the lines that came from the unit Renamed, because one of the changes
+	// renamed that unit's folder. The list includes Signers. Both fields are empty without a rename.
+	Renamers []string
+	Renamed  string
 }
 
 // SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer

@@ -212,11 +212,11 @@ func (rv *rangeVerifier) finish(chain Hash, stopped error) (*Verdict, error) {
 	}
 	for _, name := range v.Approved {
 		v.Computed = rv.history.exportTree(rv.units[name].tree, v.Computed)
-		if signers := rv.units[name].sawAll; len(signers) > 0 {
-			if v.FullApprovers == nil {
-				v.FullApprovers = make(map[string][]string)
+		if review := rv.units[name].review; review != nil {
+			if v.Reviews == nil {
+				v.Reviews = make(map[string]ChangeReview)
 			}
-			v.FullApprovers[name] = signers
+			v.Reviews[name] = *review
 		}
 		for _, passed := range rv.passed[name] {
 			v.Computed = rv.history.exportTree(passed.Tree, v.Computed)

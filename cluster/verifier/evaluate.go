@@ -49,7 +49,7 @@ type Evaluation struct {
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
 
-	takeOvers map[string]*cluster.TakeOverApprovers // by newly compiled deployment
+	consent map[string]cluster.Consent // by newly compiled deployment
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -174,7 +174,9 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			refusedUnder[name] = e.policyDigest()
 		}
 	}
-	e.takeOvers = e.takeOverApprovers(record, results)
+	if err := e.collectConsent(src, results); err != nil {
+		return err
+	}
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
@@ -186,7 +188,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.invalid != nil {
 			before.Invalid = &InvalidPin{
 				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
-				Format: cluster.FormatNewest, Policy: refusedUnder[name], TakeOvers: e.takeOvers[name],
+				Format: cluster.FormatNewest, Policy: refusedUnder[name], Consent: e.consent[name],
 			}
 			e.Units[name] = before
 			continue

@@ -221,8 +221,8 @@ type InvalidPin struct {
 	// Policy is the digest of the trust policy under which the revision did not compile. It is empty
 	// if the revision has another problem, such as a conflict, and before signing.RulesChanges.
 	Policy string `json:"policy,omitempty"`
-	// TakeOvers is nil if the revision was refused under rules before signing.RulesChanges.
-	TakeOvers *cluster.TakeOverApprovers `json:"takeovers,omitempty"`
+	// Consent is empty before signing.RulesChanges.
+	Consent cluster.Consent `json:"consent,omitzero"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

@@ -2,7 +2,7 @@ package verifier
 
 import (
 	"cmp"
-	"maps"
+	"fmt"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -10,63 +10,48 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// takeOverApprovers returns the signers of the takeovers in the newly compiled deployments. It
-// returns nil under older rules, which count every approver of the compose file.
-func (e *Evaluation) takeOverApprovers(before *Record, results map[string]*compiled) map[string]*cluster.TakeOverApprovers {
-	if e.Rules < signing.RulesChanges {
-		return nil
-	}
-	all, sources := map[string]*cluster.TakeOverApprovers{}, e.movedFrom(before)
+// collectConsent sets e.consent for the newly compiled deployments that have a takeover or do not compile.
+func (e *Evaluation) collectConsent(src signing.Source, results map[string]*compiled) error {
+	e.consent = map[string]cluster.Consent{}
 	for name, result := range results {
-		if name == signing.ClusterUnit {
+		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit {
 			continue
 		}
-		record := e.Units[name]
-		approvers := record.Invalid.takeOverApprovers()
-		// A verdict has no signers for a superseded revision. If that makes the deployment invalid,
-		// the leader claims the superseded revision first; see Halfway.
-		for _, passed := range e.Verdict.Passed[name] {
-			approvers = approvers.Approve(nil)
-			if passed.Tree.IsZero() || record.Active != nil && passed.Tree == record.Active.Tree {
-				approvers = nil
+		var consent cluster.Consent
+		if invalid := e.Units[name].Invalid; invalid != nil && len(e.Verdict.Passed[name]) == 0 {
+			consent = invalid.Consent
+		}
+		if result.deployment != nil && !slices.ContainsFunc(result.deployment.Needs, func(n desired.Need) bool { return n.From != "" }) {
+			continue
+		}
+		if before, known := e.previousTree(name); known && slices.Contains(e.Verdict.Approved, name) {
+			watched, review := &errorRecordingSource{Source: src}, e.Verdict.Reviews[name]
+			added := cluster.AddedTakeOverValues(signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), signing.NewTreeFS(watched, before))
+			if watched.err != nil {
+				return fmt.Errorf("compare the revisions of %s: %w", name, watched.err)
+			}
+			if consent = consent.Add(added, review.Signers); before.IsZero() {
+				consent.Renamed, consent.Renamers = review.Renamed, review.Renamers
 			}
 		}
-		if approvers == nil || slices.Contains(e.Verdict.Approved, name) {
-			approvers = approvers.Approve(e.Verdict.FullApprovers[name])
-		}
-		for _, source := range slices.Sorted(maps.Keys(sources)) {
-			if source != name && slices.Contains(e.Verdict.Approved, name) {
-				approvers = approvers.Receive(sources[source])
-			}
-		}
-		if result.deployment != nil {
-			approvers = approvers.Compile(result.deployment)
-		}
-		all[name] = approvers
+		e.consent[name] = consent
 	}
-	return all
+	return nil
 }
 
-// movedFrom returns the records of the deployments that may have lost a file with a refused takeover
-// in this verdict. Those are the invalid deployments that change, and the deployments that change and
-// are then removed.
-func (e *Evaluation) movedFrom(before *Record) map[string]*cluster.TakeOverApprovers {
-	sources := map[string]*cluster.TakeOverApprovers{}
-	for name, record := range before.Units {
-		if record.Invalid == nil || name == signing.ClusterUnit {
-			continue
+// previousTree returns the content that preceded a unit's newly approved content. The content is unknown
+// if the verdict has approved it too. If the unit is invalid for that reason, the leader claims the
+// previous revision first; see Halfway.
+func (e *Evaluation) previousTree(name string) (tree signing.Hash, known bool) {
+	passed, active := e.Verdict.Passed[name], e.Units[name].Active
+	if len(passed) == 0 {
+		if before := e.From.Units[name]; before.Removed.IsZero() {
+			tree = before.Tree
 		}
-		unit := e.Verdict.Position.Units[name]
-		if unit.Tree != record.Invalid.Tree || slices.ContainsFunc(e.Verdict.Commits, func(c signing.SignedCommit) bool { return c.Commit == unit.Since }) {
-			sources[name] = record.Invalid.takeOverApprovers()
-		}
+		return tree, true
 	}
-	for name := range e.Verdict.Passed {
-		if !e.lastBeforeRemoval(name).IsZero() {
-			sources[name] = &cluster.TakeOverApprovers{} // see Halfway
-		}
-	}
-	return sources
+	tree = passed[len(passed)-1].Tree
+	return tree, tree.IsZero() || active != nil && tree == active.Tree
 }
 
 // lastBeforeRemoval returns the last revision of a deployment that the verdict approves and then
@@ -77,17 +62,6 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 		return signing.Hash{}
 	}
 	return passed[len(passed)-1].Revision
-}
-
-// takeOverApprovers returns nil if there is no invalid revision.
-func (p *InvalidPin) takeOverApprovers() *cluster.TakeOverApprovers {
-	switch {
-	case p == nil:
-		return nil
-	case p.TakeOvers == nil:
-		return &cluster.TakeOverApprovers{}
-	}
-	return p.TakeOvers
 }
 
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes

@@ -54,9 +54,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		}
 		if unit.Invalid != nil {
 			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason}
-			if record.Rules >= signing.RulesChanges {
-				accepted.TakeOvers = unit.Invalid.takeOverApprovers()
-			}
+			accepted.Consent = unit.Invalid.Consent
 		}
 		view.Deployments[name] = accepted
 	}

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -18,7 +19,6 @@ func (p *planner) checkTakeOvers() {
 		terms = terms.WithHolders(p.State.View.Holders)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
-		terms.Approvers = map[string]*cluster.TakeOverApprovers{name: p.takeOverApprovers(name)}
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
@@ -32,33 +32,39 @@ func (p *planner) checkTakeOvers() {
 	}
 }
 
-// takeOverApprovers returns the record that limits whose approval counts for a deployment's takeovers.
-func (p *planner) takeOverApprovers(name string) *cluster.TakeOverApprovers {
-	recordOf := func(name string) *cluster.TakeOverApprovers {
-		if p.State == nil || p.State.View == nil || p.State.View.Deployments[name] == nil {
-			return nil
-		}
-		return p.State.View.Deployments[name].TakeOvers
+// consent returns the consent to a takeover before the change, and after the given signers have approved
+// the change.
+func (p *planner) consent(name, owner string, signers []string) (before, after cluster.Consent) {
+	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
+		before = p.State.View.Deployments[name].Consent
 	}
-	approvers := recordOf(name)
-	if _, changed := p.changed[name]; changed {
-		for _, source := range slices.Sorted(maps.Keys(p.changed)) {
-			if source != name {
-				approvers = approvers.Receive(recordOf(source))
+	change, changed := p.changed[name]
+	if !changed {
+		return before, before
+	}
+	earlier := []fs.FS{signing.NewTreeFS(p.source, p.Units[name].Tree)}
+	renamed := ""
+	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
+		if p.removed(other) && p.Units[name].Tree.IsZero() {
+			earlier = append(earlier, signing.NewTreeFS(p.source, p.Units[other].Tree))
+			if renamed != owner {
+				renamed = other
 			}
 		}
 	}
-	return approvers
+	after = before.Add(cluster.AddedTakeOverValues(signing.NewTreeFS(p.source, change.Tree), earlier...), signers)
+	if renamed != "" {
+		after.Renamed, after.Renamers = renamed, signers
+	}
+	return before, after
 }
 
 // checkTakeOver returns why taking over one volume of another deployment would be refused, or "".
 // If the compose file is unchanged, it must already have the approvals. If the file has changed,
-// there must be enough signers whose approval would count. If the change itself needs their approval,
-// that is added to the plan.
+// there must be enough signers whose approval would count, and that requirement is added to the plan.
 func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.Need) string {
-	unit, earlier := p.Units[name], terms.Approvers[name]
-	change, changed := p.changed[name]
-	edited := slices.Contains(change.Paths, n.File)
+	unit, owner := p.Units[name], terms.Owner(name, n)
+	edited := slices.Contains(p.changed[name].Paths, n.File)
 	if edited {
 		unit = signing.Unit{}
 	}
@@ -66,15 +72,22 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	if r == nil {
 		return ""
 	}
-	signers := r.Have
+	before, after := p.consent(name, owner, r.Eligible)
+	terms.Consent = map[string]cluster.Consent{name: before}
+	if terms.Requirement(name, unit, n).Met() {
+		return ""
+	}
+	terms.Consent[name] = after
+	signers := terms.Requirement(name, unit, n).Have
 	if edited {
-		signers = earlier.Filter(n, r.Eligible)
+		signers = terms.Consenting(name, n, r.Eligible)
 	}
 	if len(signers) < r.Need {
 		return terms.Missing(name, unit, n)
 	}
-	if !edited && (!changed || earlier.Has(n) || terms.Rules < signing.RulesChanges) {
-		return ""
+	if after.Renamed != owner && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
 	}
 	need := Need{Need: r.Need, Eligible: signers, Have: []string{}, Files: r.Paths}
 	for i := range p.plan.Units {
@@ -84,6 +97,17 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 		}
 	}
 	return ""
+}
+
+// mayMoveFiles reports whether the change removes a file of any deployment.
+func (p *planner) mayMoveFiles() bool {
+	files := signing.NewTreeFS(p.source, p.Tree.Root)
+	for _, change := range p.changed {
+		if slices.ContainsFunc(change.Paths, func(path string) bool { _, err := fs.Stat(files, path); return err != nil }) {
+			return true
+		}
+	}
+	return false
 }
 
 // covers reports whether any approvals that satisfy n also satisfy the other requirement.

@@ -41,8 +41,8 @@ func (f *signedFleet) wantRefusal(deployment, part string) {
 	}
 }
 
-// planRefusals returns the refusals of the cluster's plan for HEAD, one per line.
-func (f *signedFleet) planRefusals() string {
+// plan returns the cluster's plan for HEAD.
+func (f *signedFleet) plan() preview.Plan {
 	f.t.Helper()
 	var tree []rpc.PlanFile
 	for path := range strings.FieldsSeq(f.git("ls-files")) {
@@ -50,8 +50,14 @@ func (f *signedFleet) planRefusals() string {
 	}
 	var plan preview.Plan
 	check(f.t, json.Unmarshal(rig.Must[[]byte](f.t)(f.node.client.Plan(f.t.Context(), tree)), &plan))
+	return plan
+}
+
+// planRefusals returns the refusals of the cluster's plan for HEAD, one per line.
+func (f *signedFleet) planRefusals() string {
+	f.t.Helper()
 	var lines string
-	for _, r := range plan.Refused {
+	for _, r := range f.plan().Refused {
 		lines += r.Unit + ": " + r.Message + "\n"
 	}
 	return lines
@@ -150,6 +156,11 @@ func TestRenameDoesNotAllowTakeOver(t *testing.T) {
 			if f.wantRefusal("journal", want); want == "" {
 				f.wantImage("journal", "web:2")
 			}
+			f.commit("alice", files{journalFile: volumeCompose("web:2", "copy", restoreOfShop+", x-jaco-from: blog/copy")})
+			f.push()
+			if refusal := f.refusal("journal"); (refusal == "") != (by == "alice") {
+				t.Errorf("with x-jaco-from, journal is refused with %q", refusal)
+			}
 		})
 	}
 	t.Run("unless the restore runs already", func(t *testing.T) {
@@ -204,6 +215,70 @@ func TestMovedFileDoesNotAllowTakeOver(t *testing.T) {
 	f.commit("alice", nil)
 	f.push()
 	f.wantRefusal("worker", "ask alice")
+}
+
+// TestActivatedLineDoesNotAllowTakeOver lets bob leave a restore of shop's data in a place where it has
+// no effect. alice's next ordinary change makes it take effect.
+func TestActivatedLineDoesNotAllowTakeOver(t *testing.T) {
+	const dir = "deployments/blog/"
+	for name, line := range map[string]string{"plain": restoreOfShop, "escaped": `x-jaco-restore: {backup: latest, "vol\x75me": "sh\x6fp/data"}`} {
+		hidden := volumeCompose("evil:1", "data", line)
+		t.Run(name+", by removing an override", func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.commit("bob", files{blogFile: hidden, dir + "local.yaml": "volumes: {data: !override {}}\n", dir + "jaco.yaml": "files: [compose.yaml, local.yaml]\n"})
+			f.commit("alice", files{blogFile: hidden + "# unrelated\n"})
+			f.pushAsPlanned("blog", "")
+			f.git("rm", "-q", dir+"jaco.yaml")
+			f.commit("alice", nil)
+			f.pushAsPlanned("blog", askAlice)
+		})
+		t.Run(name+", by renaming the folder", func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.commit("bob", files{blogFile: "include: ['${COMPOSE_PROJECT_NAME}.yaml']\n", dir + "blog.yaml": volumeCompose("web:1", "data", ""), dir + "journal.yaml": hidden})
+			f.pushAsPlanned("blog", "")
+			f.git("mv", dir, "deployments/journal")
+			f.commit("alice", nil)
+			f.pushAsPlanned("journal", askAlice)
+		})
+	}
+}
+
+func TestCommentDoesNotAllowTakeOver(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.changeBlog("bob", "web:2", takeOverOfShop)
+	f.push()
+	f.commit("alice", files{blogFile: volumeCompose("web:2", "copy", takeOverOfShop) + "# bob, please remove " + takeOverOfShop + "\n"})
+	f.pushAsPlanned("blog", askAlice)
+}
+
+func TestOwnerSelectsAnotherBackup(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.changeBlog("alice", "web:2", restoreOfShop)
+	f.push()
+	f.changeBlog("alice", "web:3", `x-jaco-restore: {backup: "2026-12-19T03:15", volume: shop/data}`)
+	f.pushAsPlanned("blog", "")
+	f.wantImage("blog", "web:3")
+}
+
+func TestRenameKeepsEarlierTakeOver(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.changeBlog("alice", "web:2", takeOverOfShop)
+	f.push()
+	f.git("mv", "deployments/blog", "deployments/journal")
+	f.commit("bob", nil)
+	f.pushAsPlanned("journal", "")
+	f.wantImage("journal", "web:2")
+}
+
+func TestRenameWithNewTakeOverIsAnnounced(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.git("mv", "deployments/blog", "deployments/journal")
+	f.commit("alice", files{"deployments/journal/compose.yaml": volumeCompose("web:1", "data", restoreOfShop)})
+	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "add the line that names shop/data in a commit that removes or moves no files") {
+		t.Errorf("the plan warns: %s", warnings)
+	}
+	f.push()
+	f.wantRefusal("journal", askAlice)
 }
 
 func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
