@@ -12,8 +12,10 @@ import (
 const (
 	// pathTimeout limits the check of one host path, which may be on a file system that hangs.
 	pathTimeout = 10 * time.Second
-	// pathPollInterval is the time between checks of a path that is in use and has no content yet.
-	pathPollInterval = time.Minute
+	// minPathPollInterval and maxPathPollInterval limit the time between checks of a path that is in use
+	// and has no content yet. That time is a twentieth of the time since a writer last started.
+	minPathPollInterval = time.Second
+	maxPathPollInterval = time.Minute
 	// pathRetryDelay is the time between checks of a path that a service waits for, and between
 	// attempts to report.
 	pathRetryDelay = 5 * time.Second
@@ -46,9 +48,10 @@ type pathInputs struct {
 	view    *cluster.View
 	records cluster.Version
 	era     cluster.Era
+	started time.Time // the result of lastWriterStart
 }
 
-// run checks the paths whenever the view or the records change, until ctx ends.
+// run checks the paths whenever the view or the records change, or a writer starts on an empty path, until ctx ends.
 func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 	if ready != nil {
 		select {
@@ -62,7 +65,11 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 	for due := false; ; {
 		state, views := c.state.Changed(), c.views.Changed()
 		view, snapshot := c.views.View(), c.state.Read()
-		if in := (pathInputs{view, snapshot.HostPathsVersion(), snapshot.Era()}); view != nil && snapshot.Format() >= cluster.FormatChanges && (due || in != last) {
+		in := pathInputs{view: view, records: snapshot.HostPathsVersion(), era: snapshot.Era()}
+		if wake != nil { // otherwise no path in use is empty
+			in.started = c.lastWriterStart(snapshot)
+		}
+		if view != nil && snapshot.Format() >= cluster.FormatChanges && (due || in != last) {
 			if delay := c.check(ctx, view, snapshot); delay > 0 {
 				wake = time.After(delay)
 			} else {
@@ -104,7 +111,7 @@ func (c *pathChecker) check(ctx context.Context, view *cluster.View, snapshot Sn
 		if watched && h.Missing {
 			delay = pathRetryDelay
 		} else if watched && delay == 0 {
-			delay = pathPollInterval
+			delay = maxPathPollInterval
 		}
 		if view == c.reported && !stale && !watched {
 			continue
@@ -118,6 +125,9 @@ func (c *pathChecker) check(ctx context.Context, view *cluster.View, snapshot Sn
 			report.Paths = append(report.Paths, cluster.PathReport{Path: path, Content: content, Claim: claim})
 		}
 	}
+	if delay > 0 {
+		delay = min(delay, max(time.Since(c.lastWriterStart(snapshot))/20, minPathPollInterval))
+	}
 	c.reported = view
 	if len(report.Paths) == 0 || ctx.Err() != nil {
 		return delay
@@ -130,6 +140,22 @@ func (c *pathChecker) check(ctx context.Context, view *cluster.View, snapshot Sn
 		return pathRetryDelay
 	}
 	return delay
+}
+
+// lastWriterStart returns when a replica last started on an empty path of this node, or zero.
+func (c *pathChecker) lastWriterStart(snapshot Snapshot) (last time.Time) {
+	writers := map[cluster.ServiceKey]bool{}
+	for _, h := range snapshot.HostPaths() {
+		for _, w := range h.Writers {
+			writers[w.ServiceKey] = writers[w.ServiceKey] || h.Node == c.node && h.Content == cluster.PathEmpty
+		}
+	}
+	for _, r := range snapshot.ReplicasOnNode(c.node) {
+		if writers[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}] && r.StartedAt.After(last) {
+			last = r.StartedAt
+		}
+	}
+	return last
 }
 
 // writablePaths returns the host paths that a service of any accepted revision writes to.

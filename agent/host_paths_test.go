@@ -3,12 +3,15 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 // pathReporter applies the reports of a pathChecker to a real state.
@@ -77,7 +80,7 @@ func TestPathChecker(t *testing.T) {
 	record := reporter.state.Read().HostPaths()[0]
 	record.Writers = []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}, Slot: 1}}
 	reporter.apply(&cluster.ApplyPlan{HostPaths: []cluster.HostPath{record}})
-	check("a writer is placed", 0, cluster.PathEmpty, false, pathPollInterval)
+	check("a writer is placed", 0, cluster.PathEmpty, false, maxPathPollInterval)
 	content = cluster.PathFilled
 	check("the writer has written", 1, cluster.PathFilled, false, 0)
 	content = cluster.PathEmpty
@@ -88,6 +91,40 @@ func TestPathChecker(t *testing.T) {
 	check("a recovery on an empty machine", 1, cluster.PathEmpty, true, pathRetryDelay)
 	content = cluster.PathFilled
 	check("the data is put back", 1, cluster.PathFilled, false, 0)
+}
+
+func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
+		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &cluster.View{}, format: cluster.FormatChanges}
+		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathEmpty, Claim: 1, Writers: []cluster.PathWriter{writer}}}
+		var checks atomic.Int64
+		c := &pathChecker{node: "n1", state: state, views: state, inspect: func(context.Context, string) cluster.PathContent {
+			checks.Add(1)
+			return cluster.PathEmpty
+		}}
+		go c.run(t.Context(), nil)
+		checksIn := func(d time.Duration) int64 {
+			checks.Store(0)
+			<-time.After(d)
+			synctest.Wait()
+			return checks.Load()
+		}
+		checksIn(5 * time.Second) // the image is pulled
+		state.mu.Lock()
+		state.replicas["a"] = cluster.Replica{ID: "a", Node: "n1", Deployment: "shop", Service: "db", StartedAt: time.Now()}
+		state.changedLocked()
+		state.mu.Unlock()
+		for second := range 20 {
+			if checksIn(time.Second) == 0 {
+				t.Fatalf("no check in second %d after the start", second)
+			}
+		}
+		checksIn(time.Hour)
+		if n := checksIn(time.Hour); n != 60 {
+			t.Errorf("%d checks in the second hour, want 60", n)
+		}
+	})
 }
 
 // pathEngine is an engine on which every host path has the same content.
