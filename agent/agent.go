@@ -179,6 +179,9 @@ type Deps struct {
 	Archive Archive
 	Data    engine.DataEngine
 	Cluster ClusterState
+	// ConfirmedCopies, if set, keeps a restart of jacod from repeating the check of volumes after a
+	// recovery.
+	ConfirmedCopies ConfirmedCopies
 	// Copies fetches volumes from other nodes. Volumes can move to this node only if both Copies
 	// and Data are set.
 	Copies Copies
@@ -283,6 +286,8 @@ type Agent struct {
 	clean    atomic.Uint64 // the index that CleanIndex returns
 	volumes  volumeLocks
 	commands commandHistory
+	lister   *backupLister // nil if backups cannot be read
+	checker  *copyChecker  // nil if backups cannot be read
 }
 
 // New returns an agent. Call Run to start it.
@@ -297,7 +302,10 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 	if deps.VerifyTag == nil {
 		deps.VerifyTag = func(*cluster.RunRequest) error { return errors.New("this node cannot verify tags") }
 	}
-	return &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}, nil
+	a := &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}
+	a.lister = newBackupLister(a)
+	a.checker = newCopyChecker(a)
+	return a, nil
 }
 
 // Run runs the agent until ctx ends, and then returns nil. It leaves containers running.
@@ -326,8 +334,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return a.demands.report(ctx) })
 		g.Go(func() error { return backups.run(ctx) })
 	}
-	if lister := l.exec.lister; lister != nil && a.Cluster != nil {
-		g.Go(func() error { return lister.run(ctx, a.Ready, a.Cluster.Complete) })
+	if a.lister != nil && a.Cluster != nil {
+		g.Go(func() error { return a.lister.run(ctx, a.Ready, a.Cluster.Complete) })
 	}
 	if a.SavedLogs != nil {
 		g.Go(func() error { return a.pruneLogs(ctx) })

@@ -15,7 +15,6 @@ import (
 type backupKeeper struct {
 	*Agent
 	scratch *scratch
-	lister  *backupLister
 
 	wg    sync.WaitGroup
 	ended chan struct{} // signalled when a backup finishes
@@ -32,7 +31,7 @@ func newBackupKeeper(a *Agent, x *executor) *backupKeeper {
 		return nil
 	}
 	return &backupKeeper{
-		Agent: a, scratch: x.scratch, lister: x.lister, ended: make(chan struct{}, 1), busy: map[string]bool{}, last: map[DataName]cluster.Backup{},
+		Agent: a, scratch: x.scratch, ended: make(chan struct{}, 1), busy: map[string]bool{}, last: map[DataName]cluster.Backup{},
 		verified: map[DataName]BackupInfo{},
 	}
 }

@@ -37,12 +37,16 @@ func problemText(err error) string {
 // save saves the volumes of a set, and returns the results in the order of its runs.
 func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 	var result saveResult
-	for _, r := range set.runs[:set.due] {
+	for _, r := range set.runs {
 		if r.isStateBackup() {
 			continue
 		}
-		if why := k.lister.staleCopy(ctx, r.name.Deployment, r.volume, r.generation); why != "" {
-			return slices.Repeat([]saveResult{{err: errors.New(why)}}, set.due) // its backup would hide the newer data
+		// The record of a copy that was found after a recovery can have a lower generation than its data.
+		if mark, err := k.Data.VolumeMark(ctx, r.engine); err == nil {
+			r.generation = max(r.generation, mark.Generation)
+		}
+		if err := k.checker.checkCopy(ctx, r.engine); err != nil {
+			return slices.Repeat([]saveResult{{err: err}}, set.due) // its backup would hide the newer data
 		}
 	}
 	switch r := set.runs[0]; {

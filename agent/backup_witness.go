@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -25,7 +24,6 @@ const (
 // cluster.Witness for their use.
 type backupLister struct {
 	node, cluster string
-	data          engine.DataEngine // may be nil
 	archive       Archive
 	state         State
 	views         Views
@@ -38,10 +36,9 @@ type backupLister struct {
 // recentListing is the result of backupLister.read.
 type recentListing struct {
 	report *cluster.ReportBackupList
-	// moved is the good backup from the volume's latest copy, which has the highest generation.
-	moved BackupInfo
-	at    time.Time
-	claim uint64 // of the view; a later cluster.yaml may have other targets or passwords
+	own    []cluster.CopyBackup // this cluster's backups, oldest first
+	at     time.Time
+	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
 
 // newBackupLister returns nil if the agent cannot read backups.
@@ -49,7 +46,7 @@ func newBackupLister(a *Agent) *backupLister {
 	if a.Archive == nil {
 		return nil
 	}
-	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, data: a.Data, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
+	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
 }
 
 // objection returns why this node must not create a volume yet, or "". It relies on its own listing of
@@ -79,31 +76,6 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 		delete(l.recent, v.EngineName(deployment))
 	}
 	return why
-}
-
-// staleCopy returns why this node's copy of a volume must not be used, or "". A recovered state may
-// predate a move or a failover of the volume, which a backup of a later generation reveals. The check
-// ends with the volume's first backup after the recovery. It passes if the target cannot be read,
-// because a restart must not depend on the target.
-func (l *backupLister) staleCopy(ctx context.Context, deployment string, v *desired.Volume, generation uint64) string {
-	view, snapshot := l.views.View(), l.state.Read()
-	name, engine := DataName{Deployment: deployment, Volume: v.Name}, v.EngineName(deployment)
-	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
-		v = newest
-	}
-	record, _ := snapshot.Backup(deployment, v.Name)
-	target, err := backupTargetOf(view, v)
-	if era := snapshot.Era(); err != nil || l.data == nil || !era.Recovered || record.Saved.After(era.Since) {
-		return ""
-	}
-	mark, _ := l.data.VolumeMark(ctx, engine) // a volume without a mark has never moved
-	w := snapshot.Witness(view, time.Now())
-	listed := l.readCached(ctx, w, target, name, engine)
-	if listed.moved.Generation <= max(generation, mark.Generation) || !listed.moved.At.Truncate(time.Second).After(v.IgnoreBackups) {
-		return ""
-	}
-	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
-	return w.StaleCopy(deployment, v.Name, l.node, listed.moved.At)
 }
 
 // backupTargetOf returns the target of a volume's own backups.
@@ -162,13 +134,11 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 	}
 	known := w.View.BackupsOf(w.Records, name)
 	var all []cluster.BackupEntry
-	var moved BackupInfo
+	var own []cluster.CopyBackup
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
 			b.completeFrom(&known)
-		}
-		if b.Cluster == l.cluster && b.Engine == engine && !b.Verification.Doubtful() && b.Generation >= moved.Generation {
-			moved = b
+			own = append(own, cluster.CopyBackup{At: b.At, Engine: b.Engine, Generation: b.Generation})
 		}
 		e := b.entry(name, l.cluster)
 		e.Engine = b.Engine
@@ -177,7 +147,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 	var limited cluster.Backup
 	limited.SetEntries(all, report.Listing.At)
 	report.Entries = limited.Entries
-	return recentListing{report: report, moved: moved}
+	return recentListing{report: report, own: own}
 }
 
 // report proposes a listing, unless it would add nothing to the cluster's record. Only the first

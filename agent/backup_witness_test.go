@@ -125,26 +125,3 @@ func TestDumpWaitsForFirstHealthcheck(t *testing.T) {
 		w.expectStored("3 orders:checked")
 	})
 }
-
-func TestCopyFromBeforeAMoveWaitsAfterRecovery(t *testing.T) {
-	withBackupDetails(t, backedUp(nil), func(w *world) {
-		at := w.store("4 orders", time.Minute, BackupInfo{Engine: "jaco_shop_data", Generation: 1, Verification: cluster.VerifiedReadBack})
-		w.state.stop("a")
-		w.state.mu.Lock()
-		w.state.extra.recovered = time.Now()
-		w.state.mu.Unlock()
-		w.advance(time.Minute)
-		w.state.assign(assigned("b")...)
-		w.advance(2 * time.Hour)
-		if r := w.state.get("b"); r.Phase.Live() || !strings.Contains(r.Reason, "x-jaco-restore: {backup: \""+at.UTC().Format("2006-01-02T15:04:05")) {
-			t.Errorf("the replica is %s with reason %q", r.Phase, r.Reason)
-		}
-		w.expectStored("4 orders:read-back")
-
-		view := backedUp(nil)
-		view.Deployments["shop"].Desired.Volumes[0].IgnoreBackups = at
-		w.state.accept(view)
-		w.advance(time.Minute)
-		w.expect("a=Stopped b=Running")
-	})
-}

@@ -70,6 +70,9 @@ func (x *executor) findCommandVolumes(ctx context.Context, a *action, volumes []
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
+		if err := x.checker.checkCopy(ctx, v.Name); err != nil {
+			return x.retryLater(err)
+		}
 	}
 	return nil
 }

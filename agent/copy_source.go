@@ -38,6 +38,9 @@ func (a *Agent) ServeVolume(ctx context.Context, node, engineName string, genera
 	if err := a.awaitCopy(ctx, node, engineName, generation, last); err != nil {
 		return err
 	}
+	if err := a.checker.checkCopy(ctx, engineName); err != nil {
+		return err
+	}
 	if writer, ours, err := a.writerOf(ctx, engineName); err != nil {
 		return err
 	} else if writer != "" && !ours {

@@ -42,6 +42,7 @@ type executor struct {
 	data         engine.DataEngine // nil if volumes cannot be copied
 	scratch      *scratch          // nil if backups cannot be restored
 	lister       *backupLister     // nil if backups cannot be read
+	checker      *copyChecker      // nil if backups cannot be read
 	checkedPaths sync.Map          // the host paths that have passed checkHostPaths
 	choices      backupChoices
 	fence        *fence // nil if this node does not fence
@@ -62,7 +63,8 @@ func newExecutor(a *Agent, put func(message)) *executor {
 		commands: &a.commands,
 		data:     a.Data,
 		put:      put,
-		lister:   newBackupLister(a),
+		lister:   a.lister,
+		checker:  a.checker,
 		gate:     a.Gate,
 		state:    a.State,
 		traffic:  a.Traffic,

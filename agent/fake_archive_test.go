@@ -34,6 +34,7 @@ type fakeArchive struct {
 	freezes  int    // calls of Pause
 	unlisted string // the text of a backup whose repository cannot be listed
 	fakeInspection
+	locked []LockedRepository
 }
 
 type fakeBackup struct {
@@ -89,7 +90,7 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	}
 	b := fakeBackup{BackupInfo{
 		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
-		Engine: from.Engine, Branch: from.Branch, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps,
+		Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps,
 	}, of, text}
 	if from.Pending {
 		b.Verification = cluster.VerificationPending
@@ -117,7 +118,9 @@ func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of Dat
 }
 
 func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, DataName) ([]LockedRepository, error) {
-	return nil, nil
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.locked, nil
 }
 
 func (a *fakeArchive) find(target, id string) (string, error) {

@@ -192,29 +192,28 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	return x.confirmRestores(ctx, a, restored)
 }
 
-// checkBackups returns an error if one of the volumes must not be created because of its backups. It
-// checks all volumes before any is restored, so that a volume that waits does not waste a restore.
+// checkBackups returns an error if one of the volumes must not be created or used because of its backups.
+// It checks all volumes before any is restored, so that a volume that waits does not waste a restore.
 func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replicaVolume) error {
 	for _, v := range volumes {
-		if x.lister == nil || v.declared == nil || v.declared.Backup == nil && !v.declared.Restores() {
+		if x.lister == nil || v.declared == nil {
 			continue
 		}
+		check := x.checker.checkCopy
 		// A replica that waits for a missing volume would create it after a Give-Up.
-		if record := a.records[v.Name]; !unused(record) && record.GivenUp.IsZero() {
-			if why := x.lister.staleCopy(ctx, a.replica.Deployment, v.declared, record.Generation); why != "" {
-				return x.retryLater(errors.New(why))
+		if record := a.records[v.Name]; (unused(record) || !record.GivenUp.IsZero()) && (v.declared.Backup != nil || v.declared.Restores()) {
+			switch err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) }); {
+			case errors.Is(err, engine.ErrNotFound):
+				if why := x.lister.objection(ctx, a.replica.Deployment, v.declared); why != "" {
+					return x.retryLater(errors.New(why))
+				}
+				check = x.checker.checkFailover
+			case err != nil:
+				return fmt.Errorf("volume %s: %w", v.Name, err)
 			}
-			continue
 		}
-		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
-		if err == nil {
-			continue
-		}
-		if !errors.Is(err, engine.ErrNotFound) {
-			return fmt.Errorf("volume %s: %w", v.Name, err)
-		}
-		if why := x.lister.objection(ctx, a.replica.Deployment, v.declared); why != "" {
-			return x.retryLater(errors.New(why))
+		if err := check(ctx, v.Name); err != nil {
+			return x.retryLater(err)
 		}
 	}
 	return nil

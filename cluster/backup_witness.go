@@ -143,13 +143,6 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *Ba
 	return "", time.Time{}, all[i].At
 }
 
-// StaleCopy returns the message for a copy that had moved or failed over before a recovery. The time is
-// that of a backup of the later copy.
-func (w *Witness) StaleCopy(deployment, volume, node string, backup time.Time) string {
-	return JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is out of date, because the volume was on another node when it was last backed up", volume, node),
-		w.RestoreAdvice(deployment, volume).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` instead")
-}
-
 func ignoreLine(at time.Time) string {
 	return fmt.Sprintf("x-jaco-ignore-backups: %q", at.UTC().Format(backupTimeFormat))
 }
@@ -227,6 +220,11 @@ type RestoreAdvice struct {
 
 // RestoreAdvice returns the edit for a volume of a deployment's newest revision.
 func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
+	return w.restoreAdviceSince(deployment, volume, time.Time{})
+}
+
+// restoreAdviceSince is like RestoreAdvice, but prefers any backup since the given time to earlier backups.
+func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time) RestoreAdvice {
 	name := DataName{deployment, volume}
 	v := w.View.DeclaredVolume(name)
 	if v == nil || v.Backup == nil && !v.Restores() {
@@ -244,7 +242,11 @@ func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
 	if len(entries) == 0 {
 		return lockedAdvice(v, &own, RestoreAdvice{})
 	}
-	entries = w.withoutAbandoned(entries, v.EngineName(deployment))
+	if since.IsZero() {
+		entries = w.withoutAbandoned(entries, v.EngineName(deployment))
+	} else if earlier := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.At.Before(since) }); earlier > 0 {
+		entries = entries[:earlier]
+	}
 	advice := RestoreAdvice{Backup: entries[0]}
 	if i, err := ChooseRestore(entries, &desired.VolumeRestore{}, w.Cluster.ID, w.Now); err == nil {
 		advice.Backup = entries[i]

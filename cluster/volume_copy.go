@@ -42,8 +42,8 @@ type VolumeCopy struct {
 // Follows reports whether the volume is being copied from another node.
 func (v *Volume) Follows() bool { return v.State == VolumeCopying && v.Source != "" }
 
-// maxCopyProblem limits ReportCopy.Problem, in bytes.
-const maxCopyProblem = 1000
+// MaxCopyProblem limits ReportCopy.Problem, in bytes.
+const MaxCopyProblem = 1000
 
 // KindReportCopy is the kind of ReportCopy.
 const KindReportCopy CommandKind = "copy-reported"
@@ -73,7 +73,7 @@ func (t *tx) reportCopy(c *ReportCopy) error {
 	if err := t.needFormat(FormatCopies); err != nil {
 		return err
 	}
-	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > maxCopyProblem {
+	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > MaxCopyProblem {
 		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.Engine, c.Step, c.Copied, c.Size)
 	}
 	v := volumes().get(t.txn, VolumeKey(c.Node, c.Engine))

@@ -67,8 +67,10 @@ func (p *pass) finalPassReason(homes []*volumeCopy) reason {
 	return reason{}
 }
 
-// nextGeneration returns a generation that is higher than that of every existing copy.
+// nextGeneration returns a generation that is higher than that of every existing copy. That includes the
+// copies that a recovered state does not know.
 func (p *pass) nextGeneration() uint64 {
+	p.volumes.generation = max(p.volumes.generation, p.in.Era.FirstGeneration())
 	for i := range p.in.Volumes {
 		p.volumes.generation = max(p.volumes.generation, p.in.Volumes[i].Generation)
 	}

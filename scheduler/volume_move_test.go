@@ -145,6 +145,18 @@ func TestDataMoves(t *testing.T) {
 	}
 }
 
+// TestGenerationAfterRecovery checks that a move does not reuse a generation of the lost log.
+func TestGenerationAfterRecovery(t *testing.T) {
+	next := func(recovered time.Time) uint64 {
+		p := &pass{in: &Input{Era: cluster.Era{Since: recovered, Recovered: !recovered.IsZero()}}}
+		return p.nextGeneration()
+	}
+	first := time.Unix(2e9, 0)
+	if none, one, two := next(time.Time{}), next(first), next(first.Add(time.Minute)); none != 1 || one < 1e6 || two < one+1000 {
+		t.Errorf("the first generation is %d, after a recovery %d, and after another recovery from the same state %d", none, one, two)
+	}
+}
+
 // TestDataDoesNotMove checks that a blocked move reports its cause and keeps the service running.
 func TestDataDoesNotMove(t *testing.T) {
 	tests := map[string]struct {

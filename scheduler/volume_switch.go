@@ -23,7 +23,7 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 	for _, u := range uses {
 		why := ""
 		if d := newest(p.volumes.copies[u.Engine], (*volumeCopy).binds); d != nil {
-			why = p.staleCopy(s, u, d)
+			why = p.implicitReturn(s, u, d)
 		} else if p.lostCopy(u.Engine) == nil {
 			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
@@ -34,10 +34,10 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 	return ""
 }
 
-// staleCopy returns an explanation if a compose file implicitly selects a volume copy from before
+// implicitReturn returns an explanation if a compose file implicitly selects a volume copy from before
 // the latest restore or switch of volumes. Otherwise it returns "". The file may select the older
 // copy explicitly: with a backup time, with `x-jaco-restore: none` or with x-jaco-from.
-func (p *pass) staleCopy(s *service, u volumeUse, d *volumeCopy) string {
+func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	latest := u.Restores() && u.Restore.At.IsZero()
 	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
 	if !latest && !implicit || d.used || d.State != cluster.VolumeHeld || d.CreateIndex >= s.accepted.ClaimIndex {

@@ -212,7 +212,7 @@ func (m *member) openAgent() (err error) {
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
-		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, Jitter: m.machine.Random,
+		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
 		Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)

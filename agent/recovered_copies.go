@@ -1,0 +1,187 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// ConfirmedCopies persists the volumes that this node has confirmed after a recovery. The map has the
+// time of that recovery, by Docker volume name.
+type ConfirmedCopies interface {
+	Load() (map[string]time.Time, error)
+	Save(map[string]time.Time) error
+}
+
+// copyChecker keeps outdated copies of volumes out of use. A recovered state may predate a move, a
+// failover or a restore, which only the backups of the later copy reveal. A copy from before the
+// recovery is therefore unconfirmed until its node has read the target and found no such backup.
+type copyChecker struct {
+	lister *backupLister
+	data   engine.DataEngine // may be nil
+	store  ConfirmedCopies   // may be nil
+	log    *slog.Logger
+
+	mu        sync.Mutex           // guards the field below
+	confirmed map[string]time.Time // nil until it is loaded
+}
+
+// newCopyChecker returns nil if the agent cannot read backups.
+func newCopyChecker(a *Agent) *copyChecker {
+	if a.Archive == nil {
+		return nil
+	}
+	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, log: a.Log}
+}
+
+// checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
+// The receiver may be nil.
+func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
+	if c == nil {
+		return nil
+	}
+	snapshot := c.lister.state.Read()
+	era := snapshot.Era()
+	if !era.Recovered || c.isConfirmed(engineName, era) {
+		return nil
+	}
+	record := cluster.Volume{Node: c.lister.node, Engine: engineName, State: cluster.VolumePlanned}
+	for _, v := range snapshot.VolumesOnNode(record.Node) {
+		if v.Engine == engineName {
+			record = v
+		}
+	}
+	if era.Created(&record) {
+		return nil
+	}
+	mark, err := c.readMark(ctx, engineName)
+	if err != nil || unused(&record) && mark.Discardable() { // the start repeats the restore
+		return err
+	}
+	incomplete := mark.Partial && !mark.Copied
+	if !incomplete {
+		record.Generation = max(record.Generation, mark.Generation) // the volume may have moved away and back
+	}
+	compared, err := c.compareWithBackups(ctx, snapshot, &record)
+	switch {
+	case err != nil:
+		return err
+	case incomplete:
+		return fmt.Errorf("volume %s on node %s is an incomplete copy: see jaco status volumes", engineName, record.Node)
+	case compared:
+		c.confirm(engineName, era)
+	}
+	return nil
+}
+
+// checkFailover returns an error if a failover would restore a backup of an outdated copy. The lost
+// node may never have confirmed its copy.
+func (c *copyChecker) checkFailover(ctx context.Context, engineName string) error {
+	snapshot := c.lister.state.Read()
+	for _, lost := range snapshot.Volumes() {
+		if era := snapshot.Era(); era.Recovered && lost.Engine == engineName && lost.FailingOver() && !era.Created(&lost) {
+			_, err := c.compareWithBackups(ctx, snapshot, &lost)
+			return err
+		}
+	}
+	return nil
+}
+
+// readMark returns a volume's mark, which is zero if the volume does not exist.
+func (c *copyChecker) readMark(ctx context.Context, engineName string) (engine.CopyMark, error) {
+	if c.data == nil {
+		return engine.CopyMark{}, nil
+	}
+	mark, err := c.data.VolumeMark(ctx, engineName)
+	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		return mark, fmt.Errorf("read the copy status of volume %s: %w", engineName, err)
+	}
+	return mark, nil
+}
+
+// compareWithBackups returns an error if the target cannot be read, or has a backup of a later copy. The
+// result compared is false if the volume has no x-jaco-backup.
+func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot, held *cluster.Volume) (compared bool, err error) {
+	view := c.lister.views.View()
+	deployment, v := backedUpVolume(view, held.Engine)
+	if v == nil {
+		return false, nil
+	}
+	target, err := backupTargetOf(view, v)
+	if err != nil {
+		return false, nil //nolint:nilerr // status reports the unknown target
+	}
+	w := snapshot.Witness(view, time.Now())
+	if !v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second)) {
+		return true, nil
+	}
+	listed := c.lister.readCached(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	record, _ := snapshot.Backup(deployment, v.Name)
+	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
+	if why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own); why != "" {
+		return false, errors.New(why)
+	}
+	return true, nil
+}
+
+// backedUpVolume returns the newest declaration of a Docker volume that has x-jaco-backup, or nil. An
+// earlier revision counts only if its deployment has since replaced the volume with a restore.
+func backedUpVolume(view *cluster.View, engineName string) (deployment string, found *desired.Volume) {
+	if view == nil {
+		return "", nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
+		for d := range view.Deployments[name].Revisions() {
+			for _, v := range d.Volumes {
+				newest := view.DeclaredVolume(DataName{Deployment: name, Volume: v.Name})
+				switch {
+				case v.EngineName(name) != engineName || newest == nil || newest.Backup == nil:
+				case newest.EngineName(name) == engineName:
+					return name, newest
+				case found == nil && desired.BaseVolume(newest.EngineName(name)) == desired.BaseVolume(engineName):
+					v.Backup, v.IgnoreBackups = newest.Backup, newest.IgnoreBackups
+					deployment, found = name, &v
+				}
+			}
+		}
+	}
+	return deployment, found
+}
+
+func (c *copyChecker) isConfirmed(engineName string, era cluster.Era) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.confirmed == nil {
+		c.confirmed = map[string]time.Time{}
+		if c.store != nil {
+			stored, err := c.store.Load()
+			if err != nil {
+				c.log.Warn("cannot read which volumes were checked after the recovery; checking them again", "error", err)
+			}
+			maps.Copy(c.confirmed, stored)
+		}
+	}
+	return c.confirmed[engineName].Equal(era.Since)
+}
+
+// confirm records that a copy has passed the check. The caller has called isConfirmed.
+func (c *copyChecker) confirm(engineName string, era cluster.Era) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.confirmed[engineName] = era.Since
+	if c.store == nil {
+		return
+	}
+	if err := c.store.Save(maps.Clone(c.confirmed)); err != nil {
+		c.log.Warn("cannot store that a volume was checked after the recovery; a restart of jacod repeats the check", "volume", engineName, "error", err)
+	}
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// FirstGeneration returns a lower limit for the generations that the scheduler assigns in this era.
+// After a recovery, it exceeds every generation in the lost part of the log, because it grows with time.
+func (e Era) FirstGeneration() uint64 {
+	if !e.Recovered {
+		return 0
+	}
+	return uint64(max(e.Since.UnixMilli(), 0))
+}
+
+// Created reports whether the cluster has created or selected a copy in this era. Such a copy cannot have
+// been replaced in the lost part of the log. The era must have begun with a recovery.
+func (e Era) Created(v *Volume) bool {
+	return v.Generation >= e.FirstGeneration() || v.CreatedAt.After(e.Since) && (v.Origin == OriginEmpty || v.Origin == OriginBackup)
+}
+
+// CopyBackup identifies the copy of a volume from which this cluster made a backup.
+type CopyBackup struct {
+	At         time.Time
+	Engine     string // "" if unknown
+	Generation uint64
+}
+
+// CopyObjection returns why a copy from before a recovery must not be used, and what to do instead. It
+// returns "" if the copy may be used. The backups are oldest first, and include those whose verification
+// is pending or failed. w.Records must include the listing.
+func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *Volume, listing *BackupListing, backups []CopyBackup) string {
+	subject := fmt.Sprintf("the copy of volume %s on node %s", v.Name, held.Node)
+	ignore := func(at time.Time) string {
+		return "to continue with this copy, add `" + ignoreLine(at) + "` " + w.View.VolumePlace(deployment, v.Name)
+	}
+	if listing.At.IsZero() {
+		return fmt.Sprintf("%s may be out of date after the recovery, and its backups cannot be listed: %.400s; make the target available, or %s",
+			subject, listing.Problem, ignore(w.Cluster.Since))
+	}
+	var newest time.Time
+	if len(backups) > 0 {
+		newest = backups[len(backups)-1].At
+	}
+	later := w.laterBackups(deployment, v, held, backups)
+	if len(later) == 0 {
+		if record := w.record(DataName{deployment, v.Name}); isLockedAfter(v, &record, newest) {
+			return subject + " may be out of date, because " + JoinReasons(passwordAdvice(&record), ignore(record.Listing.LockedAt))
+		}
+		return ""
+	}
+	last := later[len(later)-1]
+	problem := subject + " is out of date, because the volume was later backed up on another node"
+	if last.Engine != held.Engine {
+		problem = subject + " is out of date, because " + last.Engine + " replaced it and was backed up"
+	}
+	restore := w.restoreAdviceSince(deployment, v.Name, later[0].At)
+	if restore.Backup.Verification == VerificationFailed {
+		return JoinReasons(problem, w.laterCopyAdvice(held, last), ignore(last.At), restore.Text)
+	}
+	return JoinReasons(problem, w.laterCopyAdvice(held, last), restore.Text, ignore(last.At))
+}
+
+// laterBackups returns the backups of the copies that replaced a copy, unless the compose file ignores
+// them. A move or a failover gives the new copy a higher generation, and a restore gives it another name.
+func (w *Witness) laterBackups(deployment string, v *desired.Volume, held *Volume, backups []CopyBackup) []CopyBackup {
+	generation, liveAt := held.Generation, w.askedAt(deployment, v)
+	if held.CreatedAt.After(liveAt) && held.CreatedAt.Before(w.Cluster.Since) {
+		liveAt = held.CreatedAt
+	}
+	for _, b := range backups {
+		if b.Engine != held.Engine {
+			continue
+		}
+		if b.At.After(liveAt) {
+			liveAt = b.At
+		}
+		if held.FailingOver() && !b.At.After(held.Restored) { // the failover restores this backup or a newer backup
+			generation = max(generation, b.Generation)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(backups), func(b CopyBackup) bool {
+		at := b.At.Truncate(time.Second)
+		moved := b.Engine == held.Engine && b.Generation > generation
+		restored := b.Engine != held.Engine && b.Engine != "" && b.At.After(liveAt) && !at.After(w.Cluster.Since)
+		return !moved && !restored || !at.After(v.IgnoreBackups)
+	})
+}
+
+// laterCopyAdvice returns how to select the copy from which a backup was made, or "" if no member has it.
+func (w *Witness) laterCopyAdvice(held *Volume, backup CopyBackup) string {
+	var later *Volume
+	for i := range w.Volumes {
+		o := &w.Volumes[i]
+		usable := o.Engine == held.Engine && o.Node != held.Node && o.State == VolumeHeld && o.Binds() && w.IsMember(o.Node)
+		if usable && o.Engine == backup.Engine && o.Generation >= backup.Generation && (later == nil || o.Generation > later.Generation) {
+			later = o
+		}
+	}
+	if later == nil {
+		return ""
+	}
+	return "use the later copy with `x-jaco-home: " + later.Node + "` in place of any x-jaco-node or x-jaco-failover"
+}
