@@ -145,12 +145,41 @@ func (d *dataRun) recoverService() {
 	d.obey()
 }
 
-// loseAllNodes follows "All nodes are lost" in docs/disaster.md. The new machines have the old names
-// or new names, and the operator may have only the first password at hand.
+// loseAllNodes loses all nodes with their disks.
 func (d *dataRun) loseAllNodes() {
+	if d.await(backupTimeout, d.stateIsBackedUp) && d.prepareLoss() {
+		d.replaceAllNodes(nil)
+	}
+}
+
+// loseAllNodesAfterMove moves the volume, and loses all nodes once the new copy has a verified backup.
+// Only the disk with the outdated copy survives, and x-jaco-node still names the later node.
+func (d *dataRun) loseAllNodesAfterMove() {
 	if !d.await(backupTimeout, d.stateIsBackedUp) || !d.prepareLoss() {
 		return
 	}
+	before := d.live
+	d.moveVolume()
+	moved := func() bool {
+		return d.settled() && d.live.machine != before.machine && d.live.place.volume == before.place.volume
+	}
+	if !d.await(effectTimeout, moved) {
+		return
+	}
+	if movedAt := time.Now(); d.await(2*backupTimeout, func() (verified bool) {
+		d.archive.set(func() { verified = d.archive.saved[d.newestVerified].At.After(movedAt) })
+		return verified
+	}) {
+		d.pause()
+		d.count(eventOutdatedCopySurvived)
+		d.replaceAllNodes(before.machine)
+	}
+}
+
+// replaceAllNodes follows "All nodes are lost" in docs/disaster.md. The new machines have the old names
+// or new names, and the operator may have only the first password at hand. The survivor, which may be
+// nil, keeps its name and its volumes.
+func (d *dataRun) replaceAllNodes(survivor *machine) {
 	d.say("all nodes are lost")
 	d.excuseUnrecordedFailures()
 	old := d.machines
@@ -158,18 +187,24 @@ func (d *dataRun) loseAllNodes() {
 		m.engine.power(false)
 		m.crash()
 	}
-	d.destroy(old...)
+	d.destroy(slices.DeleteFunc(slices.Clone(old), func(m *machine) bool { return m == survivor })...)
 	if d.machines = nil; d.wiki != nil {
 		d.wiki = &wiki{writes: map[*machine]int{}}
 	}
 	renamed := d.dice.IntN(2) == 0
 	for i, m := range old {
 		name := m.name
-		if i > 0 && renamed {
+		if i > 0 && renamed && m != survivor {
 			name = fmt.Sprintf("n%d", d.machinesMade+1)
 		}
 		d.machines = append(d.machines, d.newMachine(d.machinesMade, name))
 		d.machinesMade++
+		if e := d.machines[i].engine; m == survivor {
+			d.say("%s: keeps its volumes", name)
+			m.engine.mu.Lock()
+			e.volumes, e.written, e.marks = maps.Clone(m.engine.volumes), maps.Clone(m.engine.written), maps.Clone(m.engine.marks)
+			m.engine.mu.Unlock()
+		}
 	}
 	d.console, d.failoverSeen, d.recoveredAt = d.machines[0], 0, time.Now()
 	if err := d.restoreCluster(); err != nil {

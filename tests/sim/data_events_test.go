@@ -36,6 +36,7 @@ const (
 	eventEndedServing             event = "ended serving"
 	eventDiskLost                 event = "loss of the live copy's disk"
 	eventAllNodesLost             event = "loss of all nodes"
+	eventOutdatedCopySurvived     event = "recovery with an outdated copy"
 	eventNewerCommit              event = "recovery with a newer commit"
 	eventNewerRestore             event = "recovery with a newer restore"
 	eventNewerBackup              event = "recovery with a newer backup"
@@ -66,7 +67,7 @@ var (
 		eventDiskLost, eventAllNodesLost, eventNewerCommit, eventNewerRestore, eventNewerBackup, eventNewerDeployment, eventNewerPassword,
 		eventLostGivenUp, eventRecovered, eventLatestDuringVerification, eventKeyRotation, eventEnvironmentRenamed,
 		eventPrunedEnvironmentRenamed, eventPlannedBackup, eventPlannedVolume, eventRemedyRestore, eventRemedyFrom, eventRemedyPassword,
-		eventHostPathNodeLost,
+		eventHostPathNodeLost, eventOutdatedCopySurvived,
 	}
 	optionalEvents = []event{eventRemedyHome, eventRemedyOther, eventOtherSwitch, eventRefused}
 )

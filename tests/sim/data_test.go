@@ -31,17 +31,39 @@ import (
 func TestDataSafety(t *testing.T) {
 	counts := &eventCounts{counts: map[event]int{}}
 	t.Cleanup(func() { counts.report(t) })
+	playData(t, counts, 6, (*dataRun).play)
+}
+
+// TestRecoveryWithOutdatedCopy checks that the remedy in status brings back the writes since a move
+// that the restored state lacks.
+func TestRecoveryWithOutdatedCopy(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 3, func(d *dataRun) {
+		d.git.stateSchedule = "1 * * * *"
+		d.deploy(composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 3})
+		d.loseAllNodesAfterMove()
+		if d.finish(); !d.restoredInto[d.live.place] {
+			d.fail("the service runs on %s, which was not restored", d.live.place)
+		}
+	})
+}
+
+// playData plays one history per seed on three machines.
+func playData(t *testing.T, counts *eventCounts, seeds int, play func(*dataRun)) {
+	t.Helper()
 	size := func(*rand.Rand) int {
 		<-time.After(time.Until(dataStart)) // advancing virtual time is cheap before the machines start
 		return 3
 	}
-	playSeeds(t, newAnchorFleet(t), 9, 6, size, func(p *player) {
+	playSeeds(t, newAnchorFleet(t), 9, seeds, size, func(p *player) {
 		d := &dataRun{
 			world: p.world, dice: p.dice, eventCounts: counts, console: p.machines[0],
 			git:    &repository{t: p.t, dir: p.repo, key: rootKey(p.t), head: p.fleet.steps[0].commit},
 			writes: newHistory(), newestVerified: -1, wasLive: map[place]bool{}, restoredInto: map[place]bool{},
+			returned: map[*machine]time.Time{}, machinesMade: len(p.machines),
 		}
-		d.play()
+		d.git.files = d.git.baseFiles()
+		d.archive.set(func() { d.archive.encrypted = true })
+		play(d)
 	})
 }
 
@@ -101,13 +123,9 @@ type dataRun struct {
 
 func (d *dataRun) play() {
 	d.count(eventHistory)
-	d.git.files = d.git.baseFiles()
-	d.returned = map[*machine]time.Time{}
 	if d.dice.IntN(2) == 0 {
 		d.otherDue = time.Now()
 	}
-	d.machinesMade = len(d.machines)
-	d.archive.set(func() { d.archive.encrypted = true })
 	first := composeFile{folder: folders[0], web: "web:0", node: "n2", keep: 1 + d.dice.IntN(4)}
 	if d.dice.IntN(5) == 0 {
 		d.declareEnvironments()
@@ -119,17 +137,14 @@ func (d *dataRun) play() {
 	if d.dice.IntN(5) == 0 {
 		d.wiki = &wiki{writes: map[*machine]int{}}
 	}
-	d.submit(first, "Deploy")
-	if !d.await(3*backupTimeout, func() bool { return d.settled() && d.newestVerified >= 0 }) {
-		d.fail("the first commit was not deployed and backed up: %s", d.reasons())
-	}
+	d.deploy(first)
 	steps := []func(){
 		d.restore, d.restore, d.abandonRestore, d.revert, d.revert, d.rename, d.rename, d.breakWeb, d.breakWeb, d.moveVolume, d.moveVolume,
 		d.chooseHome, d.chooseHome, d.loseNode, d.loseNode, d.loseNode, d.spoilBackup, d.spoilBackup, d.failRestore, d.giveUp, d.giveUp,
 		d.interrupt, d.interrupt, d.loseDisk, d.loseDisk, d.restoreDuringVerification,
 	}
 	if d.git.stateSchedule != "" {
-		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes, d.rotateKeys, d.rotateKeys, d.rotateKeys)
+		steps = append(steps, d.loseAllNodes, d.loseAllNodes, d.loseAllNodes, d.loseAllNodesAfterMove, d.loseAllNodesAfterMove, d.rotateKeys, d.rotateKeys, d.rotateKeys)
 	}
 	if first.environment != "" {
 		steps = append(steps, d.rename, d.rename)
@@ -155,6 +170,14 @@ func (d *dataRun) play() {
 		}
 	}
 	d.finish()
+}
+
+// deploy pushes the first commit, and waits for a verified backup.
+func (d *dataRun) deploy(first composeFile) {
+	d.submit(first, "Deploy")
+	if !d.await(3*backupTimeout, func() bool { return d.settled() && d.newestVerified >= 0 }) {
+		d.fail("the first commit was not deployed and backed up: %s", d.reasons())
+	}
 }
 
 // pause lets clients write for a few seconds. Announcements expire once the cluster has settled.
