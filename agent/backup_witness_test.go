@@ -43,6 +43,18 @@ func TestVolumeIsNotCreatedBesideUnknownBackups(t *testing.T) {
 	})
 }
 
+func TestFoundCopyDoesNotAllowAnEmptyStart(t *testing.T) {
+	withRestore(t, func(*desired.Volume) {}, func(w *world) {
+		w.store("3 orders", time.Hour, BackupInfo{Verification: cluster.VerifiedReadBack})
+		w.plan("jaco_shop_data")
+		w.state.assign(assigned("a")...)
+		w.advance(time.Minute)
+		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumeHeld, Begun: true, Lineage: cluster.Lineage{Origin: cluster.OriginFound}})
+		w.advance(time.Minute)
+		w.wantWait("jaco_shop_data", "x-jaco-home: node-2")
+	})
+}
+
 func TestUsedRestoreLineWaits(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
 		w.store("4 orders", time.Hour, BackupInfo{Engine: latestVolume})

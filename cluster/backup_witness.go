@@ -53,13 +53,13 @@ func (w *Witness) IsOwn(changed time.Time) bool {
 	return changed.Before(w.Cluster.Since) && (w.Cluster.Recovered || len(w.View.Environments) == 0)
 }
 
-// Applies reports whether the creation of a volume needs a check. It needs none if another copy exists,
-// because the new copy then belongs to a failover or to one more replica.
+// Applies reports whether the creation of a volume needs a check. It needs none if the cluster has used
+// another copy, because the new copy then belongs to a failover or to one more replica.
 func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
 	engine := v.EngineName(deployment)
 	return w.Format >= FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
 		!slices.ContainsFunc(w.Volumes, func(o Volume) bool {
-			return o.Engine == engine && (o.State == VolumeHeld && o.Binds() && w.IsMember(o.Node) || o.FailingOver())
+			return o.Engine == engine && (o.State == VolumeHeld && o.Binds() && !o.Found() && w.IsMember(o.Node) || o.FailingOver())
 		})
 }
 
@@ -82,6 +82,9 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 		return ""
 	}
 	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), v.EngineName(deployment), 0)
+	if found := LiveCopy(w.Volumes, v.EngineName(deployment)); found != nil && w.IsMember(found.Node) { // its node has joined since the placement
+		remedies = slices.Insert(remedies, 0, "use the existing copy with "+homeAdvice(found.Node))
+	}
 	if !newest.IsZero() {
 		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
 	}
@@ -141,6 +144,10 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *Ba
 		return "has an x-jaco-restore line that is older than its newest backup", newest, all[i].At
 	}
 	return "", time.Time{}, all[i].At
+}
+
+func homeAdvice(node string) string {
+	return "`x-jaco-home: " + node + "` in place of any x-jaco-node or x-jaco-failover"
 }
 
 func ignoreLine(at time.Time) string {
@@ -416,7 +423,7 @@ func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64
 	if other == nil || !w.IsMember(other.Node) {
 		return []string{restore.Text}
 	}
-	text := "return to the superseded copy with `x-jaco-home: " + other.Node + "` in place of any x-jaco-node or x-jaco-failover"
+	text := "return to the superseded copy with " + homeAdvice(other.Node)
 	b := restore.Backup
 	leftByHome := b.Engine == engine && slices.Contains(restore.Remove, "x-jaco-home")
 	if restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch != other.Branch && (b.Branch == branch || leftByHome) {

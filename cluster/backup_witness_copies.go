@@ -104,5 +104,5 @@ func (w *Witness) laterCopyAdvice(held *Volume, backup CopyBackup) string {
 	if later == nil {
 		return ""
 	}
-	return "use the later copy with `x-jaco-home: " + later.Node + "` in place of any x-jaco-node or x-jaco-failover"
+	return "use the later copy with " + homeAdvice(later.Node)
 }

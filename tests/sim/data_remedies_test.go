@@ -58,7 +58,7 @@ var remedies = []remedy{
 		c.removeSettings(match[3])
 		return ""
 	}},
-	{regexp.MustCompile(`add its password to backup\.targets\.main\.previous_passwords`), eventRemedyPassword, func(d *dataRun, _ *composeFile, _ []string) string {
+	{regexp.MustCompile(`add its password to backup\.targets\.main\.previous_passwords|previous_passwords: not encrypted to`), eventRemedyPassword, func(d *dataRun, _ *composeFile, _ []string) string {
 		d.addPreviousPasswords()
 		return ""
 	}},
