@@ -17,15 +17,15 @@ import (
 func TestHistories(t *testing.T) {
 	first, count := setting(t, "JACO_HISTORY", 1), setting(t, "JACO_HISTORIES", 300)
 	debug.SetGCPercent(800) // garbage collection would otherwise take a fifth of the time
-	var started atomic.Int64
-	var failed atomic.Bool
+	const maxFailures = 5
+	var started, failed atomic.Int64
 	for range min(runtime.GOMAXPROCS(0), count) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
-			for i := int(started.Add(1)) - 1; i < count && !failed.Load(); i = int(started.Add(1)) - 1 {
+			for i := int(started.Add(1)) - 1; i < count && failed.Load() < maxFailures; i = int(started.Add(1)) - 1 {
 				h := runHistory(first+i, signing.RulesChanges)
 				if len(h.node.violations) > 0 {
-					failed.Store(true)
+					failed.Add(1)
 					t.Errorf("history %d: %s\n%s", first+i, h.node.violations[0].kind, strings.Join(h.log, "\n"))
 				} else if count == 1 {
 					t.Log("\n" + strings.Join(h.log, "\n"))

@@ -131,7 +131,7 @@ func (o *oracle) tagApproves(t *tag, u unit, waiting []*commit, i int) bool {
 		if pulled && t.target.sameAs(o.before(t.target), u) {
 			return false // after "git pull", only the commits that change the unit are known to be on the branch
 		}
-		return t.base == nil || slices.Contains(waiting[:i], t.base) && !o.mayMove(u, t.base, t.target, last(o.mainline))
+		return t.base == nil || slices.Contains(waiting[:i], t.base) && !o.mayMove(u, t.base, t.target, last(o.mainline)) && !switchesFiles(u, t.base, t.target)
 	}
 	at := slices.IndexFunc(waiting[i:], func(c *commit) bool { return c.lands == t.target })
 	if at < 0 || o.onMainline(t.target) {
