@@ -69,9 +69,9 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 
 // listBackups returns the backups of a volume under its present and former names, oldest first.
 //
-// A former name that appears only in the cluster's backup records, and in no signed commit, is not
-// trusted. Backups under such a name are included only if they were taken from the same engine
-// volume.
+// Another deployment may have used a former name since, so backups under such a name are included only
+// if they were taken from the same Docker volume. Old backups do not record that volume. They are included
+// if a signed commit implies the name.
 //
 // If the error wraps ErrListIncomplete, the result holds the backups that could be listed.
 func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *cluster.View, records []cluster.Backup, volume DataName) ([]BackupInfo, error) {
@@ -88,7 +88,7 @@ func listBackups(ctx context.Context, archive Archive, target *desired.BackupTar
 		}
 		for _, b := range saved {
 			b.Name = name
-			if slices.Contains(signed, name) ||
+			if name == volume || b.Engine == "" && slices.Contains(signed, name) ||
 				desired.BaseVolume(b.Engine) == desired.BaseVolume(view.Deployments[volume.Deployment].Desired.EngineVolume(volume.Volume)) {
 				all = append(all, b)
 			}

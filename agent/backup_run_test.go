@@ -132,6 +132,49 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	})
 }
 
+func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
+	view := backedUp(nil)
+	view.Deployments["shop"].Desired.Volumes[0].Engine = "jaco_pilot_data"
+	withBackupDetails(t, backedUp(nil), func(w *world) {
+		former := DataName{Deployment: "pilot", Volume: "data"}
+		w.store("old", 3*time.Hour, BackupInfo{Name: former})
+		w.store("own", 2*time.Hour, BackupInfo{Name: former, Engine: "jaco_pilot_data"})
+		w.store("forged", time.Hour, BackupInfo{Name: former, Engine: "jaco_pilot_other"})
+		target, _ := backupTargetOf(view, &view.Deployments["shop"].Desired.Volumes[0])
+		all, err := listBackups(w.t.Context(), w.archive, target, view, nil, DataName{Deployment: "shop", Volume: "data"})
+		if err != nil || len(all) != 2 || all[1].Engine != "jaco_pilot_data" {
+			t.Errorf("the backups are %+v, %v", all, err)
+		}
+	})
+}
+
+func TestRestoreIgnoresBackupsAfterItsApproval(t *testing.T) {
+	const restored = "jaco_shop_data.latest"
+	withBackupDetails(t, backedUp(nil), func(w *world) {
+		source := BackupInfo{Name: DataName{Deployment: "billing", Volume: "data"}, Verification: cluster.VerifiedReadBack}
+		w.store("approved", 3*time.Hour, source)
+		w.store("later", time.Hour, source)
+		view := backedUp(nil)
+		a := view.Deployments["shop"]
+		a.Revision, a.RestoreLimits = rev2, map[string]time.Time{restored: time.Now().Add(-2 * time.Hour)}
+		a.Desired.Volumes[0].Restore, a.Desired.Volumes[0].Engine, a.Desired.Services[0].SpecHash = &desired.VolumeRestore{Volume: "billing/data"}, restored, "hash-2"
+		w.state.mu.Lock()
+		w.state.volumes[restored] = cluster.Volume{Node: "node-1", Engine: restored, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+		w.state.mu.Unlock()
+		w.state.accept(view)
+		w.state.stop("a")
+		next := replica("b", cluster.Assigned)
+		next.SpecHash, next.Revision = "hash-2", rev2
+		w.state.assign(next)
+		w.advance(5 * time.Minute)
+		w.archive.set(func() {
+			if got := w.archive.data[restored]; got != "approved" {
+				t.Errorf("the restored volume has %q", got)
+			}
+		})
+	})
+}
+
 // TestVerifyEvery verifies every fourth backup although retention keeps fewer than four.
 func TestVerifyEvery(t *testing.T) {
 	withBackupDetails(t, keepOne(func(b *desired.VolumeBackup) { b.Every = 4 }), func(w *world) {

@@ -42,6 +42,14 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	if err != nil {
 		return nil, nil, err
 	}
+	note := ""
+	for i := len(c.saved) - 1; i >= 0 && !failover; i-- {
+		if !a.accepted.MayRestore(v.Engine, c.saved[i].At) {
+			c.saved, c.entries = c.saved[i+1:], c.entries[i+1:]
+			note = " (backups made after the restore was approved do not count)"
+			break
+		}
+	}
 	if id := x.choices.of(record); id != "" {
 		if i := slices.IndexFunc(c.saved, func(b BackupInfo) bool { return b.ID == id }); i >= 0 && c.entries[i].Verification != cluster.VerificationFailed {
 			return target, &c.saved[i], nil
@@ -57,7 +65,7 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 		return nil, nil, c.incomplete
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s at target %s: %w; list the backups with jaco status backups %s", name, target.Name, err, name.Deployment)
+		return nil, nil, fmt.Errorf("%s at target %s: %w%s; list the backups with jaco status backups %s", name, target.Name, err, note, name.Deployment)
 	}
 	return target, &c.saved[i], nil
 }

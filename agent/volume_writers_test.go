@@ -457,6 +457,23 @@ func TestUnnamedVolumeIsElsewhere(t *testing.T) {
 	})
 }
 
+func TestWithheldUnnamedVolume(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.engine.set("its image has a volume", func() {
+			w.engine.images["web:1"] = engine.Image{ID: "sha256:one", Digest: "web@sha256:d1", Volumes: []string{"/data"}}
+		})
+		assignment, view := assignmentOf("web", "a", 1), *w.state.View()
+		view.Withheld = map[string]string{unnamedName(assignment, "/data"): "vault"}
+		w.state.accept(&view)
+		w.state.assign(assignment)
+		w.advance(3 * time.Second)
+		w.expect("a=Failed")
+		if got := w.reason("a"); !strings.Contains(got, "holds the data of deployment vault") {
+			t.Errorf("the reason is %q", got)
+		}
+	})
+}
+
 // TestAnonymousVolumes checks that the anonymous volumes of earlier releases are recorded and
 // reused.
 func TestAnonymousVolumes(t *testing.T) {

@@ -148,6 +148,11 @@ func (in *input) belongsToSlot(v *cluster.Volume) bool {
 // prepareVolumes creates or restores the volumes that a start needs. A new volume is recorded in
 // the raft log before any replica can write to it, so that the cluster knows about all data.
 func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []replicaVolume) error {
+	for _, v := range volumes {
+		if holder := a.view.Withheld[v.Name]; holder != "" && holder != a.replica.Deployment && v.target != "" {
+			return &finalError{errors.New("the unnamed volume " + cluster.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
+		}
+	}
 	if a.command != nil {
 		return x.findCommandVolumes(ctx, a, volumes)
 	}

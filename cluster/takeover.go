@@ -29,6 +29,9 @@ type TakeOver struct {
 	Holders map[string]string
 	// Consent limits the signers whose approvals count from signing.RulesChanges on, by deployment.
 	Consent map[string]Consent
+	// Adds applies AddsTakeOver to a deployment's running revision and its new revision. It is required
+	// from signing.RulesChanges on.
+	Adds func(deployment string, need desired.Need, restoresSource bool) bool
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -55,9 +58,24 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 	if _, own := t.Position.Locate(deployment); own != environment {
 		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
 	}
-	needed := t.Trust.In(environment).AlsoApproves("deployments/"+folder+"/compose.yaml", need.File, unit, t.Now)
-	needed.Have = t.Consenting(deployment, need, needed.Have)
-	return &needed, ""
+	trust, file := t.Trust.In(environment), "deployments/"+folder+"/compose.yaml"
+	require := func(file string) *signing.Requirement {
+		needed := trust.AlsoApproves(file, need.File, unit, t.Now)
+		needed.Have = t.Consenting(deployment, need, needed.Have)
+		return &needed
+	}
+	// The backups of a renamed volume belong to its current signers too.
+	if holder, _ := t.Position.Locate(t.holderOf(need)); holder != "" && !trust.Implies(file, "deployments/"+holder+"/compose.yaml") {
+		if r := require("deployments/" + holder + "/compose.yaml"); !r.Met() && need.Into != "" {
+			return r, ""
+		}
+	}
+	return require(file), ""
+}
+
+// holderOf returns the deployment that has taken over the volume of a need, or "".
+func (t TakeOver) holderOf(need desired.Need) string {
+	return t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))]
 }
 
 // Consenting returns the signers, among the given ones, whose approval counts for a takeover.
@@ -67,15 +85,18 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 	}
 	consent := t.Consent[deployment]
 	restores := func(name string, sameBackup bool) bool {
-		return t.Before[name] != nil && slices.ContainsFunc(t.Before[name].Needs, func(n desired.Need) bool {
-			return n.Into != "" && need.Into != "" && n.Privilege == need.Privilege && (!sameBackup || n.Backup == need.Backup && n.Field == need.Field)
+		return t.Before[name] != nil && need.Into != "" && slices.ContainsFunc(t.Before[name].Needs, func(n desired.Need) bool {
+			return n.Into != "" && n.Privilege == need.Privilege && n.Field == need.Field && (!sameBackup || n.Backup == need.Backup)
 		})
 	}
-	hadData := consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true)
-	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool {
-		renamed := hadData && slices.Contains(consent.Renamers, name)
-		return !renamed && !consent.isAddedBy(name, need.Written, restores(deployment, false))
-	})
+	var consenting []string
+	if consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true) {
+		consenting = consent.Renamers
+	}
+	if len(signers) > 0 && len(consent.Signers) > 0 && t.Adds(deployment, need, restores(deployment, false)) {
+		consenting = slices.Concat(consenting, consent.Signers)
+	}
+	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool { return !slices.Contains(consenting, name) })
 }
 
 // Owner returns the deployment whose data a need refers to.
@@ -92,7 +113,7 @@ func (t TakeOver) ownerOf(deployment string, need desired.Need) (owner string, h
 		renamed := t.Rules >= signing.RulesChanges && slices.ContainsFunc(slices.Collect(maps.Values(t.Before)), func(d *desired.Deployment) bool { return t.hasRestore(d, need) })
 		return need.From, renamed || t.hasRestore(t.Before[deployment], need)
 	}
-	owner = cmp.Or(t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))], need.From)
+	owner = cmp.Or(t.holderOf(need), need.From)
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
 		if holdsVolume(t.Before[name], need.Privilege) {
 			if name == deployment {
@@ -124,17 +145,38 @@ func (t TakeOver) CheckReclaims(d *desired.Deployment, privileges []string) erro
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := desired.BaseVolume(v.EngineName(d.Name))
-		holder := t.Holders[engine]
-		if holder == "" || holder == d.Name || v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") || slices.Contains(privileges, "volume:"+engine) {
-			continue // Missing checks x-jaco-from
-		}
-		own, environment := t.Position.Locate(d.Name)
-		if folder, _ := t.Position.Locate(holder); !t.Trust.In(environment).Implies("deployments/"+own+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
-			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: fmt.Sprintf(
-				"refused: %s holds the data of deployment %s, which has other signers; rename the volume, or let a root signer grant the privilege volume:%[1]s", engine, holder)}}
+		takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") // Missing checks x-jaco-from
+		if !takesOver && !t.mayReclaim(d.Name, engine, privileges) {
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + ReclaimProblem(engine, t.Holders[engine], "rename the volume")}}
 		}
 	}
 	return nil
+}
+
+// mayReclaim reports whether a deployment may use a volume under the volume's original name.
+func (t TakeOver) mayReclaim(deployment, engine string, privileges []string) bool {
+	holder := t.Holders[engine]
+	if holder == "" || holder == deployment || slices.Contains(privileges, "volume:"+engine) {
+		return true
+	}
+	own, environment := t.Position.Locate(deployment)
+	folder, _ := t.Position.Locate(holder)
+	return t.Trust.In(environment).Implies("deployments/"+own+"/compose.yaml", "deployments/"+folder+"/compose.yaml")
+}
+
+// Withheld returns the value of View.Withheld.
+func (t TakeOver) Withheld() map[string]string {
+	withheld := maps.Clone(t.Holders)
+	maps.DeleteFunc(withheld, func(engine, _ string) bool {
+		origin, _, _ := strings.Cut(desired.VolumeFrom(engine), "/")
+		return t.mayReclaim(origin, engine, t.Trust.UnitPrivileges(t.Position, origin))
+	})
+	return withheld
+}
+
+// ReclaimProblem explains why a deployment must not use a volume that is named after it.
+func ReclaimProblem(engine, holder, remedy string) string {
+	return fmt.Sprintf("%s holds the data of deployment %s, which has other signers; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
 }
 
 // NextHolders returns the value of View.Holders after a revision has been replaced or removed. It does not

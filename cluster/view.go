@@ -56,6 +56,9 @@ type View struct {
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
 	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
 	Holders map[string]string
+	// Withheld is like Holders, but lists only the volumes that their original deployment must not use
+	// again. The verifier enforces that for named volumes, and the agent for unnamed volumes.
+	Withheld map[string]string
 	// Skipped lists the latest deployments that were added and removed again within one claim. After a
 	// recovery they may have run, and made backups of a volume that another deployment has now.
 	Skipped []string
@@ -133,6 +136,7 @@ type LeftVolume struct {
 type Accepted struct {
 	Name     string
 	Revision signing.Hash // the commit at which the folder was approved
+	Tree     signing.Hash // the content of that folder; see signing.Unit
 	Claim    uint64       // number of the claim that introduced Revision
 	// ClaimIndex is that claim's raft index.
 	ClaimIndex uint64
@@ -167,8 +171,11 @@ type Accepted struct {
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
-	// Consent holds the signers of the takeovers in that newer revision.
+	// Consent belongs to that newer revision.
 	Consent Consent
+	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
+	// cluster accepted that restore. The consent does not cover later backups. The key is the Docker name.
+	RestoreLimits map[string]time.Time
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
 	// same way.

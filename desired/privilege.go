@@ -105,6 +105,15 @@ type Need struct {
 	Below bool `json:",omitempty"`
 }
 
+// WrittenTakeOver holds the values of an x-jaco-from or x-jaco-restore as the compose file spells them.
+type WrittenTakeOver struct {
+	Source string // DEPLOYMENT/VOLUME
+	// Backup and From are set only for a restore. From is the x-jaco-from of the restored volume.
+	Backup, From string
+	// Merged is set if the fields of a restore come from several compose files.
+	Merged bool
+}
+
 const (
 	whyWeakensIsolation  = "this setting weakens isolation"
 	whyReachesOutside    = "this setting reaches outside the deployment"

@@ -183,7 +183,12 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
 		return
 	}
-	written := WrittenTakeOver{Source: r.Volume, Backup: text.text, Cluster: r.Cluster}
+	written := WrittenTakeOver{Source: r.Volume, Backup: text.text}
+	for _, field := range []string{"volume", "cluster", "from"} {
+		if value := e.value.child(field); value != nil && b.sourceOf(value.line) != b.sourceOf(text.line) {
+			written.Merged = true
+		}
+	}
 	if from := b.extension(v.Name, "x-jaco-from"); from != nil {
 		written.From = from.value.text
 	}

@@ -43,7 +43,7 @@ type ChangePart struct {
 	Forge Approval `json:"forge,omitzero"`
 	// Moves is set if the commit may have moved a file into the unit.
 	Moves bool `json:"moves,omitempty"`
-	// Renames is the unit that the files came from, if the commit renamed one whole folder.
+	// Renames is the unit that the files came from, if the commit removed that unit and no other files.
 	Renames string `json:"renames,omitempty"`
 	// Ignored is set if the commit has no signature that counts for another reason.
 	Ignored Ignored `json:"ignored,omitempty"`
@@ -216,25 +216,16 @@ func (l *changeList) commonSigners() []Approval {
 	return common
 }
 
-// review returns the signers of all changes. A commit's signature is left out if the commit may have
-// moved lines, because its diff hides them.
+// review returns the signers of all changes.
 func (l *changeList) review() *ChangeReview {
-	var r ChangeReview
-	if at := slices.IndexFunc(l.parts(), func(p ChangePart) bool { return p.Renames != "" }); at >= 0 {
-		r.Renamed = l.parts()[at].Renames
-		r.Renamers = l.reviewers(func(p ChangePart) bool { return p.Moves && p.Renames != r.Renamed })
+	signers, moves := signerNames(l.commonSigners()), slices.DeleteFunc(l.parts(), func(p ChangePart) bool { return !p.Moves })
+	switch {
+	case len(moves) == 0:
+		return &ChangeReview{Signers: signers}
+	case slices.ContainsFunc(moves, func(p ChangePart) bool { return p.Renames == "" || p.Renames != moves[0].Renames }):
+		return &ChangeReview{}
 	}
-	r.Signers = l.reviewers(func(p ChangePart) bool { return p.Moves })
-	return &r
-}
-
-// reviewers is like commonSigners, without the commit signatures of the parts that hide lines.
-func (l *changeList) reviewers(hidesLines func(ChangePart) bool) []string {
-	return signerNames(slices.DeleteFunc(l.commonSigners(), func(a Approval) bool {
-		return slices.ContainsFunc(l.parts(), func(p ChangePart) bool {
-			return hidesLines(p) && slices.ContainsFunc(p.Signers, func(by Approval) bool { return by.sameKey(a) && by.Tree.IsZero() })
-		})
-	}))
+	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers}
 }
 
 // commonForge returns a forge's signature if that forge signed every part, and zero otherwise.

@@ -43,21 +43,14 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 	return false, nil
 }
 
-// movesFiles reports whether a commit that adds files to a unit also removes any files. If the commit
-// renames one whole folder, the function returns the unit of that folder.
+// movesFiles reports whether a commit that adds files to a unit also removes any files. If those are
+// all files of one other unit, the function returns that unit.
 func (s *step) movesFiles(e *edit, to site) (moves bool, renamed string, err error) {
 	sources, err := s.sourcesOf(e, to.environment)
 	if err != nil || len(sources.folders) != 1 {
 		return len(sources.folders) > 1, "", err
 	}
-	from, added := sources.folders[0], make(map[string]bool)
-	for _, c := range e.changes[to.path()] {
-		added[strings.TrimPrefix(c.path, to.path())] = c.added
-	}
-	if slices.ContainsFunc(e.changes[from], func(c change) bool { return c.now.id.IsZero() && !added[strings.TrimPrefix(c.path, from)] }) {
-		return true, "", nil
-	}
-	source := s.reader(s.layout.unitIn(affectedUnit(from), to.environment))
+	source := s.reader(s.layout.unitIn(affectedUnit(sources.folders[0]), to.environment))
 	left, err := source.contentAt(e.commit.ID)
 	if err != nil || !left.tree.IsZero() {
 		return true, "", err

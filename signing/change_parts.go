@@ -172,8 +172,11 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 			made.part.Paths = pathsOf(differing)
 		}
 	}
-	if len(made.part.Signers) == 0 {
-		return made, nil
+	if slices.ContainsFunc(changes, func(c change) bool { return c.added }) {
+		made.part.Moves, made.part.Renames, err = s.movesFiles(e, unit.site)
+	}
+	if err != nil || len(made.part.Signers) == 0 {
+		return made, err
 	}
 	scoped := s.verifier.trust.In(unit.site.environment)
 	if e.targetedBy != "" && e.targetedBy != e.who.Signer &&
@@ -191,9 +194,6 @@ func (s *step) shareOf(e *edit, unit unitReader) (*share, error) {
 	}
 	if moved {
 		made.part.ignore(IgnoredMoved)
-	}
-	if slices.ContainsFunc(changes, func(c change) bool { return c.added }) && err == nil {
-		made.part.Moves, made.part.Renames, err = s.movesFiles(e, unit.site)
 	}
 	return made, err
 }

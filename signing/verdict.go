@@ -236,12 +236,12 @@ type Passed struct {
 
 // ChangeReview lists the signers who approved every change between two revisions of a unit.
 type ChangeReview struct {
-	// Signers saw every added line.
+	// Signers is empty if a change may have moved files into the unit, because a diff hides their lines.
 	Signers []string
-	// Renamers may not have seen the lines that came from the unit Renamed, because one of the changes
-	// renamed that unit's folder. The list includes Signers. Both fields are empty without a rename.
-	Renamers []string
+	// Renamed is set if all moved files came from that unit, whose folder was removed. Renamers then
+	// lists the signers.
 	Renamed  string
+	Renamers []string
 }
 
 // SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer

@@ -174,9 +174,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			refusedUnder[name] = e.policyDigest()
 		}
 	}
-	if err := e.collectConsent(src, results); err != nil {
-		return err
-	}
+	e.consent = e.collectConsent(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
@@ -202,6 +200,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.deployment != nil {
 			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
+			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
 		}
 		e.Units[name] = before.next(pin)
 	}

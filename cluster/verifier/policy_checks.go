@@ -87,7 +87,10 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if err != nil {
 		return err
 	}
-	e.refuseTakeOvers(results, cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders))
+	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}
+	if err := e.refuseTakeOvers(src, results, takeOvers.WithHolders(record.Holders)); err != nil {
+		return err
+	}
 	next, active, gone := map[string]*desired.Deployment{}, make(map[string]*desired.Deployment, len(before)), map[string]*desired.Deployment{}
 	for name, result := range results {
 		if result.deployment != nil && result.invalid == nil {

@@ -193,6 +193,8 @@ type Pin struct {
 	Grounds []signing.Ground `json:"grounds,omitempty"`
 	// RequestedAt is cluster.Accepted.RequestedAt.
 	RequestedAt time.Time `json:"requested_at,omitzero"`
+	// RestoreLimits is cluster.Accepted.RestoreLimits.
+	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
 	// Standing is set if the current policy would not approve the revision.

@@ -2,56 +2,75 @@ package verifier
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// collectConsent sets e.consent for the newly compiled deployments that have a takeover or do not compile.
-func (e *Evaluation) collectConsent(src signing.Source, results map[string]*compiled) error {
-	e.consent = map[string]cluster.Consent{}
-	for name, result := range results {
+// collectConsent returns the consent of each newly compiled deployment.
+func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]cluster.Consent {
+	all := map[string]cluster.Consent{}
+	for name := range results {
 		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit {
 			continue
 		}
-		var consent cluster.Consent
-		if invalid := e.Units[name].Invalid; invalid != nil && len(e.Verdict.Passed[name]) == 0 {
-			consent = invalid.Consent
+		record, passed := e.Units[name], e.Verdict.Passed[name]
+		review, changed := e.Verdict.Reviews[name]
+		fresh := cluster.Consent(review)
+		if record.Active != nil {
+			fresh.Renamed, fresh.Renamers = "", nil
 		}
-		if result.deployment != nil && !slices.ContainsFunc(result.deployment.Needs, func(n desired.Need) bool { return n.From != "" }) {
-			continue
-		}
-		if before, known := e.previousTree(name); known && slices.Contains(e.Verdict.Approved, name) {
-			watched, review := &errorRecordingSource{Source: src}, e.Verdict.Reviews[name]
-			added := cluster.AddedTakeOverValues(signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), signing.NewTreeFS(watched, before))
-			if watched.err != nil {
-				return fmt.Errorf("compare the revisions of %s: %w", name, watched.err)
+		switch {
+		case len(passed) > 0:
+			// A verdict has no signers for a superseded revision. If that makes the deployment invalid, the
+			// leader claims the superseded revision first; see Halfway.
+			if last := passed[len(passed)-1].Tree; last.IsZero() || record.Active != nil && last == record.Active.Tree {
+				all[name] = fresh
 			}
-			if consent = consent.Add(added, review.Signers); before.IsZero() {
-				consent.Renamed, consent.Renamers = review.Renamed, review.Renamers
-			}
+		case record.Invalid == nil:
+			all[name] = fresh
+		case changed:
+			all[name] = record.Invalid.Consent.Then(review)
+		case !slices.Contains(e.Verdict.Approved, name):
+			all[name] = record.Invalid.Consent
 		}
-		e.consent[name] = consent
 	}
-	return nil
+	return all
 }
 
-// previousTree returns the content that preceded a unit's newly approved content. The content is unknown
-// if the verdict has approved it too. If the unit is invalid for that reason, the leader claims the
-// previous revision first; see Halfway.
-func (e *Evaluation) previousTree(name string) (tree signing.Hash, known bool) {
-	passed, active := e.Verdict.Passed[name], e.Units[name].Active
-	if len(passed) == 0 {
-		if before := e.From.Units[name]; before.Removed.IsZero() {
-			tree = before.Tree
+// restoreLimits returns the value of Pin.RestoreLimits for a new revision. A restore that any running
+// revision has keeps its limit.
+func restoreLimits(d *desired.Deployment, record *Record, options signing.Options) (limits map[string]time.Time) {
+	for _, n := range d.Needs {
+		if n.Into == "" || options.Rules < signing.RulesChanges {
+			continue
 		}
-		return tree, true
+		limit := options.Now.UTC()
+		for _, unit := range record.Units {
+			if unit.Active != nil && !unit.Active.RestoreLimits[n.Into].IsZero() && unit.Active.RestoreLimits[n.Into].Before(limit) {
+				limit = unit.Active.RestoreLimits[n.Into]
+			}
+		}
+		if limits == nil {
+			limits = map[string]time.Time{}
+		}
+		limits[n.Into] = limit
 	}
-	tree = passed[len(passed)-1].Tree
-	return tree, tree.IsZero() || active != nil && tree == active.Tree
+	return limits
+}
+
+// withheldVolumes returns the value of View.Withheld.
+func withheldVolumes(view *cluster.View, record *Record, trust *signing.Trust) map[string]string {
+	terms := cluster.TakeOver{Trust: trust, Position: record.Position, Rules: record.Rules, Before: map[string]*desired.Deployment{}}
+	for name, a := range view.Deployments {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return v.From != "" }) {
+			terms.Before[name] = a.Desired
+		}
+	}
+	return terms.WithHolders(record.Holders).Withheld()
 }
 
 // lastBeforeRemoval returns the last revision of a deployment that the verdict approves and then
@@ -67,7 +86,15 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
 // over another deployment's volume without permission. A takeover is permitted if its approvers
 // could also have approved the deployment that loses the volume.
-func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster.TakeOver) {
+func (e *Evaluation) refuseTakeOvers(src signing.Source, results map[string]*compiled, terms cluster.TakeOver) error {
+	watched := &errorRecordingSource{Source: src}
+	terms.Adds = func(name string, need desired.Need, restoresSource bool) bool {
+		var running signing.Hash
+		if active := e.Units[name].Active; active != nil {
+			running = active.Tree
+		}
+		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
+	}
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
@@ -78,4 +105,5 @@ func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster
 			results[name] = &compiled{invalid: err}
 		}
 	}
+	return watched.err
 }

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -15,7 +16,9 @@ func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired
 	if record.Deployment == "" { // the change may also give the volume another Docker name
 		record = p.State.View.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
 	}
-	entries := record.Listed()
+	entries := slices.DeleteFunc(slices.Clone(record.Listed()), func(e cluster.BackupEntry) bool {
+		return !p.State.View.Deployments[deployment].MayRestore(v.Engine, e.At)
+	})
 	i, err := cluster.ChooseRestore(entries, view.RestoreOf(v, p.State.ClusterID), p.State.ClusterID, p.Now)
 	if err != nil {
 		return record, cluster.BackupEntry{}, err
@@ -44,6 +47,9 @@ func (p *planner) restores(view *cluster.View) {
 // describeRestore names the backup that a volume is restored from, and the expected downtime.
 func (p *planner) describeRestore(view *cluster.View, deployment string, v *desired.Volume) string {
 	name := deployment + "/" + v.Name
+	if source := cluster.RestoreSource(deployment, v); source.Deployment != deployment {
+		name += ", which gets a copy of the data of " + source.String() + ","
+	}
 	record, chosen, err := p.chooseBackup(view, deployment, v)
 	if err != nil {
 		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); the restore fails unless the backup target has one", name, err)

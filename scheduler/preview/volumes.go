@@ -14,7 +14,7 @@ import (
 // checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 func (p *planner) checkTakeOvers() {
-	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules}
+	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
 	if p.State != nil && p.State.View != nil {
 		terms = terms.WithHolders(p.State.View.Holders)
 	}
@@ -35,28 +35,44 @@ func (p *planner) checkTakeOvers() {
 // consent returns the consent to a takeover before the change, and after the given signers have approved
 // the change.
 func (p *planner) consent(name, owner string, signers []string) (before, after cluster.Consent) {
+	invalid := false
 	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
-		before = p.State.View.Deployments[name].Consent
+		before, invalid = p.State.View.Deployments[name].Consent, p.State.View.Deployments[name].Invalid != nil
 	}
-	change, changed := p.changed[name]
-	if !changed {
+	if _, changed := p.changed[name]; !changed {
 		return before, before
 	}
-	earlier := []fs.FS{signing.NewTreeFS(p.source, p.Units[name].Tree)}
-	renamed := ""
+	if invalid {
+		return before, before.Then(signing.ChangeReview{Signers: signers})
+	}
+	after.Signers = signers
 	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
-		if p.removed(other) && p.Units[name].Tree.IsZero() {
-			earlier = append(earlier, signing.NewTreeFS(p.source, p.Units[other].Tree))
-			if renamed != owner {
-				renamed = other
-			}
+		if p.removed(other) && p.Units[name].Tree.IsZero() && after.Renamed != owner {
+			after.Renamed, after.Renamers = other, signers
 		}
 	}
-	after = before.Add(cluster.AddedTakeOverValues(signing.NewTreeFS(p.source, change.Tree), earlier...), signers)
-	if renamed != "" {
-		after.Renamed, after.Renamers = renamed, signers
-	}
 	return before, after
+}
+
+// addsTakeOver implements cluster.TakeOver.Adds. A new deployment is compared with each removed deployment,
+// because it may have been renamed.
+func (p *planner) addsTakeOver(name string, n desired.Need, restoresSource bool) bool {
+	tree := p.Units[name].Tree
+	if change, changed := p.changed[name]; changed {
+		tree = change.Tree
+	}
+	bases := []signing.Hash{p.Units[name].Tree}
+	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
+		bases[0] = p.State.View.Deployments[name].Tree
+	}
+	for other := range p.changed {
+		if p.removed(other) && p.Units[name].Tree.IsZero() {
+			bases = append(bases, p.Units[other].Tree)
+		}
+	}
+	return !slices.ContainsFunc(bases, func(base signing.Hash) bool {
+		return !cluster.AddsTakeOver(signing.NewTreeFS(p.source, base), signing.NewTreeFS(p.source, tree), n, restoresSource)
+	})
 }
 
 // checkTakeOver returns why taking over one volume of another deployment would be refused, or "".

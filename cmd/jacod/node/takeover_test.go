@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -185,6 +186,14 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 	f.commit("alice", nil)
 	f.push()
 
+	if holder := f.member().verifier.View().Withheld["jaco_pilot_data"]; holder != "shop" {
+		t.Errorf("the volume is withheld for %q", holder)
+	}
+	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-restore: {backup: latest, volume: pilot/data}")})
+	f.pushAsPlanned("blog", "ask alice")
+	f.git("rm", "-q", blogFile)
+	f.commit("bob", nil)
+	f.push()
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "data", "")})
 	f.pushAsPlanned("pilot", "holds the data of deployment shop")
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "other", "")})
@@ -240,6 +249,44 @@ func TestActivatedLineDoesNotAllowTakeOver(t *testing.T) {
 			f.commit("alice", nil)
 			f.pushAsPlanned("journal", askAlice)
 		})
+	}
+}
+
+func TestOverrideDoesNotSelectTheBackup(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.commit("bob", files{"deployments/blog/compose.override.yaml": "volumes: {data: {x-jaco-restore: {backup: latest}}}\n",
+		"deployments/blog/jaco.yaml": "files: [compose.yaml, compose.override.yaml]\n"})
+	f.pushAsPlanned("blog", "")
+	f.commit("alice", files{blogFile: volumeCompose("web:1", "data", `x-jaco-restore: {backup: "2026-01-01T03:15", volume: shop/data}`)})
+	f.pushAsPlanned("blog", askAlice)
+}
+
+func TestTagDoesNotAllowTakeOverInMovedFile(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.commit("bob", files{"deployments/blog/extra.example": "volumes: {data: {" + restoreOfShop + "}}\n"})
+	f.push()
+	f.git("mv", "deployments/blog/extra.example", "deployments/blog/extra.yaml")
+	f.tag("alice", "approve/blog/1", f.commit("hub", files{"deployments/blog/jaco.yaml": "files: [compose.yaml, extra.yaml]\n"}), "Approve")
+	f.push()
+	f.wantRefusal("blog", askAlice)
+}
+
+func TestRestoreKeepsItsTimeLimit(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	limit := func(deployment string) time.Time {
+		return f.member().verifier.View().Deployments[deployment].RestoreLimits[f.accepted(deployment).EngineVolume("copy")]
+	}
+	f.changeBlog("alice", "web:2", restoreOfShop)
+	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "gets a copy of the data of shop/data") {
+		t.Errorf("the plan warns: %s", warnings)
+	}
+	f.push()
+	first := limit("blog")
+	f.git("rm", "-q", blogFile)
+	f.commit("bob", files{"deployments/journal/compose.yaml": volumeCompose("web:3", "copy", restoreOfShop+", x-jaco-from: blog/copy")})
+	f.push()
+	if later := limit("journal"); first.IsZero() || !later.Equal(first) {
+		t.Errorf("the limit changed from %s to %s", first, later)
 	}
 }
 
@@ -326,6 +373,18 @@ func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
 		f.push()
 		f.wantRefusal("blog", askAlice)
 	})
+	for name, broken := range map[string]string{
+		"that fills in a value": "x-jaco-restore: {backup: , volume: shop/data}",
+		"that shrinks the file": restoreOfShop + ", labels: {a: " + strings.Repeat("x", 17<<20) + "}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.changeBlog("bob", "web:2", broken)
+			f.push()
+			f.changeBlog("alice", "web:2", restoreOfShop)
+			f.pushAsPlanned("blog", askAlice)
+		})
+	}
 	t.Run("that fixes an error", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		f.changeBlog("bob", "Not An Image", restoreOfShop)
@@ -354,7 +413,7 @@ func TestTakeOverKeepsItsApprovalWhileInvalid(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		f.changeBlog("alice", "web:2", "x-jaco-from: shop/data")
 		f.pushAsPlanned("blog", "deployment shop still has the volume")
-		f.commit("bob", files{"deployments/blog/notes": "unrelated"})
+		f.commit("alice", files{"deployments/blog/notes": "unrelated"})
 		f.pushAsPlanned("blog", "deployment shop still has the volume")
 		f.commit("alice", files{shopFile: webCompose("web:1")})
 		f.pushAsPlanned("blog", "")
