@@ -182,6 +182,8 @@ type Deps struct {
 	// ConfirmedCopies, if set, keeps a restart of jacod from repeating the check of volumes after a
 	// recovery.
 	ConfirmedCopies ConfirmedCopies
+	// SyncMarks, if set, lets the agent notice a disk that was reverted to a snapshot.
+	SyncMarks engine.SyncMarks
 	// Copies fetches volumes from other nodes. Volumes can move to this node only if both Copies
 	// and Data are set.
 	Copies Copies

@@ -18,7 +18,12 @@ func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
 		r := set.runs[i]
 		b := r.before
 		b.Listing = cluster.BackupListing{}
-		b.Deployment, b.Volume, b.Target, b.Began = r.name.Deployment, r.name.Volume, r.target.Name, began
+		b.Deployment, b.Volume, b.Began = r.name.Deployment, r.name.Volume, began
+		if result.err == nil || b.Saved.IsZero() || b.Target == r.target.Name {
+			b.Target = r.target.Name
+		} else { // the record still describes the backups in the previous target
+			result.err = fmt.Errorf("new target %s: %w", r.target.Name, result.err)
+		}
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
 		}
@@ -47,6 +52,12 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 		}
 		if err := k.checker.checkCopy(ctx, r.engine); err != nil {
 			return slices.Repeat([]saveResult{{err: err}}, set.due) // its backup would hide the newer data
+		}
+	}
+	for _, r := range set.runs {
+		if !r.isStateBackup() { // remove the mark first, in case it cannot be written afterwards
+			k.checker.setSynced(ctx, r.engine, r.generation, time.Time{})
+			defer func() { k.checker.setSynced(ctx, r.engine, r.generation, time.Now()) }()
 		}
 	}
 	switch r := set.runs[0]; {
@@ -82,13 +93,18 @@ func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Con
 // complete finishes a backup that was just saved. It verifies the backup if a verification is due,
 // then applies retention, and updates the backup record b.
 func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *BackupInfo, b *cluster.Backup) error {
+	h, err := k.readHistory(ctx, r)
+	if err == nil && !r.isStateBackup() {
+		if err := checkReplaced(k.State.Read(), k.Views.View(), k.cfg.Node, r, h.own); err != nil {
+			return firstError(k.Archive.Remove(ctx, r.target, r.name, []string{saved.ID}), err)
+		}
+	}
 	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
 	b.Folder = saved.Folder
 	if isInFuture(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
 	b.Warnings = k.inspectSource(ctx, r, saved)
-	h, err := k.readHistory(ctx, r)
 	if err == nil && !slices.ContainsFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID }) {
 		err = firstError(h.incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.target.Name))
 	}
@@ -196,6 +212,11 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 		}
 	}
 	expired := h.expired(r.volume.Backup.Keep, time.Now())
+	// A replaced copy on a node that is cut off may have made a later backup.
+	own := slices.DeleteFunc(slices.Clone(h.own), func(b BackupInfo) bool { return b.Engine != r.engine || b.Generation != r.generation })
+	if newest := newestVerified(own); newest != nil && !h.unconfirmed[newest.ID] {
+		expired = slices.DeleteFunc(expired, func(id string) bool { return id == newest.ID })
+	}
 	var err error
 	for _, name := range h.names {
 		var ids []string

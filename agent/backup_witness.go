@@ -36,6 +36,8 @@ type backupLister struct {
 // recentListing is the result of backupLister.read.
 type recentListing struct {
 	report *cluster.ReportBackupList
+	// unread is why a target other than the volume's own could not be read, or "".
+	unread string
 	own    []cluster.CopyBackup // this cluster's backups, oldest first
 	at     time.Time
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
@@ -61,7 +63,8 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 		v = newest // its settings may have changed without a new replica
 	}
 	if target, err := backupTargetOf(view, v); err == nil && w.Applies(deployment, v) {
-		report := l.readCached(ctx, w, target, name, v.EngineName(deployment)).report
+		listed := l.readCached(ctx, w, target, name, v.EngineName(deployment))
+		report := listed.complete()
 		_ = l.report(ctx, report, w.Cluster) // the objection below does not depend on it, and the next attempt repeats it
 		if report.Listing.At.IsZero() {
 			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup", v.Name, report.Listing.Problem)
@@ -107,8 +110,64 @@ func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, targe
 	return recent
 }
 
-// read lists the backups of a volume. A failure is returned in the report's Listing.
+// readInto is like readCached, and adds the listing to w.Records.
+func (l *backupLister) readInto(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+	listed := l.readCached(ctx, w, target, name, engine)
+	record, _ := l.state.Read().Backup(name.Deployment, name.Volume)
+	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
+	return listed
+}
+
+// read lists the backups of a volume in its target, and in the targets that it may have used before. Those
+// are the target in its record or, after a recovery, all targets. The report describes the target with the
+// newest backup.
 func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+	best, record := l.readTarget(ctx, w, target, name, engine), w.View.BackupsOf(w.Records, name)
+	if best.report.Listing.At.IsZero() {
+		return best
+	}
+	for i := range w.View.Cluster.Backup.Targets {
+		other := &w.View.Cluster.Backup.Targets[i]
+		recorded := other.Name == record.Target && !record.Saved.IsZero()
+		if other.Name == target.Name || !recorded && !w.Predates(name) {
+			continue
+		}
+		listed := l.readTarget(ctx, w, other, name, engine)
+		switch failed := listed.report.Listing.At.IsZero(); {
+		case failed && recorded: // a worker has no access to the previous target
+			listed.report.Entries, listed.report.Listing = record.Listed(), cluster.BackupListing{At: time.Now()}
+		case failed && !record.Listing.At.After(w.Cluster.Since):
+			best.unread = listed.report.Listing.Problem
+		}
+		if best.own = append(best.own, listed.own...); newestOwn(listed.report).After(newestOwn(best.report)) {
+			best.report = listed.report
+		}
+	}
+	slices.SortStableFunc(best.own, func(a, b cluster.CopyBackup) int { return a.At.Compare(b.At) })
+	return best
+}
+
+// newestOwn returns the time of this cluster's newest backup in a listing, or zero.
+func newestOwn(report *cluster.ReportBackupList) time.Time {
+	if i := slices.IndexFunc(report.Entries, func(e cluster.BackupEntry) bool { return e.Cluster == "" }); i >= 0 {
+		return report.Entries[i].At
+	}
+	return time.Time{}
+}
+
+// complete returns the report. It returns a failure instead if no backup was found, and a target that may
+// have one could not be read.
+func (r recentListing) complete() *cluster.ReportBackupList {
+	if r.unread == "" || !newestOwn(r.report).IsZero() {
+		return r.report
+	}
+	failed := *r.report
+	failed.Entries, failed.Listing = nil, cluster.BackupListing{Problem: r.unread}
+	return &failed
+}
+
+// readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
+func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, Engine: engine, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
@@ -158,7 +217,7 @@ func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupL
 	current := old.At.After(era.Since) && record.Describes(report.Engine)
 	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
 	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
-		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
+		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && record.Target == report.Target && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
 		return ctx.Err()
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -223,7 +282,7 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 			next := before[engine]
 			if !next.at.After(time.Now()) {
 				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
-				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine).report, w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine).complete(), w.Cluster) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)

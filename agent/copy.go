@@ -253,15 +253,18 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 		made.Labels[engine.LabelTarget] = v.Target
 		return made, nil
 	}
-	if a := k.Views.View().Deployments[v.Deployment]; a != nil && a.Desired != nil {
-		for i := range a.Desired.Services {
+	view := k.Views.View()
+	for _, name := range slices.Concat([]string{v.Deployment}, sortedKeys(view.Deployments)) { // the deployment may have been renamed
+		a := view.Deployments[name]
+		for i := 0; a != nil && a.Desired != nil && i < len(a.Desired.Services); i++ {
+			r.Deployment = name
 			volumes := volumesOf(k.cfg.Cluster, r, a, &a.Desired.Services[i])
-			if at := slices.IndexFunc(volumes, func(o replicaVolume) bool { return o.Name == v.Engine }); at >= 0 {
+			if at := slices.IndexFunc(volumes, func(o replicaVolume) bool { return o.Name == v.Engine && (name == v.Deployment || !o.External) }); at >= 0 {
 				return volumes[at].Volume, nil
 			}
 		}
 	}
-	return engine.Volume{}, fmt.Errorf("the accepted revision of deployment %s does not declare volume %s", v.Deployment, v.Engine)
+	return engine.Volume{}, fmt.Errorf("no accepted revision declares volume %s", v.Engine)
 }
 
 // prepareTarget creates or checks the target volume and marks it as incomplete. It holds the

@@ -139,6 +139,20 @@ func TestIncomingCopy(t *testing.T) {
 	})
 }
 
+func TestCopyAfterRename(t *testing.T) {
+	withCopies(t, "node-1", func(w *world) {
+		w.changeState(func(s *fakeState) {
+			target := copying(cluster.CopyRuns, 7)
+			target.Engine, target.Deployment, target.Name, target.Service, target.Slot = movedVolume, "former", "data", "web", 1
+			s.volumes[movedVolume] = target
+		})
+		w.advance(time.Minute)
+		if v := w.recorded(); v.Step != cluster.CopyReady {
+			t.Errorf("the record is %+v", v)
+		}
+	})
+}
+
 // TestCopyIsNotMissed checks that a copy that completes before the next volume listing is not
 // reported as missing.
 func TestCopyIsNotMissed(t *testing.T) {

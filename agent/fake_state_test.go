@@ -321,7 +321,11 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 	if s.backups == nil {
 		s.backups = map[DataName]cluster.Backup{}
 	}
-	s.backups[DataName{Deployment: r.Backup.Deployment, Volume: r.Backup.Volume}] = r.Backup
+	b := r.Backup
+	if s.format >= cluster.FormatChanges && r.Node != "" {
+		b.Node, b.Engine = r.Node, r.Engine
+	}
+	s.backups[DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
 	s.changedLocked()
 	return nil
 }

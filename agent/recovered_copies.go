@@ -29,6 +29,7 @@ type copyChecker struct {
 	lister *backupLister
 	data   engine.DataEngine // may be nil
 	store  ConfirmedCopies   // may be nil
+	marks  engine.SyncMarks  // may be nil
 	log    *slog.Logger
 
 	mu        sync.Mutex           // guards the field below
@@ -40,7 +41,7 @@ func newCopyChecker(a *Agent) *copyChecker {
 	if a.Archive == nil {
 		return nil
 	}
-	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, log: a.Log}
+	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
@@ -51,17 +52,14 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 	}
 	snapshot := c.lister.state.Read()
 	era := snapshot.Era()
-	if !era.Recovered || c.isConfirmed(engineName, era) {
-		return nil
-	}
 	record := cluster.Volume{Node: c.lister.node, Engine: engineName, State: cluster.VolumePlanned}
 	for _, v := range snapshot.VolumesOnNode(record.Node) {
 		if v.Engine == engineName {
 			record = v
 		}
 	}
-	if era.Created(&record) {
-		return nil
+	if err := c.checkReverted(ctx, snapshot, &record); err != nil || !era.Recovered || c.isConfirmed(engineName, era) || era.Created(&record) {
+		return err
 	}
 	mark, err := c.readMark(ctx, engineName)
 	if err != nil || unused(&record) && mark.Discardable() { // the start repeats the restore
@@ -124,10 +122,17 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	if !v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second)) {
 		return true, nil
 	}
-	listed := c.lister.readCached(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
-	record, _ := snapshot.Backup(deployment, v.Name)
-	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
-	if why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own); why != "" {
+	listed := c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own)
+	if why == "" && held.Node == c.lister.node {
+		synced := c.syncedAt(ctx, held)
+		for _, b := range listed.own {
+			if b.Engine == held.Engine && b.Generation == held.Generation && !synced.IsZero() && b.At.After(synced) {
+				why = w.RevertedObjection(deployment, v, held, b.At)
+			}
+		}
+	}
+	if why != "" {
 		return false, errors.New(why)
 	}
 	return true, nil

@@ -253,7 +253,13 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 	if err != nil {
 		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 	}
-	return nil, x.markInUse(ctx, a.view, v.Name, record)
+	if err := x.markInUse(ctx, a.view, v.Name, record); err != nil {
+		return nil, err
+	}
+	if record != nil && v.declared != nil && v.declared.Backup != nil {
+		x.checker.setSynced(ctx, v.Name, record.Generation, time.Now())
+	}
+	return nil, nil
 }
 
 // reportOf returns the report on a volume that a start has prepared.

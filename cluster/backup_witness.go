@@ -250,7 +250,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		return lockedAdvice(v, &own, RestoreAdvice{})
 	}
 	if since.IsZero() {
-		entries = w.withoutAbandoned(entries, v.EngineName(deployment))
+		entries = w.withoutAbandoned(withoutReplaced(entries, v), v.EngineName(deployment))
 	} else if earlier := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.At.Before(since) }); earlier > 0 {
 		entries = entries[:earlier]
 	}
@@ -274,6 +274,22 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}
 	return lockedAdvice(v, &own, advice)
+}
+
+// withoutReplaced returns only the backups of a restored volume itself, if it has a good backup. The copy
+// that it replaced may have been backed up later, by a node that was cut off.
+func withoutReplaced(entries []BackupEntry, v *desired.Volume) []BackupEntry {
+	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.Engine != v.Engine })
+	if v.Restores() && slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
+		return own
+	}
+	return entries
+}
+
+// Predates reports whether a volume may have been used before the last recovery.
+func (w *Witness) Predates(name DataName) bool {
+	v := w.View.DeclaredVolume(name)
+	return w.Cluster.Recovered && v != nil && w.askedAt(name.Deployment, v).Before(w.Cluster.Since) && v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second))
 }
 
 // withoutAbandoned omits the backups of copies that replaced a lost volume for a while, before the

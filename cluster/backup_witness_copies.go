@@ -65,6 +65,16 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *Volu
 	return JoinReasons(problem, w.laterCopyAdvice(held, last), restore.Text, ignore(last.At))
 }
 
+// RevertedObjection returns the message for a copy that is older than one of its own backups. It returns ""
+// if the compose file ignores that backup.
+func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *Volume, backup time.Time) string {
+	if !backup.Truncate(time.Second).After(v.IgnoreBackups) {
+		return ""
+	}
+	return JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is older than its backup, so its disk may have been reverted to a snapshot", v.Name, held.Node),
+		w.RestoreAdvice(deployment, v.Name).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
+}
+
 // laterBackups returns the backups of the copies that replaced a copy, unless the compose file ignores
 // them. A move or a failover gives the new copy a higher generation, and a restore gives it another name.
 func (w *Witness) laterBackups(deployment string, v *desired.Volume, held *Volume, backups []CopyBackup) []CopyBackup {

@@ -98,6 +98,19 @@ func TestAdviceSkipsBackupsOfAnAbandonedCopy(t *testing.T) {
 	}
 }
 
+func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
+	const restored = "jaco_shop_data.latest"
+	at := func(hour int) time.Time { return start.Add(time.Duration(hour) * time.Hour) }
+	d := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data", Engine: restored, Restore: &desired.VolumeRestore{}, Backup: &desired.VolumeBackup{}}}}
+	w := &Witness{
+		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: FormatChanges, Cluster: Era{ID: "self", Since: start}, Now: at(5),
+		Records: []Backup{{Deployment: "shop", Volume: "data", Listing: BackupListing{At: at(4)}, Entries: []BackupEntry{{At: at(2), Engine: "jaco_shop_data"}, {At: at(1), Engine: restored}}}},
+	}
+	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
+		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
+	}
+}
+
 func TestOnlyRecoveryStartsRecoveredEra(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatChanges})

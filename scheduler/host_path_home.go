@@ -112,6 +112,7 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 	if u.named != "" {
 		return h.namedHome(u, slot, evidence)
 	}
+	lost := ""
 	for _, path := range u.data {
 		known := func(e pathEvidence) bool { return e.own && e.path == path.Path }
 		if path.ReadOnly || slices.ContainsFunc(evidence, known) || slices.ContainsFunc(h.byPath[path.Path], func(r *pathRecord) bool { return len(r.Writers) > 0 }) {
@@ -123,9 +124,29 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 		}
 		if len(nodes) > 0 {
 			evidence = append(evidence, pathEvidence{path: path.Path, nodes: nodes})
+		} else if h.predatesRecovery(u, path) {
+			lost = path.Path
 		}
 	}
+	if len(evidence) == 0 && lost != "" {
+		return pathHome{wait: reasonf(cluster.ServiceVolumeUnavailable,
+			"host path %s may have data on a node that was lost in the recovery; join that node again, or choose a node with %s", lost, constraintAdvice("NODE"))}
+	}
 	return h.intersect(u, slot, evidence)
+}
+
+// predatesRecovery reports whether u has mounted a path since before the last recovery. The recovered
+// state may then lack the record of its writes.
+func (h *hostPaths) predatesRecovery(u *pathUser, path desired.HostPath) bool {
+	for a := u.accepted; h.in.Era.Recovered && h.in.Format >= cluster.FormatChanges && a != nil && a.Desired != nil; a = a.Previous {
+		if !slices.Contains(a.Desired.HostPaths(a.Desired.Service(u.key.Service), &h.in.View.Cluster), path) {
+			break
+		}
+		if a.RequestedAt.Before(h.in.Era.Since) {
+			return true
+		}
+	}
+	return false
 }
 
 // writerEvidence returns, for each path of u that has been written to, the nodes that have its data.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -122,6 +123,20 @@ func (m *sim) wantPathReason(t *testing.T, service string, parts ...string) stri
 
 func pathDB(version string, change ...func(*desired.Service)) desired.Service {
 	return svc("db", version, 1, append(change, writes("/srv/db"), stopFirst)...)
+}
+
+func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
+	m := newPathSim(t)
+	m.must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Epoch: 1}}})
+	m.accept("shop", pathDB("v1"))
+	m.wantPlacement(t, "")
+	m.wantPathReason(t, "shop/db", "may have data on a node that was lost in the recovery", "node.hostname == NODE")
+	m.accept("shop", pathDB("v2", onHost("n2")))
+	m.wantPlacement(t, "db@n2")
+
+	m.accept("blog", svc("wiki", "v1", 1, writes("/srv/wiki")))
+	m.view.Deployments["blog"].RequestedAt = m.input().Era.Since.Add(time.Second)
+	m.wantPlacement(t, "db@n2 wiki@n1")
 }
 
 func TestHostPathKeepsServiceOnItsNode(t *testing.T) {

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"io"
+	"time"
 )
 
 // DataEngine is the part of a container engine that backups and copies need in addition to Engine.
@@ -47,6 +48,21 @@ type CopyMark struct {
 	// trailer. It is the newest such commit that this node knew when a replica last started on the
 	// volume. That commit does not permit discarding the replica's writes.
 	UsedAfter string `json:"used_after,omitempty"`
+}
+
+// SyncMark states that one generation of a volume has all data that was written before a time. It is
+// stored on the volume's disk, so that it is reverted together with the data.
+type SyncMark struct {
+	Generation uint64    `json:"generation"`
+	At         time.Time `json:"at"`
+}
+
+// SyncMarks stores the SyncMark of each volume.
+type SyncMarks interface {
+	// SyncMark returns the zero value if the volume has no mark.
+	SyncMark(ctx context.Context, name string) (SyncMark, error)
+	// SetSyncMark removes the mark if its time is zero. That works on a full disk too.
+	SetSyncMark(ctx context.Context, name string, mark SyncMark) error
 }
 
 // These labels are set on volumes that are created for a move or a restore. They prevent such a

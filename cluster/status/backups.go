@@ -81,6 +81,8 @@ type BackupEntry struct {
 	KeepUntil    *time.Time           `json:"keep_until"` // null unless the backup is currently exempt from retention
 	Reason       string               `json:"reason,omitempty"`
 	FormerName   string               `json:"former_name,omitempty"`
+	// Target is set if the backup is in the volume's previous target.
+	Target string `json:"target,omitempty"`
 	// Restore is the compose file line that restores this backup. Only jaco status backups fills it
 	// in.
 	Restore string `json:"restore,omitempty"`
@@ -217,6 +219,9 @@ func backupStatus(in Input, record *cluster.Backup, plan *desired.VolumeBackup, 
 	}
 	for _, e := range record.Listed() {
 		entry := BackupEntry{At: e.At, Size: e.Size, Cluster: e.Cluster, Verification: e.Verification, Reason: e.Reason, FormerName: e.FormerName}
+		if target, err := in.View.Cluster.BackupTarget(plan.Target); err == nil && target.Name != record.Target {
+			entry.Target = record.Target
+		}
 		if e.KeepUntil.After(in.Now) {
 			entry.KeepUntil = optionalTime(e.KeepUntil)
 		}

@@ -61,16 +61,19 @@ func restoreLine(b *status.Backup, at time.Time, clusterID string) string {
 	if slices.ContainsFunc(b.Entries, func(e status.BackupEntry) bool { return e.At.Unix() == at.Unix() && !e.At.Equal(at) }) {
 		layout += ".999999999"
 	}
-	started := at.UTC().Format(layout)
+	started, target := at.UTC().Format(layout), b.Target
+	if len(b.Entries) > 0 && b.Entries[0].Target != "" { // all entries are in one target
+		target = b.Entries[0].Target
+	}
 	switch {
 	case b.Deployment == cluster.StateBackup && clusterID != "":
 		return "jaco bootstrap restore --before " + started + " --cluster " + clusterID + " --target FILE"
 	case b.Deployment == cluster.StateBackup:
 		return "jaco bootstrap restore --before " + started + " --target FILE"
 	case clusterID != "":
-		return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s, cluster: %q}", started, b.Target, clusterID)
+		return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s, cluster: %q}", started, target, clusterID)
 	}
-	return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s}", started, b.Target)
+	return fmt.Sprintf("x-jaco-restore: {backup: %q, exact: true, from: %s}", started, target)
 }
 
 // secondFormat is rpc.MinuteFormat with seconds.

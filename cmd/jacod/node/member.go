@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/checkout"
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/backfill"
 	"github.com/jaco-sh/jaco/cluster/consensus"
@@ -206,6 +207,7 @@ func (m *member) openAgent() (err error) {
 	if m.engine, err = m.machine.Engine(m.config.Engine, m.info.Cluster); err != nil {
 		return err
 	}
+	syncMarks, _ := m.engine.(engine.SyncMarks)
 	m.agent, err = agent.New(agent.Deps{
 		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
@@ -213,7 +215,7 @@ func (m *member) openAgent() (err error) {
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
-		Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
+		SyncMarks: syncMarks, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()

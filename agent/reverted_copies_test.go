@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// memorySyncMarks implements engine.SyncMarks.
+type memorySyncMarks struct {
+	mu    sync.Mutex // guards the field below
+	marks map[string]engine.SyncMark
+}
+
+func (m *memorySyncMarks) SyncMark(_ context.Context, name string) (engine.SyncMark, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.marks[name], nil
+}
+
+func (m *memorySyncMarks) SetSyncMark(_ context.Context, name string, mark engine.SyncMark) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.marks[name] = mark
+	return nil
+}
+
+// snapshot returns a function that reverts the marks to their current state.
+func (m *memorySyncMarks) snapshot() (revert func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	saved := maps.Clone(m.marks)
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.marks = saved
+	}
+}
+
+func TestRevertedDiskWaits(t *testing.T) {
+	for _, recovered := range []bool{false, true} {
+		withBackupDetails(t, backedUp(nil), func(w *world) {
+			disk := &memorySyncMarks{marks: map[string]engine.SyncMark{}}
+			w.configure = func(d *Deps) { d.SyncMarks = disk }
+			w.kill()
+			w.start()
+			w.replaceReplica("a", "b")
+			revert := disk.snapshot()
+			w.advance(time.Hour)
+			saved := w.backup().Saved
+			w.replaceReplica("b", "c")
+			w.expect("a=Stopped b=Stopped c=Running")
+
+			revert()
+			if recovered { // from a state that predates the backup
+				w.changeState(func(s *fakeState) { clear(s.backups) })
+				w.recoverCluster()
+			}
+			w.replaceReplica("c", "d")
+			w.wantBlocked("d", "is older than its backup", restoreLine(saved), "x-jaco-ignore-backups")
+			w.applyIgnoreLine(backedUp(nil), w.reason("d"))
+			w.expect("a=Stopped b=Stopped c=Stopped d=Running")
+		})
+	}
+}
+
+// TestReplacedCopyMakesNoBackup runs a node that has not learned that its volume was replaced.
+func TestReplacedCopyMakesNoBackup(t *testing.T) {
+	for name, later := range map[string]BackupInfo{"restored": {Engine: latestVolume}, "moved": {Engine: movedVolume, Generation: 1}} {
+		t.Run(name, func(t *testing.T) {
+			withBackupDetails(t, keepOne(nil), func(w *world) {
+				later.Verification = cluster.VerifiedReadBack
+				w.store("4 orders", 0, later)
+				w.advance(time.Hour)
+				w.expectStored("4 orders:read-back")
+				if problem := w.backup().Problem; !strings.Contains(problem, "another copy has replaced") {
+					t.Errorf("the problem is %q", problem)
+				}
+			})
+		})
+	}
+}
+
+func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {
+	view := backedUp(func(b *desired.VolumeBackup) { b.Target = "second" })
+	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "second", Path: "/second"})
+	for _, recovered := range []bool{false, true} {
+		withBackupDetails(t, backedUp(nil), func(w *world) {
+			w.advance(time.Hour)
+			saved := w.backup().Saved
+			w.state.accept(view)
+			w.changeState(func(s *fakeState) {
+				if clear(s.volumes); recovered {
+					clear(s.backups)
+					s.extra.recovered = time.Now()
+				}
+			})
+			why := w.agent.lister.objection(w.t.Context(), "shop", &view.Deployments["shop"].Desired.Volumes[0])
+			if !strings.Contains(why, restoreLine(saved)) || !strings.Contains(why, "from: main") {
+				t.Errorf("after a recovery: %t; the objection is %q", recovered, why)
+			}
+		})
+	}
+}
