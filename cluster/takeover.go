@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -147,7 +148,44 @@ func (t TakeOver) CheckReclaims(d *desired.Deployment, privileges []string) erro
 		engine := desired.BaseVolume(v.EngineName(d.Name))
 		takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") // Missing checks x-jaco-from
 		if !takesOver && !t.mayReclaim(d.Name, engine, privileges) {
-			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + ReclaimProblem(engine, t.Holders[engine], "rename the volume")}}
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + ReclaimProblem(engine, t.Holders[engine]+", which has other signers", "rename the volume")}}
+		}
+	}
+	return nil
+}
+
+// unnamedVolume matches the part of an unnamed volume's name that follows the deployment. The group is the
+// service.
+var unnamedVolume = regexp.MustCompile(`^(.+)\.\d+_[0-9a-f]{8}$`)
+
+// CheckSharing returns an error if a revision starts to use data that another deployment still uses under a
+// different Docker name, or without declaring it. That is a copy from before or after a restore, or an unnamed
+// volume. Each volume thus has one holder, whose signers decide about it. The map holds the revisions that will
+// run.
+func (t TakeOver) CheckSharing(d *desired.Deployment, running map[string]*desired.Deployment, privileges []string) error {
+	find := func(d *desired.Deployment, base string) int {
+		return slices.IndexFunc(d.Volumes, func(v desired.Volume) bool { return !v.External && desired.BaseVolume(d.EngineVolume(v.Name)) == base })
+	}
+	for i := range d.Volumes {
+		v, before := &d.Volumes[i], t.Before[d.Name]
+		engine := d.EngineVolume(v.Name)
+		base := desired.BaseVolume(engine)
+		origin, name, _ := strings.Cut(desired.VolumeFrom(base), "/")
+		if t.Rules < signing.RulesChanges || origin == "" || before != nil && find(before, base) >= 0 || slices.Contains(privileges, "volume:"+cmp.Or(v.FromEngine(), base)) {
+			continue
+		}
+		problem := ""
+		if service := unnamedVolume.FindStringSubmatch(name); service != nil && origin != d.Name && running[origin] != nil && running[origin].Service(service[1]) != nil {
+			problem = fmt.Sprintf("%s belongs to service %s, which deployment %s still has; remove that service first", base, service[1], origin)
+		}
+		for _, other := range []string{origin, t.Holders[base]} {
+			if o := running[other]; o != nil && other != d.Name && find(o, base) >= 0 && o.EngineVolume(o.Volumes[find(o, base)].Name) != engine {
+				problem = fmt.Sprintf("deployment %s uses a copy of volume %s; remove the volume there first", other, base)
+			}
+		}
+		if problem != "" {
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: fmt.Sprintf(
+				"refused: %s, or let a root signer grant the privilege volume:%s", problem, cmp.Or(v.FromEngine(), base))}}
 		}
 	}
 	return nil
@@ -167,16 +205,18 @@ func (t TakeOver) mayReclaim(deployment, engine string, privileges []string) boo
 // Withheld returns the value of View.Withheld.
 func (t TakeOver) Withheld() map[string]string {
 	withheld := maps.Clone(t.Holders)
-	maps.DeleteFunc(withheld, func(engine, _ string) bool {
+	maps.DeleteFunc(withheld, func(engine, holder string) bool {
 		origin, _, _ := strings.Cut(desired.VolumeFrom(engine), "/")
-		return t.mayReclaim(origin, engine, t.Trust.UnitPrivileges(t.Position, origin))
+		privileges := t.Trust.UnitPrivileges(t.Position, origin)
+		inUse := holdsVolume(t.Before[holder], "volume:"+engine) && !slices.Contains(privileges, "volume:"+engine)
+		return !inUse && t.mayReclaim(origin, engine, privileges)
 	})
 	return withheld
 }
 
 // ReclaimProblem explains why a deployment must not use a volume that is named after it.
 func ReclaimProblem(engine, holder, remedy string) string {
-	return fmt.Sprintf("%s holds the data of deployment %s, which has other signers; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
+	return fmt.Sprintf("%s holds the data of deployment %s; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
 }
 
 // NextHolders returns the value of View.Holders after a revision has been replaced or removed. It does not

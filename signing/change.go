@@ -172,11 +172,14 @@ func (l *changeList) join(from, to int, parts []ChangePart) {
 //
 // The changes in between become one change, because the signer did not see the contents between
 // them. Otherwise a revert to such a content would keep the approval.
-func (l *changeList) approve(from, to int, who Approval) bool {
+func (l *changeList) approve(from, to int, s statement) bool {
 	parts, added := partsOf(l.changes[from:to]), false
 	for i := range parts {
-		if !slices.ContainsFunc(parts[i].Signers, who.sameKey) {
-			parts[i].Signers, added = append(slices.Clip(parts[i].Signers), who), true
+		if !slices.ContainsFunc(parts[i].Signers, s.who.sameKey) {
+			parts[i].Signers, added = append(slices.Clip(parts[i].Signers), s.who), true
+			if s.moves && !parts[i].Moves { // one commit may remove a file that another commit adds
+				parts[i].Moves, parts[i].Renames = true, s.renames
+			}
 		}
 	}
 	if added {

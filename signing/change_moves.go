@@ -51,7 +51,8 @@ func (s *step) movesFiles(e *edit, to site) (moves bool, renamed string, err err
 		return len(sources.folders) > 1, "", err
 	}
 	source := s.reader(s.layout.unitIn(affectedUnit(sources.folders[0]), to.environment))
-	left, err := source.contentAt(e.commit.ID)
+	commit, _ := s.endsOf(e)
+	left, err := source.contentAt(commit)
 	if err != nil || !left.tree.IsZero() {
 		return true, "", err
 	}

@@ -21,6 +21,9 @@ type statement struct {
 	who      Approval
 	tag      *tagOffer // nil for a trailer
 	from, to unitContent
+	// moves and renames describe the diff that the signer has compared; see ChangePart.
+	moves   bool
+	renames string
 }
 
 // tagMatcher finds the changes that approval tags and Approves trailers cover, in one changeList.
@@ -61,7 +64,7 @@ func (m *tagMatcher) apply() error {
 		// A tag admits an unsigned commit even if its signer has already approved the change.
 		mainline := m.step.mainline()
 		admits := s.tag != nil && !s.tag.mergetag && mainline != nil && mainline.who.Signer == "" && m.list.changes[to-1].Commit == m.step.commit.ID
-		if added := m.list.approve(from, to, s.who); admits || added && s.tag != nil {
+		if added := m.list.approve(from, to, s); admits || added && s.tag != nil {
 			m.step.countTag(s.tag)
 		}
 		m.step.covered = m.step.covered || admits
@@ -193,13 +196,13 @@ func (m *tagMatcher) resolve(s *statement, named Hash) (bool, error) {
 		}
 		s.from, bases = content, []Hash{base}
 	}
-	hides, err := m.hidesLines(s.who, bases, named)
+	hides, err := m.hidesLines(s, bases, named)
 	return !hides, err
 }
 
 // hidesLines reports whether a diff from one of the bases to a tagged commit may lack lines that would
-// run. Such a diff moves unapproved files, or makes files start to apply.
-func (m *tagMatcher) hidesLines(who Approval, bases []Hash, tagged Hash) (bool, error) {
+// run. Such a diff moves unapproved files, or makes files start to apply. It also sets s.moves and s.renames.
+func (m *tagMatcher) hidesLines(s *statement, bases []Hash, tagged Hash) (bool, error) {
 	if m.heads == nil {
 		return false, nil
 	}
@@ -223,10 +226,15 @@ func (m *tagMatcher) hidesLines(who Approval, bases []Hash, tagged Hash) (bool, 
 		if err != nil {
 			return false, err
 		}
-		e := &edit{who: who, base: base, tagged: tagged}
+		e := &edit{who: s.who, base: base, tagged: tagged}
 		e.setChanges(changes)
 		if moves, err := m.step.movesUnapproved(e, m.heads.site); err != nil || moves {
 			return moves, err
+		}
+		if !s.moves && slices.ContainsFunc(e.changes[m.heads.site.path()], func(c change) bool { return c.added }) {
+			if s.moves, s.renames, err = m.step.movesFiles(e, m.heads.site); err != nil {
+				return false, err
+			}
 		}
 	}
 	return false, nil

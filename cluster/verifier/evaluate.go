@@ -200,7 +200,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.deployment != nil {
 			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
-			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
+			pin.RestoreLimits = restoreLimits(result.deployment, e.consent[name].Renamed, record, options)
 		}
 		e.Units[name] = before.next(pin)
 	}

@@ -2,6 +2,7 @@ package verifier
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,17 +42,22 @@ func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]clu
 	return all
 }
 
-// restoreLimits returns the value of Pin.RestoreLimits for a new revision. A restore that any running
-// revision has keeps its limit.
-func restoreLimits(d *desired.Deployment, record *Record, options signing.Options) (limits map[string]time.Time) {
+// restoreLimits returns the value of Pin.RestoreLimits for a new revision. A restore keeps the limit that it has
+// in any running revision. A renamed deployment also inherits the limits of its previous name.
+func restoreLimits(d *desired.Deployment, renamed string, record *Record, options signing.Options) (limits map[string]time.Time) {
 	for _, n := range d.Needs {
 		if n.Into == "" || options.Rules < signing.RulesChanges {
 			continue
 		}
 		limit := options.Now.UTC()
-		for _, unit := range record.Units {
-			if unit.Active != nil && !unit.Active.RestoreLimits[n.Into].IsZero() && unit.Active.RestoreLimits[n.Into].Before(limit) {
-				limit = unit.Active.RestoreLimits[n.Into]
+		for name, unit := range record.Units {
+			if unit.Active == nil {
+				continue
+			}
+			for engine, earlier := range unit.Active.RestoreLimits {
+				if (engine == n.Into || name == renamed) && earlier.Before(limit) {
+					limit = earlier
+				}
 			}
 		}
 		if limits == nil {
@@ -95,13 +101,20 @@ func (e *Evaluation) refuseTakeOvers(src signing.Source, results map[string]*com
 		}
 		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
 	}
+	running := maps.Clone(terms.Before)
+	maps.DeleteFunc(running, func(name string, _ *desired.Deployment) bool { _, stays := e.Units[name]; return !stays })
+	for name, result := range results {
+		if result.deployment != nil && result.invalid == nil {
+			running[name] = result.deployment
+		}
+	}
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges)); err != nil {
+		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges), terms.CheckSharing(result.deployment, running, gate.Privileges)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -18,13 +19,17 @@ func (p *planner) checkTakeOvers() {
 	if p.State != nil && p.State.View != nil {
 		terms = terms.WithHolders(p.State.View.Holders)
 	}
+	running := maps.Clone(p.old)
+	maps.DeleteFunc(running, func(name string, _ *desired.Deployment) bool { return p.removed(name) })
+	maps.Copy(running, p.next)
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
 		if err == nil {
-			err = terms.CheckReclaims(p.next[name], p.privileges(p.policy, name))
+			privileges := p.privileges(p.policy, name)
+			err = cmp.Or(terms.CheckReclaims(p.next[name], privileges), terms.CheckSharing(p.next[name], running, privileges))
 		}
 		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)
@@ -101,7 +106,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	if len(signers) < r.Need {
 		return terms.Missing(name, unit, n)
 	}
-	if after.Renamed != owner && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() {
+	if after.Renamed != owner && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() && p.addsTakeOver(name, n, true) {
 		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
 	}

@@ -271,6 +271,46 @@ func TestTagDoesNotAllowTakeOverInMovedFile(t *testing.T) {
 	f.wantRefusal("blog", askAlice)
 }
 
+func TestTagDoesNotAllowTakeOverInSplitMove(t *testing.T) {
+	const extra = "volumes: {data: {" + restoreOfShop + "}}\n"
+	f := newShopAndBlog(t, aliceOwnsShop)
+	base := f.commit("bob", files{"deployments/blog/local.yaml": extra})
+	f.push()
+	f.git("rm", "-q", "deployments/blog/local.yaml")
+	f.commit("hub", nil)
+	head := f.commit("hub", files{"deployments/blog/prod.yaml": extra, "deployments/blog/jaco.yaml": "files: [compose.yaml, prod.yaml]\n"})
+	f.tag("alice", "approve/blog/1", head, "Approve\n\nBase: "+base)
+	f.push()
+	f.wantRefusal("blog", askAlice)
+}
+
+func TestVolumeHasOneHolder(t *testing.T) {
+	const payFile, unnamed = "deployments/pay/compose.yaml", "web.1_b90499f2"
+	t.Run("of all its restored copies", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("bob", "web:2", "x-jaco-from: pay/data.20000101T0000")
+		f.pushAsPlanned("blog", "")
+		f.commit("alice", files{payFile: volumeCompose("web:1", "data", "")})
+		f.pushAsPlanned("pay", "deployment blog uses a copy of volume jaco_pay_data; remove the volume there first")
+		f.commit("alice", files{blogFile: volumeCompose("web:2", "data", "")})
+		f.push()
+		f.wantImage("pay", "web:1")
+	})
+	t.Run("if it is unnamed", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.changeBlog("alice", "web:2", "x-jaco-from: shop/"+unnamed)
+		f.pushAsPlanned("blog", "which deployment shop still has")
+		f.changeBlog("alice", "web:2", "x-jaco-from: pay/"+unnamed)
+		f.commit("alice", files{payFile: webCompose("web:1")})
+		f.git("push", "-q", "origin", "HEAD~:refs/heads/main")
+		f.sync()
+		f.push()
+		if holder := f.member().verifier.View().Withheld["jaco_pay_"+unnamed]; holder != "blog" {
+			t.Errorf("the volume is withheld for %q", holder)
+		}
+	})
+}
+
 func TestRestoreKeepsItsTimeLimit(t *testing.T) {
 	f := newShopAndBlog(t, aliceOwnsShop)
 	limit := func(deployment string) time.Time {
@@ -287,6 +327,16 @@ func TestRestoreKeepsItsTimeLimit(t *testing.T) {
 	f.push()
 	if later := limit("journal"); first.IsZero() || !later.Equal(first) {
 		t.Errorf("the limit changed from %s to %s", first, later)
+	}
+
+	f.commit("alice", files{"deployments/tool/compose.yaml": volumeCompose("web:1", "copy", restoreOfShop)})
+	f.push()
+	first = limit("tool")
+	f.git("mv", "deployments/tool", "deployments/tools")
+	f.commit("alice", nil)
+	f.pushAsPlanned("tools", "")
+	if later := limit("tools"); !later.Equal(first) {
+		t.Errorf("the rename changed the limit from %s to %s", first, later)
 	}
 }
 
