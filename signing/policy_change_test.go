@@ -145,6 +145,16 @@ func TestRootSignerSuspendsOnlyWhatTheirCommitDrops(t *testing.T) {
 	b.want("blog=1 blog? trust?")
 }
 
+func TestRenamedEntryDoesNotAvoidSuspension(t *testing.T) {
+	b := newBranch(t, waitLine)
+	renamed := strings.Replace(b.policy(1), "  carol: {", "  laptop: {valid_until: 2001-01-01, ", 1)
+	b.add("carol", edits{trustFile: renamed})
+	b.add("alice", edits{trustFile: strings.Replace(b.policy(2), "  carol:", "  # carol:", 1)})
+	if !slices.Contains(b.sync().Position.Policy.Suspended, b.fingerprint("carol")) {
+		t.Errorf("the key is not suspended after\n%s", renamed)
+	}
+}
+
 func TestStolenRootKeyCanBeRevoked(t *testing.T) {
 	b := newBranch(t)
 	b.add("alice", edits{trustFile: b.rootText(2, 2, "alice", "bob", "carol")})

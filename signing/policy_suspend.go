@@ -75,7 +75,8 @@ func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored 
 	if err != nil {
 		return nil, nil, err
 	}
-	dropped = slices.Clone(all)
+	_, err = rv.history.policyOf(c.ID)
+	dropped, parses := slices.Clone(all), err == nil
 	for _, parent := range c.Parents {
 		before, err := rv.droppedKeys(inForce, parent)
 		if err != nil {
@@ -86,11 +87,22 @@ func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored 
 			return nil, nil, err
 		}
 		dropped = slices.DeleteFunc(dropped, func(key string) bool {
-			return slices.Contains(before, key) && !edits(&rv.trust.Signers[rv.trust.owners[key]], Key{Fingerprint: key})
+			unlisted := parses && rv.history.listsKey(parent, key) && !rv.history.listsKey(c.ID, key) // under any name
+			return slices.Contains(before, key) && !unlisted && !edits(&rv.trust.Signers[rv.trust.owners[key]], Key{Fingerprint: key})
 		})
 		restored = slices.DeleteFunc(before, func(key string) bool { return slices.Contains(all, key) })
 	}
 	return dropped, restored, nil
+}
+
+// listsKey reports whether a commit's trust files can be parsed, and list a key.
+func (h *history) listsKey(commit Hash, key string) bool {
+	policy, err := h.policyOf(commit)
+	if err != nil {
+		return false
+	}
+	_, listed := policy.owners[key]
+	return listed
 }
 
 // droppedKeys returns the valid keys of the policy in force that the trust files of a commit revoke,
