@@ -55,9 +55,8 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 		}
 	}
 	for _, r := range set.runs {
-		if !r.isStateBackup() { // remove the mark first, in case it cannot be written afterwards
-			k.checker.setSynced(ctx, r.engine, r.generation, time.Time{})
-			defer func() { k.checker.setSynced(ctx, r.engine, r.generation, time.Now()) }()
+		if !r.isStateBackup() {
+			defer k.checker.setSynced(context.WithoutCancel(ctx), r.engine)
 		}
 	}
 	switch r := set.runs[0]; {

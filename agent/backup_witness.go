@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,12 +121,13 @@ func (l *backupLister) readInto(ctx context.Context, w *cluster.Witness, target 
 
 // read lists the backups of a volume in its target, and in the targets that it may have used before. Those
 // are the target in its record or, after a recovery, all targets. The report describes the target with the
-// newest backup.
+// newest backup of the latest copy.
 func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	best, record := l.readTarget(ctx, w, target, name, engine), w.View.BackupsOf(w.Records, name)
 	if best.report.Listing.At.IsZero() {
 		return best
 	}
+	rank := copyRank(best.own, engine)
 	for i := range w.View.Cluster.Backup.Targets {
 		other := &w.View.Cluster.Backup.Targets[i]
 		recorded := other.Name == record.Target && !record.Saved.IsZero()
@@ -139,12 +141,24 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 		case failed && !record.Listing.At.After(w.Cluster.Since):
 			best.unread = listed.report.Listing.Problem
 		}
-		if best.own = append(best.own, listed.own...); newestOwn(listed.report).After(newestOwn(best.report)) {
-			best.report = listed.report
+		if cmp.Or(cmp.Compare(copyRank(listed.own, engine), rank), newestOwn(listed.report).Compare(newestOwn(best.report))) > 0 {
+			best.report, rank = listed.report, copyRank(listed.own, engine)
 		}
+		best.own = append(best.own, listed.own...)
 	}
 	slices.SortStableFunc(best.own, func(a, b cluster.CopyBackup) int { return a.At.Compare(b.At) })
 	return best
+}
+
+// copyRank orders lists of backups by their latest copy of a Docker volume. It is 0 if they have no backup
+// of that volume.
+func copyRank(backups []cluster.CopyBackup, engine string) (rank uint64) {
+	for _, b := range backups {
+		if b.Engine == engine {
+			rank = max(rank, b.Generation+1)
+		}
+	}
+	return rank
 }
 
 // newestOwn returns the time of this cluster's newest backup in a listing, or zero.

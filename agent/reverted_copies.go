@@ -6,37 +6,34 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
 // A disk that is reverted to a snapshot still has its volumes, with older data. To notice that, a node
-// stores the time of each start and backup beside the volume (engine.SyncMark). A backup of the same copy
+// stores the time of each start and backup beside the volume (engine.SyncMarks). A backup of the same copy
 // that is newer than this time was made from data that the disk has lost.
 
-// setSynced stores that a copy has all its data up to a time. The zero time removes the mark. A failure
-// is only logged, because it must not stop a start or a backup. The receiver may be nil.
-func (c *copyChecker) setSynced(ctx context.Context, engineName string, generation uint64, at time.Time) {
+// setSynced stores that a copy has all its data up to now. A failure is only logged, because it must not
+// stop a start or a backup. The receiver may be nil.
+func (c *copyChecker) setSynced(ctx context.Context, engineName string) {
 	if c == nil || c.marks == nil || c.lister.state.Read().Format() < cluster.FormatChanges {
 		return // an older version would make backups without updating the mark
 	}
-	if !at.IsZero() { // the clock may have been set back since the last backup
-		at = latest(at, newestBackupOf(c.lister.state.Read(), c.lister.node, engineName, func(*cluster.BackupEntry) bool { return true }))
-	}
-	if err := c.marks.SetSyncMark(ctx, engineName, engine.SyncMark{Generation: generation, At: at}); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	// The clock may have been set back since the last backup.
+	at := latest(time.Now(), newestBackupOf(c.lister.state.Read(), c.lister.node, engineName, func(*cluster.BackupEntry) bool { return true }))
+	if err := c.marks.SetSyncMark(ctx, engineName, at); err != nil {
 		c.log.Debug("cannot store the time of a volume's data", "volume", engineName, "error", err)
 	}
 }
 
-// syncedAt returns the time of a copy's mark, or zero if the copy has no usable mark.
-func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) time.Time {
-	if c.marks == nil {
-		return time.Time{}
+// syncedAt returns the time of a copy's mark, or zero if the copy has no readable mark.
+func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) (at time.Time) {
+	if c.marks != nil {
+		at, _ = c.marks.SyncMark(ctx, held.Engine)
 	}
-	if mark, err := c.marks.SyncMark(ctx, held.Engine); err == nil && mark.Generation == held.Generation {
-		return mark.At
-	}
-	return time.Time{}
+	return at
 }
 
 // newestBackupOf returns the time of this cluster's newest matching backup in a volume's record. It returns

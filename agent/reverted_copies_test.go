@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -16,16 +15,16 @@ import (
 // memorySyncMarks implements engine.SyncMarks.
 type memorySyncMarks struct {
 	mu    sync.Mutex // guards the field below
-	marks map[string]engine.SyncMark
+	marks map[string]time.Time
 }
 
-func (m *memorySyncMarks) SyncMark(_ context.Context, name string) (engine.SyncMark, error) {
+func (m *memorySyncMarks) SyncMark(_ context.Context, name string) (time.Time, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.marks[name], nil
 }
 
-func (m *memorySyncMarks) SetSyncMark(_ context.Context, name string, mark engine.SyncMark) error {
+func (m *memorySyncMarks) SetSyncMark(_ context.Context, name string, mark time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.marks[name] = mark
@@ -47,7 +46,7 @@ func (m *memorySyncMarks) snapshot() (revert func()) {
 func TestRevertedDiskWaits(t *testing.T) {
 	for _, recovered := range []bool{false, true} {
 		withBackupDetails(t, backedUp(nil), func(w *world) {
-			disk := &memorySyncMarks{marks: map[string]engine.SyncMark{}}
+			disk := &memorySyncMarks{marks: map[string]time.Time{}}
 			w.configure = func(d *Deps) { d.SyncMarks = disk }
 			w.kill()
 			w.start()
@@ -86,6 +85,22 @@ func TestReplacedCopyMakesNoBackup(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestListingPrefersTheCurrentCopy(t *testing.T) {
+	view := backedUp(func(b *desired.VolumeBackup) { b.Target = "second" })
+	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "second", Path: "/second"})
+	withBackupDetails(t, backedUp(nil), func(w *world) {
+		name := DataName{Deployment: "shop", Volume: "data"}
+		w.store("restored", time.Hour, BackupInfo{Engine: latestVolume})
+		w.archive.set(func() { w.archive.saved["second"], w.archive.saved["main"] = w.archive.saved["main"], nil })
+		w.store("replaced", time.Minute, BackupInfo{Engine: movedVolume})
+		w.recoverCluster()
+		listed := w.agent.lister.read(w.t.Context(), w.state.Read().Witness(view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
+		if listed.report.Target != "second" {
+			t.Errorf("the listing is %+v", listed.report)
+		}
+	})
 }
 
 func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {

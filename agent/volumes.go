@@ -256,8 +256,8 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 	if err := x.markInUse(ctx, a.view, v.Name, record); err != nil {
 		return nil, err
 	}
-	if record != nil && v.declared != nil && v.declared.Backup != nil {
-		x.checker.setSynced(ctx, v.Name, record.Generation, time.Now())
+	if v.declared != nil { // it may get x-jaco-backup later
+		x.checker.setSynced(ctx, v.Name)
 	}
 	return nil, nil
 }

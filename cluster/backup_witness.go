@@ -421,6 +421,9 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 		restore = w.RestoreAdvice(name.Deployment, name.Volume)
 	}
 	remedies := w.recoveries(restore, lost.Engine, lost.Branch)
+	if node := w.LaterCopy(lost.Engine); node != "" {
+		remedies = slices.Insert(remedies, 0, "use the later copy with "+homeAdvice(node))
+	}
 	if w.IsMember(lost.Node) {
 		remedies = append(remedies, "restore the volume on that node")
 	} else {
@@ -430,6 +433,26 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 		remedies = append(remedies, "to start empty, "+lost.GiveUpAdvice(w.View))
 	}
 	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
+}
+
+// LaterCopy returns the member that has a later generation of a volume than its lost copy, or "". After a
+// recovery, the state may not know the move or the failover that created that generation.
+func (w *Witness) LaterCopy(engine string) (node string) {
+	var newest *Volume
+	tied := false
+	for i := range w.Volumes {
+		switch o := &w.Volumes[i]; {
+		case o.Engine != engine || !o.Binds():
+		case newest == nil || o.Generation > newest.Generation:
+			newest, tied = o, false
+		case o.Generation == newest.Generation:
+			tied = true
+		}
+	}
+	if newest == nil || tied || newest.Generation == 0 || newest.State != VolumeHeld || !w.IsMember(newest.Node) {
+		return ""
+	}
+	return newest.Node
 }
 
 // recoveries returns the ways to get the data of a lost volume back: from a backup, and from a copy that

@@ -111,6 +111,16 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	}
 }
 
+func TestAdviceNamesALaterCopyFirst(t *testing.T) {
+	w := &Witness{View: &View{}, IsMember: func(string) bool { return true }, Volumes: []Volume{
+		{Node: "n1", Engine: "jaco_shop_data", State: VolumeMissing},
+		{Node: "n2", Engine: "jaco_shop_data", State: VolumeHeld, VolumeCopy: VolumeCopy{Generation: 1}},
+	}}
+	if advice := w.LostAdvice(&w.Volumes[0]); !strings.HasPrefix(advice, "use the later copy with `x-jaco-home: n2`") {
+		t.Errorf("the advice is %q", advice)
+	}
+}
+
 func TestOnlyRecoveryStartsRecoveredEra(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatChanges})

@@ -87,6 +87,7 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 
 // nodeNeeds holds the services that a node runs or is about to run, and its volumes by engine name.
 type nodeNeeds struct {
+	node     string
 	services map[ServiceKey]bool
 	givenUp  []string        // the node's copies that a Give-Up trailer names
 	all      []Volume        // on all nodes
@@ -99,7 +100,7 @@ type nodeNeeds struct {
 
 func (s *Snapshot) needsOf(node string) nodeNeeds {
 	n := nodeNeeds{
-		services: map[ServiceKey]bool{}, runs: s.DeploymentsOn(node),
+		node: node, services: map[ServiceKey]bool{}, runs: s.DeploymentsOn(node),
 		live: map[string]bool{}, used: map[string]bool{}, planned: map[string]bool{}, incoming: map[string]bool{},
 	}
 	for _, r := range s.ReplicasOnNode(node) {
@@ -182,7 +183,7 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := d.EngineVolume(v.Name)
-		if v.Backup != nil && (needs.holds(deployment, engine) || needs.planned[engine] || needs.replaces(deployment, d, engine)) {
+		if v.Backup != nil && (needs.holds(deployment, engine) || v.Home == needs.node && needs.runs[deployment] || needs.planned[engine] || needs.replaces(deployment, d, engine)) {
 			grant(v.Backup.Target, DataName{deployment, v.Name}, BackupManage)
 		}
 		if v.Restores() && needs.planned[engine] {

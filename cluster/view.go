@@ -176,6 +176,8 @@ type Accepted struct {
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
 	// cluster accepted that restore. The consent does not cover later backups. The key is the Docker name.
 	RestoreLimits map[string]time.Time
+	// PathDates is nil for revisions that were accepted before signing.RulesChanges.
+	PathDates PathDates
 	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
 	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
 	// same way.

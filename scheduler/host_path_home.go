@@ -110,6 +110,9 @@ func (h *hostPaths) allows(u *pathUser, name string) bool {
 func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 	evidence := h.writerEvidence(u, slot)
 	if u.named != "" {
+		if wait := h.replacedHome(u); len(evidence) == 0 && wait.text != "" {
+			return pathHome{wait: wait}
+		}
 		return h.namedHome(u, slot, evidence)
 	}
 	lost := ""
@@ -135,18 +138,23 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 	return h.intersect(u, slot, evidence)
 }
 
-// predatesRecovery reports whether u has mounted a path since before the last recovery. The recovered
-// state may then lack the record of its writes.
+// predatesRecovery reports whether u has mounted a path, and named its node if it names one, since before
+// the last recovery. The recovered state may then lack the record of its writes.
 func (h *hostPaths) predatesRecovery(u *pathUser, path desired.HostPath) bool {
-	for a := u.accepted; h.in.Era.Recovered && h.in.Format >= cluster.FormatChanges && a != nil && a.Desired != nil; a = a.Previous {
-		if !slices.Contains(a.Desired.HostPaths(a.Desired.Service(u.key.Service), &h.in.View.Cluster), path) {
-			break
-		}
-		if a.RequestedAt.Before(h.in.Era.Since) {
-			return true
+	return h.in.Era.Recovered && u.accepted.PathDates.Before(path.Path, u.named, h.in.Era.Since)
+}
+
+// replacedHome returns a reason to wait if u has named a node since before a recovery, and that node has
+// none of its data. A new machine takes the name of a lost node, so the name is no decision to start empty.
+func (h *hostPaths) replacedHome(u *pathUser) reason {
+	for _, path := range u.data {
+		r := h.find(u.named, path.Path)
+		if !path.ReadOnly && h.predatesRecovery(u, path) && (r == nil || !r.Checked(h.in.Era) || r.Content == cluster.PathEmpty) {
+			return reasonf(cluster.ServiceVolumeUnavailable, "host path %s on node %s may have lost its data in the recovery; "+
+				"put the data back or, to start empty, create any file in the path; then push any commit", path.Path, u.named)
 		}
 	}
-	return false
+	return reason{}
 }
 
 // writerEvidence returns, for each path of u that has been written to, the nodes that have its data.

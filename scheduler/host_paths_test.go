@@ -126,17 +126,33 @@ func pathDB(version string, change ...func(*desired.Service)) desired.Service {
 }
 
 func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
-	m := newPathSim(t)
-	m.must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Epoch: 1}}})
-	m.accept("shop", pathDB("v1"))
+	recovered := func() (*sim, func(deployment string, age time.Duration, s desired.Service)) {
+		m := newPathSim(t)
+		m.must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Epoch: 1}}})
+		return m, func(deployment string, age time.Duration, s desired.Service) {
+			dates := cluster.NewPathDates(&desired.Deployment{Services: []desired.Service{s}}, m.input().Era.Since.Add(-age), m.view.PathDates)
+			m.accept(deployment, s)
+			m.view.Deployments[deployment].PathDates = dates
+		}
+	}
+	m, commit := recovered()
+	commit("shop", time.Hour, pathDB("v1"))
+	for range 6 {
+		commit("shop", 0, pathDB("v2"))
+	}
 	m.wantPlacement(t, "")
 	m.wantPathReason(t, "shop/db", "may have data on a node that was lost in the recovery", "node.hostname == NODE")
-	m.accept("shop", pathDB("v2", onHost("n2")))
-	m.wantPlacement(t, "db@n2")
-
-	m.accept("blog", svc("wiki", "v1", 1, writes("/srv/wiki")))
-	m.view.Deployments["blog"].RequestedAt = m.input().Era.Since.Add(time.Second)
+	commit("shop", 0, pathDB("v3", onHost("n2")))
+	commit("blog", 0, svc("wiki", "v1", 1, writes("/srv/wiki")))
 	m.wantPlacement(t, "db@n2 wiki@n1")
+
+	m, commit = recovered()
+	commit("shop", time.Hour, pathDB("v1", onHost("n1")))
+	m.wantPlacement(t, "")
+	m.wantPathReason(t, "shop/db", "create any file in the path; then push any commit")
+	m.paths["n1/srv/db"] = cluster.PathFilled
+	commit("shop", 0, pathDB("v1", onHost("n1")))
+	m.wantPlacement(t, "db@n1")
 }
 
 func TestHostPathKeepsServiceOnItsNode(t *testing.T) {

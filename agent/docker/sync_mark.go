@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
@@ -19,7 +20,7 @@ const syncMarkFile = "jaco-synced.json"
 var _ engine.SyncMarks = (*Engine)(nil)
 
 // SyncMark implements engine.SyncMarks.
-func (e *Engine) SyncMark(ctx context.Context, name string) (mark engine.SyncMark, err error) {
+func (e *Engine) SyncMark(ctx context.Context, name string) (mark time.Time, err error) {
 	path, err := e.VolumePath(ctx, name)
 	if err != nil {
 		return mark, err
@@ -35,18 +36,18 @@ func (e *Engine) SyncMark(ctx context.Context, name string) (mark engine.SyncMar
 }
 
 // SetSyncMark implements engine.SyncMarks.
-func (e *Engine) SetSyncMark(ctx context.Context, name string, mark engine.SyncMark) error {
+func (e *Engine) SetSyncMark(ctx context.Context, name string, at time.Time) error {
 	path, err := e.VolumePath(ctx, name)
 	if err != nil {
 		return err
 	}
 	path = filepath.Join(filepath.Dir(path), syncMarkFile)
-	if mark.At.IsZero() {
-		return os.RemoveAll(path)
+	data, err := json.Marshal(at)
+	if err == nil {
+		err = atomicfile.Write(path, data)
 	}
-	data, err := json.Marshal(mark)
 	if err != nil {
-		return err
+		return errors.Join(err, os.RemoveAll(path))
 	}
-	return atomicfile.Write(path, data)
+	return nil
 }

@@ -50,19 +50,14 @@ type CopyMark struct {
 	UsedAfter string `json:"used_after,omitempty"`
 }
 
-// SyncMark states that one generation of a volume has all data that was written before a time. It is
-// stored on the volume's disk, so that it is reverted together with the data.
-type SyncMark struct {
-	Generation uint64    `json:"generation"`
-	At         time.Time `json:"at"`
-}
-
-// SyncMarks stores the SyncMark of each volume.
+// SyncMarks stores for each volume a time up to which the volume has all its data. The time is on the
+// volume's disk, so that it is reverted together with the data.
 type SyncMarks interface {
-	// SyncMark returns the zero value if the volume has no mark.
-	SyncMark(ctx context.Context, name string) (SyncMark, error)
-	// SetSyncMark removes the mark if its time is zero. That works on a full disk too.
-	SetSyncMark(ctx context.Context, name string, mark SyncMark) error
+	// SyncMark returns the zero time if the volume has no mark.
+	SyncMark(ctx context.Context, name string) (time.Time, error)
+	// SetSyncMark removes the mark if it cannot write it, as on a full disk, because an outdated mark
+	// would block the volume.
+	SetSyncMark(ctx context.Context, name string, at time.Time) error
 }
 
 // These labels are set on volumes that are created for a move or a restore. They prevent such a

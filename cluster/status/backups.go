@@ -58,7 +58,9 @@ type LostVolume struct {
 	// Locked is the folder of a repository that no known password opens and that may hold a newer
 	// backup, or "".
 	Locked string `json:"locked"`
-	Advice string `json:"advice"`
+	// LaterCopy is a node whose copy of the volume may be newer than the backup, or "".
+	LaterCopy string `json:"later_copy,omitempty"`
+	Advice    string `json:"advice"`
 }
 
 func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostVolume {
@@ -68,7 +70,7 @@ func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostV
 	advice := w.RestoreAdvice(deployment, v.Name)
 	return &LostVolume{
 		Listed: !advice.Unknown, Restore: advice.Restore, BackupAt: optionalTime(advice.Backup.At), Verification: advice.Backup.Verification,
-		Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text,
+		Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text, LaterCopy: w.LaterCopy(v.EngineName(deployment)),
 	}
 }
 

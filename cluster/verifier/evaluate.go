@@ -202,9 +202,21 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
 			pin.RestoreLimits = restoreLimits(result.deployment, e.consent[name].Renamed, record, options)
 		}
+		if result.deployment != nil && e.Rules >= signing.RulesChanges {
+			pin.PathDates = cluster.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)
+		}
 		e.Units[name] = before.next(pin)
 	}
 	return nil
+}
+
+// pathDates yields the PathDates of each running revision.
+func (r *Record) pathDates(yield func(cluster.PathDates) bool) {
+	for _, unit := range r.Units {
+		if unit.Active != nil && !yield(unit.Active.PathDates) {
+			return
+		}
+	}
 }
 
 // requestedAt returns the value of Pin.RequestedAt. It reads only a commit that the verdict has

@@ -192,7 +192,8 @@ type Pin struct {
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
 	// RequestedAt is cluster.Accepted.RequestedAt.
-	RequestedAt time.Time `json:"requested_at,omitzero"`
+	RequestedAt time.Time         `json:"requested_at,omitzero"`
+	PathDates   cluster.PathDates `json:"path_dates,omitempty"`
 	// RestoreLimits is cluster.Accepted.RestoreLimits.
 	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.

@@ -71,6 +71,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	lost := b.Lost
 	v := lostVolume{label: displayName(d) + "/" + b.Volume, deployment: d, edit: composeedit.Volume{Name: b.Volume, Value: lost.Restore, Remove: lost.Remove}}
 	switch kept := slices.DeleteFunc(slices.Clone(lost.Remove), composeedit.Removable); {
+	case lost.LaterCopy != "":
+		v.problem = fmt.Sprintf("node %s has a later copy; use it with `x-jaco-home: %[1]s` in place of any x-jaco-node or x-jaco-failover", lost.LaterCopy)
 	case !lost.Listed || lost.Locked != "":
 		v.problem = lost.Advice
 	case lost.Restore == "" || lost.BackupAt == nil:

@@ -573,6 +573,7 @@ func (p *planner) nextView() *cluster.View {
 	for name, d := range p.next {
 		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
 		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
+		a.PathDates = cluster.NewPathDates(d, p.Now, p.State.View.PathDates)
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
 			previous := *old
 			previous.Invalid = nil
