@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -66,10 +67,33 @@ func readThrough(path string, timeout time.Duration) (err error) {
 		if tx.Size() > info.Size() {
 			return fmt.Errorf("%w: the file is truncated to %d of %d bytes", ErrCorrupt, info.Size(), tx.Size())
 		}
-		return tx.ForEach(func(_ []byte, bucket *bbolt.Bucket) error {
-			return bucket.ForEach(func(_, _ []byte) error { return nil })
-		})
+		return tx.ForEach(func(_ []byte, bucket *bbolt.Bucket) error { return checkKeys(bucket) })
 	})
+}
+
+// checkKeys checks that the keys of a bucket are sorted, and that a search finds each of them. A lost or
+// misdirected write leaves a page that is valid by itself, but fails this check.
+func checkKeys(bucket *bbolt.Bucket) error {
+	var previous []byte
+	search := bucket.Cursor()
+	return bucket.ForEach(func(key, _ []byte) error {
+		if found, _ := search.Seek(key); bytes.Compare(previous, key) >= 0 || !bytes.Equal(found, key) {
+			return fmt.Errorf("%w: a page is out of place", ErrCorrupt)
+		}
+		previous = key
+		return nil
+	})
+}
+
+// DamageAdvice is the remedy for a damaged file in the data directory. It does not suggest an old copy of
+// the directory, because a voter with an old copy could vote twice in one election.
+const DamageAdvice = "move the data directory away; then join the node again with a new token or, " +
+	"if it is the cluster's only voter, run jaco bootstrap restore (see docs/failures.md)"
+
+// IsDiskFault reports whether an error means that a disk is full, read-only or failing. The operation may
+// succeed later.
+func IsDiskFault(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EIO)
 }
 
 // DiskAdvice returns a remedy for an error from reading or writing dir or a file in it. It returns
@@ -85,7 +109,7 @@ func DiskAdvice(dir string, err error) string {
 	case errors.Is(err, berrors.ErrTimeout):
 		return "another process has " + dir + " open: is a second jacod running?"
 	case errors.Is(err, ErrCorrupt), errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
-		return "restore " + dir + " from a backup, or empty the data directory and join the node again"
+		return DamageAdvice
 	}
 	return ""
 }

@@ -150,7 +150,7 @@ func TestOpenObjectsRefusesDamage(t *testing.T) {
 			if !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("open: %v, want one that wraps %q", err, ErrCorrupt)
 			}
-			for _, want := range []string{path, "restore " + filepath.Dir(path) + " from a backup", "empty the data directory and join the node again"} {
+			for _, want := range []string{path, DamageAdvice} {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("open: %v\nwithout %q", err, want)
 				}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -164,7 +165,10 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 	case !has && !c.cfg.Join:
 		return nil, errors.Join(fmt.Errorf("%s: %w", c.cfg.Dir, ErrNoState), s.close())
 	}
-	if c.fsm.first, err = s.firstIndex(); err != nil {
+	if err = s.repair(c.cfg.Node, &c.faults.lost, c.cfg.Logger); err == nil {
+		c.fsm.first, err = s.firstIndex()
+	}
+	if err != nil {
 		return nil, errors.Join(withAdvice(c.cfg.Dir, err), s.close())
 	}
 	n := &node{stores: s, stopWatch: make(chan struct{})}
@@ -207,6 +211,8 @@ func (c *Consensus) open(cfg *raft.Config, n *node) (r *raft.Raft, err error) {
 		// Raft's error omits why a snapshot failed to load, but the FSM has recorded the cause.
 		if halted := c.faults.haltError(); halted != nil {
 			err = fmt.Errorf("%w: %w: %w", ErrDamaged, err, halted)
+		} else if strings.HasSuffix(err.Error(), "failed to load any existing snapshots") { // raft has no sentinel error for this
+			err = fmt.Errorf("%w: no snapshot in %s can be read", ErrDamaged, filepath.Join(c.cfg.Dir, snapshotDir))
 		}
 		return nil, withAdvice(c.cfg.Dir, err)
 	}

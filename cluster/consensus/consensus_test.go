@@ -370,6 +370,18 @@ func refusals() map[string]refusal {
 			}
 			t.Cleanup(func() { s.close() })
 		}, nil, "second jacod"},
+		"snapshot cut short": {func(t *testing.T, n *testNode) {
+			bootstrapped(t, n)
+			n.run()
+			n.rig.leader()
+			n.mustPropose("one")
+			err := errors.Join(n.Snapshot(t.Context()), n.stop())
+			files, _ := filepath.Glob(filepath.Join(n.cfg.Dir, snapshotDir, "*", "state.bin"))
+			if err != nil || len(files) != 1 || os.Truncate(files[0], 1) != nil {
+				t.Fatal(files, err)
+			}
+			n.open()
+		}, ErrDamaged, "snapshots can be read: " + cluster.DamageAdvice},
 		"snapshot that does not load": {func(t *testing.T, n *testNode) {
 			bootstrapped(t, n)
 			n.run()

@@ -108,7 +108,7 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 	if !g.faults.shuttingDown() {
-		g.faults.fatal(withAdvice(g.faults.dir, fmt.Errorf("read entry %d of the log: %w: %w", index, ErrDamaged, err)))
+		g.faults.fatal(fmt.Errorf("read entry %d of the log in %s: %w: %w: restart jacod, which repairs the log if it can", index, g.faults.dir, ErrDamaged, err))
 	}
 	runtime.Goexit()
 	return err
@@ -120,6 +120,14 @@ func (g *guard) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log
 // StoreLogs implements raft.LogStore. It first performs any deferred truncation. Raft handles an
 // error safely: a leader steps down, and a follower does not acknowledge the entries.
 func (g *guard) StoreLogs(entries []*raft.Log) error {
+	err := g.storeLogs(entries)
+	if n := len(entries); err == nil && n > 0 {
+		g.faults.lost.received(logPosition{entries[n-1].Term, entries[n-1].Index})
+	}
+	return err
+}
+
+func (g *guard) storeLogs(entries []*raft.Log) error {
 	begun := time.Now()
 	g.storing.Store(&begun)
 	defer g.storing.Store(nil)

@@ -32,6 +32,7 @@ type faults struct {
 	// raftRunning is set once raft has started its goroutines. Until then, errors are returned
 	// directly to Run, which also recovers from raft's panics.
 	raftRunning atomic.Bool
+	lost        lostEntries
 
 	mu         sync.Mutex // guards the fields below
 	halted     error      // why the state machine is halted, or nil
@@ -114,8 +115,8 @@ func (f *faults) haltError() error {
 	return fmt.Errorf("%w: %w", ErrHalted, f.halted)
 }
 
-// current returns the reason for a halt or the current disk fault, with advice. It returns nil if
-// there is neither.
+// current returns the reason for a halt, the current disk fault with advice, or errRepairing. It
+// returns nil if the node has none of these.
 func (f *faults) current() error {
 	if err := f.haltError(); err != nil {
 		return withAdvice(f.dir, err)
@@ -127,7 +128,7 @@ func (f *faults) current() error {
 			return withAdvice(f.dir, err)
 		}
 	}
-	return nil
+	return f.lost.check(logPosition{})
 }
 
 // failingFor reports whether there has been a disk fault continuously for at least d.

@@ -152,6 +152,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		f.leading.resume()
 	}
 	if labelled {
+		f.faults.lost.received(logPosition{stored.meta.Term, stored.meta.Index})
 		f.backlog.reset()
 		f.backlog.setSnapshotSize(stored.meta.Size)
 		f.members.set(stored.meta.ConfigurationIndex, stored.meta.Configuration)

@@ -32,6 +32,7 @@ type disk interface {
 
 // stores holds raft's open on-disk stores.
 type stores struct {
+	path      string // of the log
 	bolt      *raftboltdb.BoltStore
 	guard     *guard
 	log       raft.LogStore
@@ -61,7 +62,7 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 		return nil, withAdvice(cfg.Dir, fmt.Errorf("open %s: %w", path, err))
 	}
 	formats := &formats{raise: cfg.RaiseFormat, halt: c.fsm.halt}
-	s := &stores{bolt: bolt, guard: newGuard(c.wrap(bolt), c.faults, formats.recordEntries)}
+	s := &stores{path: path, bolt: bolt, guard: newGuard(c.wrap(checkedLog{bolt}), c.faults, formats.recordEntries)}
 	s.guard.beforeTruncate = c.mayReplace
 	if s.log, err = raft.NewLogCache(cachedEntries, s.guard); err == nil {
 		var files *raft.FileSnapshotStore

@@ -17,6 +17,7 @@ import (
 //     raft would block until it can store the term, and respond to no RPCs.
 //   - While there is a disk fault or the state machine is halted, this node requests no pre-votes
 //     and accepts no leadership transfer. It would lose leadership again at the next entry.
+//   - While this node repairs its log, it votes as if it still had the lost entries (see repair.go).
 //   - Requests from another epoch are rejected (see checkEpoch). A server that a recovery has
 //     excluded rejects all requests.
 //   - Terms that would prevent elections, or cause them constantly, are rejected (see
@@ -152,7 +153,7 @@ func (g *gate) admit(rpc raft.RPC) error {
 	if halted := g.faults.haltError(); errors.Is(halted, ErrCutOff) {
 		return halted
 	}
-	if err := g.checkEpoch(rpc); err != nil {
+	if err := errors.Join(g.checkEpoch(rpc), g.checkCandidate(rpc)); err != nil {
 		return err
 	}
 	var term uint64
@@ -172,6 +173,17 @@ func (g *gate) admit(rpc raft.RPC) error {
 	}
 	if err := g.guard.checkWritable(); err != nil {
 		return fmt.Errorf("cannot enter term %d: %w", term, err)
+	}
+	return nil
+}
+
+// checkCandidate returns an error if a candidate may lack entries that this node has lost.
+func (g *gate) checkCandidate(rpc raft.RPC) error {
+	switch vote := rpc.Command.(type) {
+	case *raft.RequestPreVoteRequest:
+		return g.faults.lost.check(logPosition{vote.LastLogTerm, vote.LastLogIndex})
+	case *raft.RequestVoteRequest:
+		return g.faults.lost.check(logPosition{vote.LastLogTerm, vote.LastLogIndex})
 	}
 	return nil
 }

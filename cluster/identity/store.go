@@ -98,7 +98,7 @@ func (s *Store) Load() (*Identity, error) {
 	}
 	id, err := newIdentity(f, s.clock)
 	if err != nil {
-		return nil, fmt.Errorf("load identity from %s: %w: restore the file from a backup, or empty the directory and join the node again", s.dir, err)
+		return nil, fmt.Errorf("load identity from %s: %w: %s", s.dir, err, cluster.DamageAdvice)
 	}
 	return id, nil
 }
@@ -207,7 +207,7 @@ func (s *Store) withAdvice(path string, err error) error {
 	advice := cmp.Or(cluster.DiskAdvice(s.dir, err), "check the disk")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		advice = "restore it from a backup, or empty the directory and join the node again"
+		advice = cluster.DamageAdvice
 	case errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTDIR):
 		advice = "move away the file or directory that blocks this path"
 	}

@@ -110,7 +110,7 @@ func TestStoreLoadRefuses(t *testing.T) {
 		"key readable by the group": {func(s *Store) error { return os.Chmod(s.path(keyFile), 0o640) }, ErrExposed, "chmod 0600"},
 		"seal key readable by all":  {func(s *Store) error { return os.Chmod(s.path(sealFile), 0o604) }, ErrExposed, "chmod 0600"},
 		"directory writable by all": {func(s *Store) error { return os.Chmod(s.dir, 0o777) }, ErrExposed, "chmod 0700"},
-		"key missing":               {func(s *Store) error { return os.Remove(s.path(keyFile)) }, ErrUnreadable, "restore it from a backup"},
+		"key missing":               {func(s *Store) error { return os.Remove(s.path(keyFile)) }, ErrUnreadable, "join the node again with a new token"},
 		"key a directory": {func(s *Store) error {
 			return errors.Join(os.Remove(s.path(keyFile)), os.Mkdir(s.path(keyFile), 0o700))
 		}, ErrUnreadable, "move away"},

@@ -26,8 +26,7 @@ var (
 	ErrNoTrust = errors.New("this node has no trust store: create a cluster with `jaco bootstrap init`, or join one with a new token")
 	// ErrCorrupt is returned if the trust store does not match its checksum or cannot be parsed. A
 	// damaged store is never replaced automatically.
-	ErrCorrupt = errors.New("the trust store is damaged: restore the trust directory from a backup of this node, " +
-		"or remove the data directory and join again with a new token")
+	ErrCorrupt = errors.New("the trust store is damaged: " + cluster.DamageAdvice)
 	// ErrNewerStore is returned for a trust store that this version cannot read.
 	ErrNewerStore = errors.New("the trust store was written by a newer jacod: upgrade jacod on this node")
 )
