@@ -79,6 +79,8 @@ type Verifier struct {
 	// Config.Objects, never from the repository.
 	accepted atomic.Pointer[cluster.Content]
 	stored   cluster.ContentCheck
+	// fault is the disk error that stops verification, or nil.
+	fault atomic.Pointer[error]
 
 	// Only Run's goroutine uses these fields.
 	reported    map[string]bool       // problems with the whole log that were already reported
@@ -269,9 +271,11 @@ func (v *Verifier) Run(ctx context.Context) error {
 	desired.Prepare() // compile the Compose schema now, so that it does not delay the first deployment, on the leader and again on the followers
 	for {
 		changed := v.config.State.Changed()
-		err := v.step(ctx)
+		err := v.stepIfWritable(ctx)
 		var retry <-chan time.Time
 		switch {
+		case cluster.IsDiskFault(err):
+			retry = time.After(retryDelay)
 		case err == nil && len(v.untimely) > 0:
 			retry = time.After(reconsiderInterval)
 		case err == nil, ctx.Err() != nil:

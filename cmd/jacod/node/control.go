@@ -69,7 +69,7 @@ func (a *controlService) addProblems(soft *status.Soft) {
 		return
 	}
 	soft.Problem = m.refusedRaftText()
-	if fault := m.consensus.Fault(); fault != nil {
+	if fault := m.diskFault(); fault != nil {
 		soft.Fault = fault.Error()
 	}
 	if problem := m.verifier.Problem(); problem != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -191,7 +192,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 	if problem := m.verifier.Problem(); problem != nil {
 		hb.Refusal, hb.RefusalReason = problem.Error(), ""
 	}
-	if fault := m.consensus.Fault(); fault != nil {
+	if fault := m.diskFault(); fault != nil {
 		hb.Fault = fault.Error()
 	}
 	hb.Reason = "the Docker engine has not been checked yet"
@@ -222,6 +223,9 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 	hb.Resources = m.resources.read(m.machine.Proc, m.config.DataDir, time.Now())
 	return hb
 }
+
+// diskFault returns why this node cannot store the raft log or the commits that it accepts, or nil.
+func (m *member) diskFault() error { return cmp.Or(m.consensus.Fault(), m.verifier.Fault()) }
 
 // onRaftHeartbeat is called for each raft heartbeat, and triggers a node heartbeat if one is due.
 func (m *member) onRaftHeartbeat() {

@@ -27,7 +27,8 @@ func (t *term) transferIfUnfit(ctx context.Context) {
 	if errors.Is(err, consensus.ErrNotVoter) {
 		err = m.consensus.LeadershipTransfer(ctx)
 	}
-	if err != nil {
+	// The transfer ends this node's term, which cancels ctx. A success can therefore return an error.
+	if err != nil && ctx.Err() == nil && !errors.Is(err, consensus.ErrNotLeader) {
 		m.logger.Debug("cannot transfer the leadership", "error", err)
 		return
 	}
@@ -42,7 +43,7 @@ func (t *term) transferIfUnfit(ctx context.Context) {
 //   - This node cannot reach a node that others can reach. That node receives no updates, and
 //     eventually fences its volumes with failover.
 //   - The other nodes have accepted a commit that this node refused.
-//   - This node's disk cannot hold the repository mirror, even if the raft log still fits.
+//   - This node's disk cannot hold the trust store or the repository mirror, even if the raft log still fits.
 func (t *term) transferReason() (why, to string) {
 	t.mu.Lock()
 	clock := t.liveness.OwnClock()
@@ -53,6 +54,9 @@ func (t *term) transferReason() (why, to string) {
 		return clock, ""
 	case apart != "":
 		return "this node cannot reach node " + apart + ", but node " + by + " can", by
+	}
+	if fault := t.member.verifier.Fault(); fault != nil {
+		return "this node cannot accept commits because of a disk error: " + fault.Error(), ""
 	}
 	if view := t.member.verifier.View(); view != nil && view.Refusal != nil && t.agreement(view).Outvoted(time.Since(t.elected)) {
 		return "other nodes accepted a commit that this node refused: " + view.RefusalText(), ""

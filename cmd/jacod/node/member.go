@@ -294,7 +294,7 @@ func (m *member) notReady() string {
 	if err := m.guard.problem(m.state.Read()); err != nil {
 		return err.Error()
 	}
-	if fault := m.consensus.Fault(); fault != nil {
+	if fault := m.diskFault(); fault != nil {
 		return fault.Error()
 	}
 	if m.verifier.View() == nil {

@@ -147,7 +147,7 @@ func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged
 
 // checkRequest implements agent.Deps.VerifyTag.
 func (m *member) checkRequest(q *cluster.RunRequest) error {
-	return markTooEarly(explainLag(m.info.Node, m.consensus.Fault(), m.verifier.VerifyRequest(q)))
+	return markTooEarly(explainLag(m.info.Node, m.diskFault(), m.verifier.VerifyRequest(q)))
 }
 
 // verifyCommand implements agent.Deps.VerifyCommand.

@@ -41,7 +41,7 @@ func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, strea
 		return transfer.Serve(ctx, directory, of.Last, stream)
 	})
 	if errors.Is(err, agent.ErrMoveNotAccepted) {
-		return fmt.Errorf("%w: %w", rpc.ErrForbidden, explainLag(n.member.info.Node, n.member.consensus.Fault(), err))
+		return fmt.Errorf("%w: %w", rpc.ErrForbidden, explainLag(n.member.info.Node, n.member.diskFault(), err))
 	}
 	return err
 }
