@@ -290,6 +290,10 @@ type Agent struct {
 	commands commandHistory
 	lister   *backupLister // nil if backups cannot be read
 	checker  *copyChecker  // nil if backups cannot be read
+	// checkEngine makes the watcher check that the engine responds, after a call has timed out.
+	checkEngine chan struct{}
+	// checkDisk makes the imageKeeper check the engine's disk, after a call has run out of space.
+	checkDisk chan struct{}
 }
 
 // New returns an agent. Call Run to start it.
@@ -305,6 +309,7 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 		deps.VerifyTag = func(*cluster.RunRequest) error { return errors.New("this node cannot verify tags") }
 	}
 	a := &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}
+	a.checkEngine, a.checkDisk = make(chan struct{}, 1), make(chan struct{}, 1)
 	a.lister = newBackupLister(a)
 	a.checker = newCopyChecker(a)
 	return a, nil
@@ -316,8 +321,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	in := newInbox()
 	rep := newReporter(a.Reporter, a.cfg, a.Log)
 	rep.backoff.Random = a.Jitter
-	insp := newInspector(a.Engine, in)
-	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg}
+	insp := newInspector(a.Engine, in, a.checkEngine)
+	watch := &watcher{engine: a.Engine, in: in, cfg: a.cfg, check: a.checkEngine}
 	l := &loop{Agent: a, in: in, reports: rep, inspect: insp, exec: newExecutor(a, in.put), ports: newPortWatcher(a, in.put)}
 	l.reset()
 	if l.exec.fence = newFence(a, in.put); l.exec.fence != nil {

@@ -25,6 +25,7 @@ type watcher struct {
 	engine engine.Engine
 	in     *inbox
 	cfg    Config
+	check  <-chan struct{} // Agent.checkEngine
 }
 
 func (w *watcher) run(ctx context.Context) error {
@@ -49,7 +50,7 @@ func (w *watcher) run(ctx context.Context) error {
 }
 
 // session opens the event stream, sends a full listing, and forwards events until the stream ends.
-// It returns true if it got as far as forwarding events.
+// It returns false if the engine is unreachable or hangs.
 func (w *watcher) session(ctx context.Context) (bool, error) {
 	var relisting sync.WaitGroup
 	defer relisting.Wait() // runs after the deferred cancel, which stops relist
@@ -83,6 +84,10 @@ func (w *watcher) session(ctx context.Context) (bool, error) {
 			w.in.put(engineEvent{e})
 			if e.Volume != "" && (e.Action == engine.ActionCreate || e.Action == engine.ActionUnmount) {
 				wait.Wake(created)
+			}
+		case <-w.check: // a hung engine keeps its event stream open
+			if _, err := call(ctx, w.cfg.CallTimeout, w.engine.Info); errors.Is(err, context.DeadlineExceeded) {
+				return false, fmt.Errorf("it has not responded for %v; restart it", w.cfg.CallTimeout)
 			}
 		case err := <-failed:
 			return true, fmt.Errorf("read the engine's event stream: %w", err)
@@ -126,9 +131,10 @@ const (
 // inspector inspects the containers that events refer to. It is independent of the executor, so
 // that drift is detected even while all workers are busy.
 type inspector struct {
-	engine engine.Engine
-	in     *inbox
-	wake   chan struct{}
+	engine      engine.Engine
+	in          *inbox
+	wake        chan struct{}
+	checkEngine chan struct{}
 
 	mu       sync.Mutex // guards the fields below
 	wanted   map[string]bool
@@ -136,8 +142,8 @@ type inspector struct {
 	timeouts map[string]int // consecutive timeouts, by container ID
 }
 
-func newInspector(e engine.Engine, in *inbox) *inspector {
-	return &inspector{engine: e, in: in, wake: make(chan struct{}, inspectors),
+func newInspector(e engine.Engine, in *inbox, checkEngine chan struct{}) *inspector {
+	return &inspector{engine: e, in: in, checkEngine: checkEngine, wake: make(chan struct{}, inspectors),
 		wanted: map[string]bool{}, busy: map[string]bool{}, timeouts: map[string]int{}}
 }
 
@@ -217,6 +223,7 @@ func (i *inspector) inspect(ctx context.Context, id string) time.Duration {
 		i.in.put(inspected{id: id, at: at})
 	case ctx.Err() != nil:
 	case errors.Is(err, context.DeadlineExceeded):
+		wait.Wake(i.checkEngine)
 		return wait.Backoff{Min: inspectBackoffMin, Max: inspectBackoffMax}.Delay(late - 1)
 	default: // a single connection can break while the event stream stays open
 		return reconnectMax

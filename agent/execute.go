@@ -150,6 +150,12 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 		key.pinned = x.history.pinned(a.replica.Deployment, a.service)
 	}
 	img, err := x.prep.image(ctx, run, key)
+	if _, failed := errors.AsType[*pullError](err); failed {
+		if pinned, ran, found := x.history.imageThatRan(ctx, a.replica.Deployment, a.service); found {
+			x.log.Warn("cannot pull an image; starting the image that the service ran before", "replica", a.replica.ID, "error", err)
+			key.pinned, img, err = pinned, ran, nil
+		}
+	}
 	if err != nil {
 		return x.withError(ctx, d, err)
 	}
@@ -429,6 +435,7 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 // classifyEngineError determines whether an engine error fails the replica. It wraps a refusal or a
 // timeout in a finalError, except in these cases, which stay retryable:
 //   - An object was not found.
+//   - The engine's disk is full, which is not the fault of the revision.
 //   - The engine is unreachable. An engine that is shutting down refuses every request.
 //   - The call timed out and the parameter once is true, which means that the replica would not be
 //     replaced. Its unique container name prevents it from running twice.
@@ -438,7 +445,7 @@ func (x *executor) classifyEngineError(ctx context.Context, once bool, what stri
 	}
 	err = fmt.Errorf("%s: %w", what, err)
 	silent := errors.Is(err, context.DeadlineExceeded)
-	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrUnavailable) && !silent || ctx.Err() != nil {
+	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrNoSpace) || errors.Is(err, engine.ErrUnavailable) && !silent || ctx.Err() != nil {
 		return err
 	}
 	if silent {

@@ -50,7 +50,8 @@ type imageKeeper struct {
 
 	mu    sync.Mutex // guards the map known, and serializes calls to Pulled.Save
 	known map[string]PulledImage
-	full  bool // the disk is full; used only by run
+
+	pressure diskPressure // the last state of the disk; used only by run
 }
 
 // newImageKeeper returns nil if Deps.Images or Deps.Pulled is nil.
@@ -147,7 +148,7 @@ func (k *imageKeeper) run(ctx context.Context) error {
 	var due time.Time // when to collect next; zero means now
 	for {
 		views := k.Views.Changed()
-		if k.checkDisk(ctx) || !time.Now().Before(due) {
+		if k.pollDisk(ctx) || !time.Now().Before(due) {
 			var err error
 			if due, err = k.collect(ctx); err != nil && ctx.Err() == nil {
 				k.Log.Warn("cannot remove unused images; will retry", "error", err)
@@ -160,6 +161,7 @@ func (k *imageKeeper) run(ctx context.Context) error {
 			due = time.Time{}
 		case <-k.pulled:
 			due = time.Time{}
+		case <-k.checkDisk:
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -169,29 +171,33 @@ func (k *imageKeeper) run(ctx context.Context) error {
 	}
 }
 
-// checkDisk reports whether the disk is full, and notifies the loop when that changes.
-func (k *imageKeeper) checkDisk(ctx context.Context) (full bool) {
+// pollDisk reports whether the disk is full, and notifies the loop when its state changes. The poll also
+// reveals a hung engine on an idle node.
+func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 	disk, err := call(ctx, k.cfg.CallTimeout, k.Images.Disk)
-	if err != nil {
-		return k.full // keep the last known state
+	if errors.Is(err, context.DeadlineExceeded) {
+		wait.Wake(k.checkEngine)
 	}
 	limit := diskFull
-	if k.full {
+	if k.pressure.reason != "" {
 		limit = diskRecovered
 	}
-	if full = disk.Used >= limit; full == k.full {
-		return full
+	// The messages omit the actual usage, because every change of the text costs a raft log entry.
+	const advice = "run `docker system df` to see Docker's usage, and `docker image prune --all` to remove unused images"
+	var now diskPressure
+	switch {
+	case err != nil:
+		now = k.pressure
+	case disk.Exhausted:
+		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
+	case disk.Used >= limit:
+		now.reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: %s", disk.Path, 100*diskFull, advice)
 	}
-	k.full = full
-	m := diskPressure{}
-	if full {
-		// The message omits the actual usage, because every change of the text costs a raft log
-		// entry.
-		m.reason = fmt.Sprintf("the disk that holds %s is more than %.0f%% full: run `docker system df` to see Docker's usage, "+
-			"and `docker image prune --all` to remove unused images", disk.Path, 100*diskFull)
+	if now != k.pressure {
+		k.pressure = now
+		k.put(now)
 	}
-	k.put(m)
-	return full
+	return now.reason != ""
 }
 
 // collect removes the expired images, and returns when it should run next.
@@ -213,7 +219,7 @@ func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
 		return time.Now(), err
 	}
 	keep := k.cfg.KeepImages
-	if k.full {
+	if k.pressure.reason != "" {
 		keep = 0
 	}
 	k.mu.Lock()

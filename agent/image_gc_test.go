@@ -55,10 +55,14 @@ func (f *fakeImages) RemoveImage(_ context.Context, name string) error {
 	return nil
 }
 
-func (f *fakeImages) Disk(context.Context) (engine.Disk, error) {
+func (f *fakeImages) Disk(ctx context.Context) (engine.Disk, error) {
 	f.engine.mu.Lock()
-	defer f.engine.mu.Unlock()
-	return engine.Disk{Path: "/var/lib/docker", Used: f.disk}, nil
+	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Exhausted: f.disk == 1}, f.engine.stuck["info "]
+	f.engine.mu.Unlock()
+	if hangs {
+		<-ctx.Done()
+	}
+	return disk, ctx.Err()
 }
 
 // fakePulled implements PulledImages in memory, across agent restarts.
@@ -178,6 +182,54 @@ func TestDiskFull(t *testing.T) {
 		}
 		if diff := cmp.Diff(want, told); diff != "" {
 			t.Error(diff)
+		}
+	})
+}
+
+// lastNodeState returns the node state that the agent reported last.
+func (w *world) lastNodeState() string {
+	log := w.log.String()
+	state, _, _ := strings.Cut(log[strings.LastIndex(log, "node ready="):], "\n")
+	return state
+}
+
+func TestExhaustedDiskDoesNotFailReplicas(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		images := w.keepsImages()
+		w.advance(time.Second)
+		w.engine.set("the disk is full", func() {
+			images.disk, w.engine.faults["create"] = 1, slices.Repeat([]error{engine.ErrNoSpace}, 100)
+		})
+		w.state.assign(assigned("a")...)
+		w.advance(20 * time.Second)
+		w.expect("a=Preparing")
+		if state := w.lastNodeState(); !strings.Contains(state, "ready=false") || !strings.Contains(state, "/var/lib/docker is full") {
+			t.Errorf("on the full disk: %s", state)
+		}
+		w.engine.set("space is freed", func() { images.disk, w.engine.faults["create"] = 0.5, nil })
+		w.advance(2 * time.Minute)
+		w.expect("a=Running")
+		if state := w.lastNodeState(); !strings.Contains(state, "ready=true") {
+			t.Errorf("after space was freed: %s", state)
+		}
+	})
+}
+
+func TestHungEngineOfIdleNode(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.keepsImages()
+		w.state.assign(assigned("a")...)
+		w.advance(5 * time.Second)
+		w.engine.set("it hangs", func() { w.engine.stuck["info "] = true })
+		w.advance(2 * time.Minute)
+		if state := w.lastNodeState(); !strings.Contains(state, "ready=false") || !strings.Contains(state, "has not responded") {
+			t.Errorf("while the engine hangs: %s", state)
+		}
+		w.engine.set("it responds again", func() { delete(w.engine.stuck, "info ") })
+		w.advance(time.Minute)
+		w.expect("a=Running")
+		if state := w.lastNodeState(); !strings.Contains(state, "ready=true") {
+			t.Errorf("after the hang: %s", state)
 		}
 	})
 }

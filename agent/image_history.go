@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -116,6 +117,23 @@ func (h *imageHistory) pinned(deployment string, s *desired.Service) pinnedImage
 	}
 	image, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
 	return pinnedImage{image.ID, image.Digest}
+}
+
+// imageThatRan returns the local image with which a spec has already run on this node.
+func (h *imageHistory) imageThatRan(ctx context.Context, deployment string, s *desired.Service) (pinned pinnedImage, image engine.Image, found bool) {
+	if h == nil {
+		return pinned, image, false
+	}
+	record, _ := h.record(specKey{deployment, s.Name, s.SpecHash})
+	switch {
+	case hasDigest(s.Container.Image):
+		record.ID = s.Container.Image // a digest always names the same image
+	case record.StartedAt.IsZero():
+		return pinned, image, false
+	}
+	image, err := h.prep.lookup(ctx, record.ID)
+	image.Digest = cmp.Or(record.Digest, image.Digest)
+	return pinnedImage{id: image.ID}, image, err == nil
 }
 
 func (h *imageHistory) record(key specKey) (SpecImage, bool) {

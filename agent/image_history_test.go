@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -27,6 +28,7 @@ type movingRegistry struct {
 	mu      sync.Mutex // guards the fields below
 	latest  int
 	deleted int // a build that the registry no longer has
+	down    bool
 	saved   []SpecImage
 }
 
@@ -48,6 +50,9 @@ func (r *movingRegistry) RemoteDigest(context.Context, string, *engine.Account) 
 func (r *movingRegistry) Pull(_ context.Context, reference string, _ *engine.Account) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.down {
+		return errors.New("connection refused")
+	}
 	for n := 1; n <= r.latest; n++ {
 		if image := build(n); n != r.deleted && (reference == image.Digest || reference == movingTag && n == r.latest) {
 			r.w.engine.set("pulled "+reference, func() { r.w.engine.images[reference], r.w.engine.images[image.ID] = image, image })
@@ -159,6 +164,21 @@ func TestRollbackRunsTheImageThatRanBefore(t *testing.T) {
 		r.removeImages()
 		r.restartAgent()
 		r.expect("pulled", 1, 1)
+	})
+}
+
+func TestRestartNeedsNoRegistry(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		r := newMovingRegistry(w)
+		r.release(1)
+		r.expect("first", 1, 1)
+		r.set(func() { r.down = true })
+		r.restartAgent()
+		r.expect("restarted", 1, 1)
+		r.release(2)
+		if last, image := r.run("new", 2); image != "" || last.Phase != cluster.Preparing {
+			t.Errorf("the new revision is %s with the image %q, although it was never pulled", last.Phase, image)
+		}
 	})
 }
 

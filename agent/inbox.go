@@ -86,7 +86,10 @@ type volumesMade struct {
 }
 
 // diskPressure reports a full disk. An empty reason means that the disk is no longer full.
-type diskPressure struct{ reason string }
+type diskPressure struct {
+	reason    string
+	exhausted bool // see engine.Disk
+}
 
 func (engineListed) message()  {}
 func (engineLost) message()    {}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // loop is the reconciliation loop. It owns the observed state of the engine and the per-replica
@@ -23,7 +24,7 @@ type loop struct {
 	observed        bool   // the containers have been listed, and the engine is reachable
 	wasLost         bool   // the engine was reported as unreachable
 	staleReason     string // set if the state is older than the containers; see newerContainer
-	diskWarning     string // the warning about a full disk, or ""
+	pressure        diskPressure
 	info            engine.Info
 	containers      map[string]observation
 	gone            map[string]time.Time // removal times of containers since the last listing, by ID
@@ -297,7 +298,7 @@ func (l *loop) receive(m message) {
 	case prefetchResult:
 		m.image.recordResult(m.err)
 	case diskPressure:
-		if l.diskWarning = m.reason; l.observed {
+		if l.pressure = m; l.observed {
 			l.reports.nodeState(l.nodeStatus())
 		}
 	case replicaFenced:
@@ -321,6 +322,12 @@ func (l *loop) receive(m message) {
 // onActionResult handles the result of an action.
 func (l *loop) onActionResult(d actionResult) {
 	delete(l.cancels, d.action.key)
+	switch {
+	case errors.Is(d.err, engine.ErrNoSpace):
+		wait.Wake(l.checkDisk)
+	case errors.Is(d.err, context.DeadlineExceeded):
+		wait.Wake(l.checkEngine)
+	}
 	if d.action.kind == actRemoveVolume && d.err == nil {
 		l.onVolumePruned(d.action.volume)
 	}

@@ -18,7 +18,7 @@ import (
 func idleLoop(t *testing.T) *loop {
 	t.Helper()
 	a := &Agent{cfg: DefaultConfig("node-1", testCluster), Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
-	l := &loop{Agent: a, in: newInbox(), inspect: newInspector(nil, nil)}
+	l := &loop{Agent: a, in: newInbox(), inspect: newInspector(nil, nil, nil)}
 	l.reports = newReporter(nil, a.cfg, a.Log)
 	l.exec = newExecutor(a, l.in.put)
 	l.reset()

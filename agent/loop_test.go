@@ -451,7 +451,7 @@ func TestOneContainerOfAName(t *testing.T) {
 	old.Status, next.ID = engine.StatusCreated, "c-next"
 	seen := []inspected{{id: old.ID, at: noon, container: &old}, {id: next.ID, at: noon.Add(time.Second), container: &next}}
 	for name, order := range map[string][]inspected{"in order": seen, "the older word comes later": {seen[1], seen[0]}} {
-		inspect := newInspector(nil, nil)
+		inspect := newInspector(nil, nil, nil)
 		l := &loop{Agent: &Agent{cfg: DefaultConfig("node-1", testCluster)}, inspect: inspect}
 		l.reset()
 		for _, m := range order {

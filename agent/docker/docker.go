@@ -255,6 +255,8 @@ func translate(err error) error {
 	case client.IsErrConnectionFailed(err), errors.Is(err, context.DeadlineExceeded), errors.Is(err, io.EOF),
 		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &neterr):
 		return engineError{engine.ErrUnavailable, err}
+	case strings.Contains(err.Error(), "no space left on device"): // the API has no error code for this
+		return engineError{engine.ErrNoSpace, err}
 	}
 	return engineError{nil, err}
 }

@@ -82,8 +82,8 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 	}
 	var fullest engine.Disk
 	for _, root := range roots {
-		if used, err := diskUsedFraction(root); err == nil && (fullest.Path == "" || used > fullest.Used) {
-			fullest = engine.Disk{Path: root, Used: used}
+		if disk, err := diskOf(root); err == nil && (fullest.Path == "" || disk.Exhausted || !fullest.Exhausted && disk.Used > fullest.Used) {
+			fullest = disk
 		}
 	}
 	if fullest.Path == "" {
@@ -92,16 +92,21 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 	return fullest, nil
 }
 
-// diskUsedFraction returns the used fraction of the file system at path. Like df, it excludes the
-// space that is reserved for root.
-func diskUsedFraction(path string) (float64, error) {
+// minFreeBytes is the free space below which a disk counts as exhausted.
+const minFreeBytes = 4 << 20
+
+// diskOf returns the usage of the file system at path. Like df, it excludes the space that is reserved
+// for root from the used fraction. The engine runs as root, so the disk is not exhausted while that
+// space is left.
+func diskOf(path string) (engine.Disk, error) {
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(path, &stat); err != nil {
-		return 0, fmt.Errorf("check the disk of %s: %w", path, err)
+		return engine.Disk{}, fmt.Errorf("check the disk of %s: %w", path, err)
 	}
-	used := float64(stat.Blocks - stat.Bfree)
-	if used == 0 {
-		return 0, nil
+	disk := engine.Disk{Path: path, Exhausted: stat.Files > 0 && stat.Ffree == 0}
+	if used := float64(stat.Blocks - stat.Bfree); used > 0 {
+		disk.Used = used / (used + float64(stat.Bavail))
+		disk.Exhausted = disk.Exhausted || float64(stat.Bfree)*float64(stat.Bsize) < minFreeBytes
 	}
-	return used / (used + float64(stat.Bavail)), nil
+	return disk, nil
 }

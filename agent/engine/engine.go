@@ -26,6 +26,8 @@ var (
 	// ErrUnavailable is returned when the engine is not running, the connection broke, or the call
 	// timed out. The operation may or may not have taken effect.
 	ErrUnavailable = errors.New("no connection to the engine")
+	// ErrNoSpace is returned when the engine's disk is full.
+	ErrNoSpace = errors.New("the engine's disk is full")
 )
 
 // Engine is this node's container engine. List and the container events are limited to one cluster

@@ -38,4 +38,6 @@ type StoredImage struct {
 type Disk struct {
 	Path string  // a directory on the file system
 	Used float64 // the used fraction, from 0 to 1
+	// Exhausted is set if too little space is left to create a container.
+	Exhausted bool
 }
