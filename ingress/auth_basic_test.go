@@ -270,13 +270,24 @@ func TestUnknownNamesHaveTheCostsOfUsers(t *testing.T) {
 	}
 }
 
+func TestInvalidLineLocksOutOnlyItsUser(t *testing.T) {
+	lines := []string{passwordLine(t, "ada", "secret"), "bob:$apr1$salt$hash", passwordLine(t, "eve", "old"), "eve:new"}
+	users, err := parseHtpasswd([]byte(strings.Join(lines, "\n")))
+	if users == nil || !strings.Contains(errorText(err), "not hashed with bcrypt") {
+		t.Fatalf("users %v, error %v", users, err)
+	}
+	if !users.verify("ada", "secret") || users.verify("eve", "old") {
+		t.Errorf("ada can log in: %t; eve can log in with her replaced password: %t", users.verify("ada", "secret"), users.verify("eve", "old"))
+	}
+}
+
 func FuzzHtpasswd(f *testing.F) {
 	for _, seed := range []string{"", "ada:$2y$05" + sampleHash, "# a\r\n:\n", "ada:$2"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		users, err := parseHtpasswd(data)
-		if err != nil {
+		users, _ := parseHtpasswd(data)
+		if users == nil {
 			return
 		}
 		for name := range users.index {

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
@@ -30,29 +31,46 @@ type htpasswd struct {
 	key    [sha256.Size]byte // a secret that is the same on all nodes
 }
 
-// parseHtpasswd parses lines of the form NAME:HASH. Its errors never quote the file.
+// parseHtpasswd parses lines of the form NAME:HASH. It omits every user who is named in an invalid line,
+// and returns an error for the first such line. The file is nil if no user remains. Errors never quote
+// the file.
 func parseHtpasswd(data []byte) (*htpasswd, error) {
-	file := &htpasswd{index: map[string]int{}, key: sha256.Sum256(data)}
-	number := 0
+	var names []string
+	var problem error
+	hashes, number := map[string]string{}, 0 // the hash is "" for an omitted user
 	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
 		number++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		if err := file.add(line); err != nil {
-			return nil, fmt.Errorf("line %d: %w", number, err)
+		if len(names) == maxUsers {
+			return nil, fmt.Errorf("line %d: more than the limit of %d users", number, maxUsers)
+		}
+		name, hash, _ := strings.Cut(line, ":")
+		err := checkPasswordLine(line)
+		if _, duplicate := hashes[name]; duplicate && err == nil {
+			err = errors.New("duplicate user name; remove one of the lines")
+		}
+		if err != nil {
+			hash, problem = "", cmp.Or(problem, fmt.Errorf("line %d: %w", number, err))
+		}
+		names, hashes[name] = append(names, name), hash
+	}
+	file := &htpasswd{index: map[string]int{}, key: sha256.Sum256(data)}
+	for _, name := range names {
+		if hash := hashes[name]; hash != "" {
+			file.index[name], file.hashes = len(file.hashes), append(file.hashes, []byte(hash))
 		}
 	}
 	if len(file.hashes) == 0 {
-		return nil, errors.New("the file has no users; add a line from htpasswd -nB NAME")
+		return nil, cmp.Or(problem, errors.New("the file has no users; add a line from htpasswd -nB NAME"))
 	}
-	return file, nil
+	return file, problem
 }
 
-func (f *htpasswd) add(line string) error {
+func checkPasswordLine(line string) error {
 	name, hash, found := strings.Cut(line, ":")
 	cost, err := bcrypt.Cost([]byte(hash))
-	_, duplicate := f.index[name]
 	switch {
 	case !found || name == "" || name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("expected NAME:HASH; create the line with htpasswd -nB NAME")
@@ -60,12 +78,7 @@ func (f *htpasswd) add(line string) error {
 		return errors.New("the password is not hashed with bcrypt; create the line with htpasswd -nB NAME")
 	case cost > maxBcryptCost:
 		return fmt.Errorf("the bcrypt cost is above the limit of %d; create the line with htpasswd -nB -C 10 NAME", maxBcryptCost)
-	case duplicate:
-		return errors.New("duplicate user name; remove one of the lines")
-	case len(f.hashes) == maxUsers:
-		return fmt.Errorf("more than the limit of %d users", maxUsers)
 	}
-	f.index[name], f.hashes = len(f.hashes), append(f.hashes, []byte(hash))
 	return nil
 }
 

@@ -31,7 +31,7 @@ type passwordFile struct {
 	id        edgestate.PasswordFile
 	attempted chan struct{} // closed after the first attempt to load the file
 	fetched   bool
-	checker   *passwordChecker // nil unless the file is valid
+	checker   *passwordChecker // nil unless the file has a valid user
 	problem   error
 }
 
@@ -83,13 +83,13 @@ func (p *passwordFiles) newFileLocked(id edgestate.PasswordFile) *passwordFile {
 func (p *passwordFiles) recordLocked(file *passwordFile, data []byte, err error) {
 	if file.fetched = err == nil; file.fetched {
 		var users *htpasswd
-		if users, err = parseHtpasswd(data); err == nil {
+		if users, err = parseHtpasswd(data); users != nil {
 			file.checker = newPasswordChecker(users)
 		}
 	}
 	if errorText(err) != errorText(file.problem) {
 		if file.problem = err; err != nil {
-			p.log.Warn("a password file is unusable; its routes respond with 503", "deployment", file.id.Deployment, "secret", file.id.Secret, "error", err)
+			p.log.Warn("a password file has a problem; only its valid users can log in", "deployment", file.id.Deployment, "secret", file.id.Secret, "error", err)
 		}
 		p.changed()
 	}
@@ -163,14 +163,14 @@ func (p *passwordFiles) checker(ctx context.Context, at secretID) *passwordCheck
 	}
 }
 
-// problems returns the unusable files, sorted by deployment and secret.
+// problems returns the files that are unusable or have invalid lines, sorted by deployment and secret.
 func (p *passwordFiles) problems() []edgestate.PasswordProblem {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	var out []edgestate.PasswordProblem
 	for at, file := range p.files {
 		if file.problem != nil {
-			out = append(out, edgestate.PasswordProblem{Deployment: at.deployment, Secret: at.secret, Reason: file.problem.Error()})
+			out = append(out, edgestate.PasswordProblem{Deployment: at.deployment, Secret: at.secret, Reason: file.problem.Error(), Partial: file.checker != nil})
 		}
 	}
 	slices.SortFunc(out, func(a, b edgestate.PasswordProblem) int {

@@ -43,6 +43,8 @@ type PasswordProblem struct {
 	Deployment string `json:"deployment"`
 	Secret     string `json:"secret"`
 	Reason     string `json:"reason"` // never quotes the file
+	// Partial is set if only some lines are invalid. The other users can log in.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // MaxLoginPageRoutes limits the length of IngressStatus.LoginPageRoutes.

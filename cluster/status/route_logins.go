@@ -11,7 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 )
 
-// addLoginFailures marks the routes whose password file or auth service is unusable as not ready.
+// addLoginFailures marks the routes whose password file or auth service is unusable as failed.
 // It also adds one warning for each cause.
 func addLoginFailures(in Input, status *Status) {
 	if in.View == nil || len(protectedRoutes(in)) == 0 {
@@ -35,11 +35,8 @@ func addLoginFailures(in Input, status *Status) {
 			affected[reason] = append(affected[reason], r.Route.Key())
 		}
 	}
-	for i := range status.Routes {
-		if r := &status.Routes[i]; reasons[routePlace{r.Domain, r.Path}] != "" {
-			r.Ready, r.Reason = false, cluster.JoinReasons(reasons[routePlace{r.Domain, r.Path}], r.Reason)
-		}
-	}
+	failRoutes(status, func(r *Route) string { return reasons[routePlace{r.Domain, r.Path}] })
+	status.Cluster.Warnings = append(status.Cluster.Warnings, skippedUserWarnings(status.Nodes)...)
 	for _, reason := range slices.Sorted(maps.Keys(affected)) {
 		subject := "route " + affected[reason][0] + " responds"
 		if more := len(affected[reason]) - 1; more > 0 {
@@ -99,7 +96,7 @@ func passwordFileReason(r *edgestate.Route, nodes []Node) string {
 			continue
 		}
 		for _, p := range n.Ingress.PasswordProblems {
-			if p.Deployment != r.Deployment || p.Secret != r.Route.Auth.Basic {
+			if p.Partial || p.Deployment != r.Deployment || p.Secret != r.Route.Auth.Basic {
 				continue
 			}
 			if affected[p.Reason] == nil {
@@ -112,4 +109,20 @@ func passwordFileReason(r *edgestate.Route, nodes []Node) string {
 		reasons[i] = fmt.Sprintf("the password file %s of deployment %s is unusable on %s: %s", r.Route.Auth.Basic, r.Deployment, strings.Join(affected[reason], ", "), reason)
 	}
 	return cluster.JoinReasons(reasons...)
+}
+
+// skippedUserWarnings returns one warning for each password file that has both valid and invalid lines.
+func skippedUserWarnings(nodes []Node) []string {
+	var warnings []string
+	for i := range nodes {
+		if n := &nodes[i]; n.State.Alive() && n.Ingress != nil {
+			for _, p := range n.Ingress.PasswordProblems {
+				if p.Partial {
+					warnings = append(warnings, fmt.Sprintf("some users in the password file %s of deployment %s cannot log in: %s", p.Secret, p.Deployment, p.Reason))
+				}
+			}
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,8 +54,8 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 // watchOutcome watches the status until the wait for a commit is over. It returns the last status
 // and its outcome. If the watch breaks, it starts a new watch.
 //
-// During an upgrade it polls instead. A watch would miss the nodes' progress, which arrives in
-// heartbeats.
+// During an upgrade, and while a route fails, it polls instead. A watch would miss the nodes'
+// progress, which arrives in heartbeats.
 func watchOutcome(ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector) (last *status.Status, outcome waitOutcome, err error) {
 	awaited := awaitedHead{client: client, commit: head}
 	own := awaitedRevision{client: client, revision: revision}
@@ -75,7 +76,7 @@ func watchOutcome(ctx context.Context, client *rpc.Client, head, revision string
 				outcome = checkRequests(st, t)
 				outcome.note = next.note
 			}
-			if outcome.done || upgrading {
+			if outcome.done || upgrading || slices.ContainsFunc(st.Deployments, func(d status.Deployment) bool { return hasFailedRoute(st, &d, t) }) {
 				return errStopWatch
 			}
 			return nil
@@ -89,6 +90,13 @@ func watchOutcome(ctx context.Context, client *rpc.Client, head, revision string
 			return last, outcome, ctx.Err()
 		}
 	}
+}
+
+// hasFailedRoute reports whether an awaited deployment is degraded, and one of its routes is not ready
+// although it has endpoints.
+func hasFailedRoute(st *status.Status, d *status.Deployment, t target) bool {
+	return d.Health == status.HealthDegraded && (t.deployment == "" || t.deployment == d.Name) &&
+		slices.ContainsFunc(st.Routes, func(r status.Route) bool { return r.Deployment == d.Name && !r.Ready && r.Endpoints > 0 })
 }
 
 var errTimeout = errors.New("timed out")

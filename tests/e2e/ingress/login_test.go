@@ -200,8 +200,10 @@ func checkPasswordChanges(f *trial) {
 		"line 1: the password is not hashed with bcrypt": encrypted("ada:first-password\n"),
 		"sops rotate --in-place --add-age " + recipient:  string(rig.Must[[]byte](f.t)(os.ReadFile(usersFixture))),
 	} {
-		f.Deploy(map[string]string{usersFile: content})
+		f.Commit(map[string]string{usersFile: content})
+		f.Push()
 		f.expectWarning(problem)
+		f.expectWarning("admin Synced Degraded")
 		f.expectAdmin(f.Members(), "basic.example.com", passwordHeader("first-password"), http.StatusServiceUnavailable)
 	}
 	f.Deploy(map[string]string{usersFile: encrypted("ada:" + string(hash) + "\n")})
