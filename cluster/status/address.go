@@ -15,7 +15,9 @@ func addressWarnings(in Input) []string {
 		maps.Copy(changes, in.Soft.FromLeader.AddressChanges)
 	}
 	if own := in.Soft.AddressChange; own == nil {
-		delete(changes, in.Soft.Node)
+		if !changes[in.Soft.Node].Cloned { // the report is not from this machine
+			delete(changes, in.Soft.Node)
+		}
 	} else if _, known := changes[in.Soft.Node]; !known {
 		changes[in.Soft.Node] = *own
 	}
@@ -28,6 +30,14 @@ func addressWarnings(in Input) []string {
 
 // DescribeAddressChange returns a line that describes the change, and a line with the fix.
 func DescribeAddressChange(node string, c liveness.AddressChange) string {
+	if c.Cloned {
+		other := "another address"
+		if c.New.IsValid() {
+			other = c.New.String()
+		}
+		return fmt.Sprintf("two machines run as node %s: the cluster uses %s, and a copy of that machine is at %s\n"+
+			"Switch the copy off now, because it disturbs the node's traffic. See \"A machine is cloned\" in docs/failures.md.", node, c.Old, other)
+	}
 	if !c.New.IsValid() {
 		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+
 			"Restore the address, or set advertise_address and `follow_address: true` in the node's jacod.yaml and restart jacod.", node, c.Old)
@@ -39,5 +49,6 @@ func DescribeAddressChange(node string, c liveness.AddressChange) string {
 	case c.Follow:
 		return text + "The cluster switches to the new address once the node reaches the leader. If the cluster has no leader, restore the old address."
 	}
-	return text + fmt.Sprintf("Restore the old address, or set `advertise_address: %s` and `follow_address: true` in the node's jacod.yaml and restart jacod.", c.New.Addr())
+	return text + fmt.Sprintf("Restore the old address, or set `advertise_address: %s` and `follow_address: true` in the node's jacod.yaml and restart jacod. "+
+		"If the machine is a copy of a node that still exists, switch it off instead.", c.New.Addr())
 }

@@ -78,7 +78,7 @@ func findAddressChange(settings config.Config, known netip.AddrPort, wasLocal bo
 		settings.AdvertiseAddress = ""
 		address, _ = host.Advertised(settings, here) // invalid if there is no private address
 	}
-	change := &liveness.AddressChange{Old: known}
+	change := &liveness.AddressChange{Old: known, Left: wasLocal && !present}
 	if address.IsValid() {
 		change.New, change.Follow = netip.AddrPortFrom(address, listenAddress(settings.Listen).Port()), follow
 	}

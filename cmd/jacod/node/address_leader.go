@@ -44,16 +44,20 @@ func (r *addressReports) record(node string, change liveness.AddressChange, now 
 	if r.latest == nil {
 		r.latest = map[string]addressReport{}
 	}
+	// A clone must not take over while the original reboots.
+	change.Cloned = before.change.Cloned && before.change.New == change.New && now.Sub(before.at) < addressReportTimeout
 	r.latest[node] = addressReport{change, now}
 	return true
 }
 
-func (r *addressReports) setProblem(node string, err error) {
+// update changes a node's latest report, and returns the result.
+func (r *addressReports) update(node string, edit func(*liveness.AddressChange)) liveness.AddressChange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	report := r.latest[node]
-	report.change.Problem = err.Error()
+	edit(&report.change)
 	r.latest[node] = report
+	return report.change
 }
 
 // pending returns the recent reports of the nodes that still have their old address in the state.
@@ -70,14 +74,20 @@ func (r *addressReports) pending(snapshot *cluster.Snapshot, now time.Time) map[
 }
 
 // handleAddressChange records a node's report, and updates the node's address if the node asks for
-// that. Raft, the RPC connections and WireGuard follow the address in the state.
+// that and is not a clone. Raft, the RPC connections and WireGuard follow the address in the state.
 func (t *term) handleAddressChange(ctx context.Context, node string, change liveness.AddressChange) {
 	change.Problem = ""
-	if !t.addresses.record(node, change, time.Now()) || !change.Follow || !change.New.IsValid() {
+	if !t.addresses.record(node, change, time.Now()) {
+		return
+	}
+	current, _ := t.member.state.Read().Node(node)
+	answers := change.Left && current.Address == change.Old.String() && t.member.verifyAddress(ctx, node, change.Old) == nil
+	change = t.addresses.update(node, func(c *liveness.AddressChange) { c.Cloned = c.Cloned || answers })
+	if change.Cloned || !change.Follow || !change.New.IsValid() {
 		return
 	}
 	if err := t.member.changeAddress(ctx, node, change.New); err != nil {
-		t.addresses.setProblem(node, err)
+		t.addresses.update(node, func(c *liveness.AddressChange) { c.Problem = err.Error() })
 	}
 }
 

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -71,4 +73,22 @@ func TestAddressChange(t *testing.T) {
 			!strings.Contains(strings.Join(st.Cluster.Warnings, ""), "has changed")
 	})
 	n.stop(t)
+}
+
+// TestCloneDoesNotTakeTheAddress sends the report of a copy of the running node.
+func TestCloneDoesNotTakeTheAddress(t *testing.T) {
+	f := newSignedFleet(t, onlyAlice)
+	m := f.member()
+	before, _ := m.state.Read().Node(m.info.Node)
+	settings := config.Default(m.info.Node)
+	settings.FollowAddress = true
+	report := findAddressChange(settings, netip.MustParseAddrPort(before.Address), true, []host.Address{{Interface: "eth0", Address: netip.MustParseAddr("10.0.0.6")}})
+	m.term.Load().handleAddressChange(t.Context(), m.info.Node, *report)
+	if after, _ := m.state.Read().Node(m.info.Node); after.Address != before.Address {
+		t.Errorf("the node has moved to %s", after.Address)
+	}
+	pending := m.term.Load().addresses.pending(m.state.Read(), time.Now())[m.info.Node]
+	if warning := status.DescribeAddressChange(m.info.Node, pending); !strings.Contains(warning, "two machines") || !strings.Contains(warning, "10.0.0.6") {
+		t.Errorf("the warning is %q", warning)
+	}
 }
