@@ -136,7 +136,7 @@ func (x *executor) checkSoleWriter(ctx context.Context, a *action, spec *engine.
 			continue
 		}
 		if what := a.sharedWith(x.cluster, other, volumes, paths); what != "" {
-			wait := &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{inUseError(x.cluster, what, other)}}
+			wait := &retryAfterError{at: time.Now().Add(writerRetryDelay), err: &blockedError{inUseError(x.cluster, a.replica.Deployment, what, other)}}
 			if other.Labels[engine.LabelCluster] == x.cluster {
 				wait.writer = other.ID
 			}
@@ -169,6 +169,8 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 	}
 	for _, m := range other.Mounts {
 		switch {
+		case ours && slices.Contains(volumes, m.Volume) && a.tookOver(m.Volume, its.Deployment):
+			return "volume " + m.Volume // also for a reader, whose signers must not see the new holder's writes
 		case !m.Writable:
 		case m.Volume != "" && slices.Contains(volumes, m.Volume):
 			if !ours || successor || !a.view.MayShare(m.Volume, self, its) {
@@ -187,14 +189,27 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 	return ""
 }
 
+// tookOver reports whether the replica's deployment has taken over a volume with x-jaco-from, and the other
+// deployment may no longer mount it. A deployment that declares the volume as external has a privilege for it.
+func (a *action) tookOver(volume, other string) bool {
+	declares := func(r *cluster.Accepted, matches func(*desired.Volume) bool) bool {
+		return r != nil && r.Desired != nil && slices.ContainsFunc(r.Desired.Volumes, func(v desired.Volume) bool { return v.Engine == volume && matches(&v) })
+	}
+	return other != a.replica.Deployment && declares(a.accepted, func(v *desired.Volume) bool { return v.FromEngine() != "" }) &&
+		!declares(a.view.Deployments[other], func(v *desired.Volume) bool { return v.External })
+}
+
 // inUseError returns an error that names the container that uses a volume or path. If the agent
-// will not stop that container itself, the error includes a remedy.
-func inUseError(clusterID, what string, other *engine.Container) error {
+// may not stop that container itself, the error includes a remedy.
+func inUseError(clusterID, deployment, what string, other *engine.Container) error {
 	switch {
 	case other.Labels[engine.LabelReplica] == "":
 		return fmt.Errorf("%s is in use by container %s, which JACO did not create: stop it (docker stop %s)", what, other.Name, other.Name)
 	case other.Labels[engine.LabelCluster] != clusterID:
 		return fmt.Errorf("%s is in use by container %s of another cluster, %s: stop it (docker stop %s)", what, other.Name, other.Labels[engine.LabelCluster], other.Name)
+	case other.Labels[engine.LabelDeployment] != deployment:
+		return fmt.Errorf("%s is in use by container %s; waiting for it to stop; if deployment %s keeps it running, run `docker stop -t 60 %[2]s` on this replica's node",
+			what, other.Name, other.Labels[engine.LabelDeployment])
 	}
 	return fmt.Errorf("%s is in use by container %s; waiting for it to stop", what, other.Name)
 }

@@ -109,6 +109,28 @@ func TestOneWriter(t *testing.T) {
 	}
 }
 
+// TestTakeOverWaitsForReaders leaves a reader of the previous holder running, as a long grace period would.
+func TestTakeOverWaitsForReaders(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		d, labels := onData("web"), labelsOf(testCluster, "reader", "x")
+		d.Volumes[0].From, d.Volumes[0].Engine, labels[engine.LabelDeployment] = "blog/data", "jaco_blog_data", "blog"
+		w.state.accept(accepted(rev1, d, nil))
+		w.engine.set("the reader ignores its stop signal", func() { w.engine.stuck["stop other"] = true })
+		w.engine.runs("other", labels, engine.Mount{Volume: "jaco_blog_data", Target: "/data"})
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(20 * time.Second)
+		if r := w.state.get("a"); r.Phase == cluster.Running || !strings.Contains(r.Reason, "docker stop -t 60 other") {
+			t.Errorf("the replica is %s with reason %q", r.Phase, r.Reason)
+		}
+		w.engine.set("docker stop", func() {
+			delete(w.engine.stuck, "stop other")
+			w.engine.dieLocked(w.engine.containers["other"], 137)
+		})
+		w.advance(2 * time.Minute)
+		w.expect("a=Running")
+	})
+}
+
 // TestSuccessorOnPath checks that a replica may share a host path with its predecessor in a
 // start-first update, where the predecessor stops only after the new replica is serving.
 func TestSuccessorOnPath(t *testing.T) {
