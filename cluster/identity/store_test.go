@@ -117,7 +117,7 @@ func TestStoreLoadRefuses(t *testing.T) {
 		"key a symbolic link": {func(s *Store) error {
 			return errors.Join(os.Remove(s.path(keyFile)), os.Symlink(other.path(keyFile), s.path(keyFile)))
 		}, ErrExposed, "symbolic link"},
-		"key empty":                   {put(keyFile, ""), ErrBadKey, "restore the file"},
+		"key empty":                   {put(keyFile, ""), ErrBadKey, "join the node again with a new token"},
 		"key of another node":         {take(keyFile), ErrBadCertificate, "does not match the key"},
 		"certificate of another":      {take(certFile), ErrBadCertificate, "not issued by this cluster's CA"},
 		"authority of another":        {take(caFile), ErrBadCertificate, "not issued by this cluster's CA"},

@@ -25,8 +25,8 @@ func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
 	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
-		RequestedAt: noon,
-		At:          noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
+		RequestedAt: noon, PathDates: cluster.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
+		At: noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
 		Promotion: &signing.Promotion{Revision: signing.Hash{4}},
 		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
 	return &Record{
