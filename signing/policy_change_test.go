@@ -146,12 +146,13 @@ func TestRootSignerSuspendsOnlyWhatTheirCommitDrops(t *testing.T) {
 }
 
 func TestRenamedEntryDoesNotAvoidSuspension(t *testing.T) {
-	b := newBranch(t, waitLine)
-	renamed := strings.Replace(b.policy(1), "  carol: {", "  laptop: {valid_until: 2001-01-01, ", 1)
-	b.add("carol", edits{trustFile: renamed})
-	b.add("alice", edits{trustFile: strings.Replace(b.policy(2), "  carol:", "  # carol:", 1)})
-	if !slices.Contains(b.sync().Position.Policy.Suspended, b.fingerprint("carol")) {
-		t.Errorf("the key is not suspended after\n%s", renamed)
+	for _, field := range []string{"valid_until: 2001-01-01", "unknown: 1"} {
+		b := newBranch(t, waitLine)
+		b.add("carol", edits{trustFile: strings.Replace(b.policy(1), "  carol: {", "  laptop: {"+field+", ", 1)})
+		b.add("alice", edits{trustFile: strings.Replace(b.policy(2), "  carol:", "  # carol:", 1)})
+		if !slices.Contains(b.sync().Position.Policy.Suspended, b.fingerprint("carol")) {
+			t.Errorf("with %q, the key is not suspended", field)
+		}
 	}
 }
 

@@ -75,8 +75,7 @@ func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored 
 	if err != nil {
 		return nil, nil, err
 	}
-	_, err = rv.history.policyOf(c.ID)
-	dropped, parses := slices.Clone(all), err == nil
+	dropped = slices.Clone(all)
 	for _, parent := range c.Parents {
 		before, err := rv.droppedKeys(inForce, parent)
 		if err != nil {
@@ -87,7 +86,7 @@ func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored 
 			return nil, nil, err
 		}
 		dropped = slices.DeleteFunc(dropped, func(key string) bool {
-			unlisted := parses && rv.history.listsKey(parent, key) && !rv.history.listsKey(c.ID, key) // under any name
+			unlisted := rv.history.mayListKey(parent, key) && !rv.history.mayListKey(c.ID, key) // under any name
 			return slices.Contains(before, key) && !unlisted && !edits(&rv.trust.Signers[rv.trust.owners[key]], Key{Fingerprint: key})
 		})
 		restored = slices.DeleteFunc(before, func(key string) bool { return slices.Contains(all, key) })
@@ -95,11 +94,11 @@ func (rv *rangeVerifier) keyChanges(inForce Hash, c *Commit) (dropped, restored 
 	return dropped, restored, nil
 }
 
-// listsKey reports whether a commit's trust files can be parsed, and list a key.
-func (h *history) listsKey(commit Hash, key string) bool {
+// mayListKey reports whether a commit's trust files list a key, or cannot be parsed.
+func (h *history) mayListKey(commit Hash, key string) bool {
 	policy, err := h.policyOf(commit)
 	if err != nil {
-		return false
+		return true
 	}
 	_, listed := policy.owners[key]
 	return listed
