@@ -65,10 +65,17 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		needed.Have = t.Consenting(deployment, need, needed.Have)
 		return &needed
 	}
-	// The backups of a renamed volume belong to its current signers too.
-	if holder, _ := t.Position.Locate(t.holderOf(need)); holder != "" && !trust.Implies(file, "deployments/"+holder+"/compose.yaml") {
-		if r := require("deployments/" + holder + "/compose.yaml"); !r.Met() && need.Into != "" {
-			return r, ""
+	// The signers of the holder decide too, and so do those of a running deployment that the volume is named
+	// after, unless the holder uses the volume now. The holder may only have claimed the name.
+	others := []string{t.holderOf(need)}
+	if t.Before[need.From] != nil && t.Rules >= signing.RulesChanges && !holdsVolume(t.Before[owner], need.Privilege) {
+		others = append(others, need.From)
+	}
+	for _, other := range others {
+		if folder, _ := t.Position.Locate(other); other != "" && !trust.Implies(file, "deployments/"+folder+"/compose.yaml") {
+			if r := require("deployments/" + folder + "/compose.yaml"); !r.Met() {
+				return r, ""
+			}
 		}
 	}
 	return require(file), ""

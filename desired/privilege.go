@@ -110,7 +110,7 @@ type WrittenTakeOver struct {
 	Source string // DEPLOYMENT/VOLUME
 	// Backup and From are set only for a restore. From is the x-jaco-from of the restored volume.
 	Backup, From string
-	// Merged is set if the fields of a restore come from several compose files.
+	// Merged is set if the fields of a restore come from several compose files, or from an earlier anchor.
 	Merged bool
 }
 

@@ -185,7 +185,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	}
 	written := WrittenTakeOver{Source: r.Volume, Backup: text.text}
 	for _, field := range []string{"volume", "cluster", "from"} {
-		if value := e.value.child(field); value != nil && b.sourceOf(value.line) != b.sourceOf(text.line) {
+		if value := e.value.child(field); value != nil && (b.sourceOf(value.line) != b.sourceOf(text.line) || value.line < e.line && b.sourceOf(value.line) == b.sourceOf(e.line)) {
 			written.Merged = true
 		}
 	}

@@ -311,6 +311,32 @@ func TestVolumeHasOneHolder(t *testing.T) {
 	})
 }
 
+func TestEarlyClaimDoesNotReplaceTheOrigin(t *testing.T) {
+	const claim = "x-jaco-from: vault/db.1_bd47413b"
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.changeBlog("bob", "web:2", claim)
+	f.push()
+	f.changeBlog("bob", "web:2", "x-jaco-from: none")
+	f.push()
+	f.commit("root", files{"trust.yaml": "version: 2\n" + f.header + aliceOwnsShop + "  - {paths: [\"deployments/vault/**\"], signers: [alice]}\n"})
+	f.commit("alice", files{"deployments/vault/compose.yaml": webCompose("db:1")})
+	f.push()
+	f.wantImage("vault", "db:1")
+	f.changeBlog("bob", "web:3", claim)
+	f.push()
+	f.wantRefusal("blog", askAlice)
+}
+
+func TestAnchorDoesNotAllowTakeOver(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	rest := volumeCompose("web:1", "copy", "x-jaco-restore: {<<: *link, backup: latest}")
+	f.commit("bob", files{blogFile: "x-docs: &link\n  volume: blog/data\n" + rest})
+	f.pushAsPlanned("blog", "")
+	f.commit("alice", files{blogFile: "x-docs: &link\n  volume: shop/data\n" + rest})
+	f.push()
+	f.wantRefusal("blog", askAlice)
+}
+
 func TestRestoreKeepsItsTimeLimit(t *testing.T) {
 	f := newShopAndBlog(t, aliceOwnsShop)
 	limit := func(deployment string) time.Time {
