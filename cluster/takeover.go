@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -65,10 +64,10 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		needed.Have = t.Consenting(deployment, need, needed.Have)
 		return &needed
 	}
-	// The signers of the holder decide too, and so do those of a running deployment that the volume is named
-	// after, unless the holder uses the volume now. The holder may only have claimed the name.
+	// The signers of the holder decide too. So do those of the folder that the volume is named after, unless
+	// the holder uses the volume now. A past holder may only have claimed the name.
 	others := []string{t.holderOf(need)}
-	if t.Before[need.From] != nil && t.Rules >= signing.RulesChanges && !holdsVolume(t.Before[owner], need.Privilege) {
+	if t.Rules >= signing.RulesChanges && !holdsVolume(t.Before[owner], need.Privilege) {
 		others = append(others, need.From)
 	}
 	for _, other := range others {
@@ -156,43 +155,6 @@ func (t TakeOver) CheckReclaims(d *desired.Deployment, privileges []string) erro
 		takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") // Missing checks x-jaco-from
 		if !takesOver && !t.mayReclaim(d.Name, engine, privileges) {
 			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + ReclaimProblem(engine, t.Holders[engine]+", which has other signers", "rename the volume")}}
-		}
-	}
-	return nil
-}
-
-// unnamedVolume matches the part of an unnamed volume's name that follows the deployment. The group is the
-// service.
-var unnamedVolume = regexp.MustCompile(`^(.+)\.\d+_[0-9a-f]{8}$`)
-
-// CheckSharing returns an error if a revision starts to use data that another deployment still uses under a
-// different Docker name, or without declaring it. That is a copy from before or after a restore, or an unnamed
-// volume. Each volume thus has one holder, whose signers decide about it. The map holds the revisions that will
-// run.
-func (t TakeOver) CheckSharing(d *desired.Deployment, running map[string]*desired.Deployment, privileges []string) error {
-	find := func(d *desired.Deployment, base string) int {
-		return slices.IndexFunc(d.Volumes, func(v desired.Volume) bool { return !v.External && desired.BaseVolume(d.EngineVolume(v.Name)) == base })
-	}
-	for i := range d.Volumes {
-		v, before := &d.Volumes[i], t.Before[d.Name]
-		engine := d.EngineVolume(v.Name)
-		base := desired.BaseVolume(engine)
-		origin, name, _ := strings.Cut(desired.VolumeFrom(base), "/")
-		if t.Rules < signing.RulesChanges || origin == "" || before != nil && find(before, base) >= 0 || slices.Contains(privileges, "volume:"+cmp.Or(v.FromEngine(), base)) {
-			continue
-		}
-		problem := ""
-		if service := unnamedVolume.FindStringSubmatch(name); service != nil && origin != d.Name && running[origin] != nil && running[origin].Service(service[1]) != nil {
-			problem = fmt.Sprintf("%s belongs to service %s, which deployment %s still has; remove that service first", base, service[1], origin)
-		}
-		for _, other := range []string{origin, t.Holders[base]} {
-			if o := running[other]; o != nil && other != d.Name && find(o, base) >= 0 && o.EngineVolume(o.Volumes[find(o, base)].Name) != engine {
-				problem = fmt.Sprintf("deployment %s uses a copy of volume %s; remove the volume there first", other, base)
-			}
-		}
-		if problem != "" {
-			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: fmt.Sprintf(
-				"refused: %s, or let a root signer grant the privilege volume:%s", problem, cmp.Or(v.FromEngine(), base))}}
 		}
 	}
 	return nil

@@ -58,3 +58,22 @@ func TestHalfwayTriesOnlyRecentRevisions(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterCommitsDoNotCompileAConflictingRevisionAgain(t *testing.T) {
+	b := newBench(t)
+	const route = "routes: [{domain: a.example.com, service: web, port: 80}]\n"
+	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": composeOf("web:1"), "deployments/shop/jaco.yaml": route}), nil)
+	b.claim(b.commit(b.alice, map[string]string{"deployments/test/compose.yaml": composeOf("web:1") + "#" + strings.Repeat("x", 51<<10), "deployments/test/jaco.yaml": route}), nil)
+	tip := b.commit(b.alice, map[string]string{"deployments/shop/jaco.yaml": "routes: []\n"})
+	b.load()
+	recorder := signing.NewRecorder(b.objects)
+	if b.View().Deployments["test"].Invalid == nil {
+		t.Fatal("two deployments have the same route")
+	}
+	if e := rig.Must[*Evaluation](t)(b.Evaluate(recorder, tip, nil)); e.Units["test"].Active == nil {
+		t.Fatalf("the route was released, but test is %+v", e.Units["test"].Invalid)
+	}
+	if slices.ContainsFunc(recorder.Reads(), func(r signing.Read) bool { return r.Size > 50<<10 }) {
+		t.Error("the compose file of test was read again")
+	}
+}

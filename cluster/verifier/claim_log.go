@@ -138,7 +138,7 @@ func (l *claimLog) keepObjects() error {
 
 // evaluateClaim verifies a claim's commit with the given tags, from the record's accepted commit.
 func (v *Verifier) evaluateClaim(log *claimLog, record *Record, commit signing.Hash, options signing.Options) (*Evaluation, error) {
-	e, err := evaluate(log, record, commit, options, v.compiledOf(nil), v.accepted.Load())
+	e, err := evaluate(log, record, commit, options, v.cache(nil), v.accepted.Load())
 	if failure := log.keepObjects(); failure != nil {
 		return nil, failure
 	}

@@ -178,9 +178,9 @@ func (v *Verifier) activate(record *Record, e *Evaluation, claim cluster.Claim, 
 		return err
 	}
 	if newTrust {
-		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.compiledOf(e.compiled))
+		record.Units = recomputeStandings(record.Units, e.Trust, record.Position, v.cache(e.compiled).deployment)
 	} else if e.guarded {
-		e.updateStanding(record.Units, claim.Number, v.compiledOf(e.compiled))
+		e.updateStanding(record.Units, claim.Number, v.cache(e.compiled).deployment)
 	}
 	return nil
 }

@@ -99,13 +99,14 @@ type compiled struct {
 	deployment *desired.Deployment
 	cluster    *desired.Cluster
 	invalid    error
+	// policy is the result of Evaluation.policyDigest at the time when the content was compiled.
+	policy string
 }
 
 // evaluate verifies the commits from the record's accepted commit to the tip. An error does not
 // mean that the commits are bad: it is either temporary, or wraps signing.ErrNotFound for a missing
-// git object. The callback "known" returns the compiled content of a revision from a cache, or nil
-// on a miss. The units in "previous", which may be nil, are not read again.
-func evaluate(src signing.Source, record *Record, tip signing.Hash, options signing.Options, known func(string, *Pin) *desired.Deployment, previous *cluster.Content) (*Evaluation, error) {
+// git object. The units in "previous", which may be nil, are not read again.
+func evaluate(src signing.Source, record *Record, tip signing.Hash, options signing.Options, cache compileCache, previous *cluster.Content) (*Evaluation, error) {
 	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)
@@ -140,7 +141,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 		return nil, fmt.Errorf("load the accepted trust policy: %w", err)
 	}
 	e.guarded = options.Guards(e.Trust)
-	return e, e.compileUnits(src, record, options, known)
+	return e, e.compileUnits(src, record, options, cache)
 }
 
 // tooLargeAdvice returns the advice for cluster.ErrContentTooLarge.
@@ -153,7 +154,7 @@ func tooLargeAdvice(rules signing.Rules) string {
 
 // compileUnits fills in e.Units. An approved revision that compiles becomes active. An approved
 // revision that does not compile is recorded as invalid, and the active revision stays.
-func (e *Evaluation) compileUnits(src signing.Source, record *Record, options signing.Options, known func(string, *Pin) *desired.Deployment) error {
+func (e *Evaluation) compileUnits(src signing.Source, record *Record, options signing.Options, cache compileCache) error {
 	e.Units = maps.Clone(record.Units)
 	if e.Units == nil {
 		e.Units = map[string]UnitRecord{}
@@ -166,19 +167,27 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			delete(e.Units, name)
 			continue
 		}
-		result, err := compileUnit(src, unitKey(name, unit), e.gate(name))
-		if err != nil {
-			return err
+		// A revision that was refused because of a conflict is checked again with every claim.
+		key, policy := unitKey(name, unit), e.policyDigest()
+		result := cache(key)
+		if result == nil || policy == "" || result.policy != policy {
+			var err error
+			if result, err = compileUnit(src, key, e.gate(name)); err != nil {
+				return err
+			}
+			result.policy = policy
 		}
 		if results[name] = result; result.invalid != nil {
-			refusedUnder[name] = e.policyDigest()
+			refusedUnder[name] = policy
+		} else {
+			e.compiled[key] = result
 		}
 	}
 	e.consent = e.collectConsent(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
-	if err := e.refuseConflicts(src, record, results, options, known); err != nil {
+	if err := e.refuseConflicts(src, record, results, options, cache.deployment); err != nil {
 		return err
 	}
 	for name, result := range results {
@@ -191,7 +200,6 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.Units[name] = before
 			continue
 		}
-		e.compiled[unitKey(name, unit)] = result
 		pin := &Pin{Revision: unit.Revision, Tree: unit.Tree, Signers: unit.Signers, TrustVersion: e.Trust.Version, At: unit.At, Grounds: unit.Grounds}
 		pin.Folder, pin.Environment, pin.Promotion = unit.Folder, unit.Environment, unit.Promotion
 		pin.RequestedAt = e.requestedAt(src, unit)

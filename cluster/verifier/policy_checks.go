@@ -87,8 +87,8 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if err != nil {
 		return err
 	}
-	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}
-	if err := e.refuseTakeOvers(src, results, takeOvers.WithHolders(record.Holders)); err != nil {
+	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders)
+	if err := e.refuseTakeOvers(src, results, takeOvers); err != nil {
 		return err
 	}
 	next, active, gone := map[string]*desired.Deployment{}, make(map[string]*desired.Deployment, len(before)), map[string]*desired.Deployment{}
@@ -111,7 +111,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err
 	}
-	for name, problems := range desired.Conflicts(active, next, terms) {
+	for name, problems := range takeOvers.Conflicts(active, next, terms) {
 		results[name] = &compiled{invalid: problems}
 	}
 	return nil
@@ -176,30 +176,4 @@ func (e *Evaluation) ranks(next map[string]*desired.Deployment) map[string]int {
 		}
 	}
 	return ranks
-}
-
-// compiledOf returns a function that calls deploymentOf with the given map of newly compiled
-// content.
-func (v *Verifier) compiledOf(fresh map[contentKey]*compiled) func(string, *Pin) *desired.Deployment {
-	return func(name string, pin *Pin) *desired.Deployment { return v.deploymentOf(name, pin, fresh) }
-}
-
-// deploymentOf returns the compiled content of a revision. It searches the map "fresh", which holds
-// newly compiled content, and then the verifier's cache. It never compiles, and returns nil if the
-// content is not cached or is invalid. A deployment's volumes are not pruned if the result is nil.
-func (v *Verifier) deploymentOf(name string, pin *Pin, fresh map[contentKey]*compiled) *desired.Deployment {
-	if pin == nil || name == signing.ClusterUnit {
-		return nil
-	}
-	key := pin.key(name)
-	result := fresh[key]
-	if result == nil {
-		v.mu.Lock()
-		result = v.compiled[key]
-		v.mu.Unlock()
-	}
-	if result == nil || result.invalid != nil {
-		return nil
-	}
-	return result.deployment
 }

@@ -47,7 +47,7 @@ func (v *Verifier) recompile(record Record) error {
 		From: record.Position, Verdict: &signing.Verdict{Position: record.Position}, Rules: record.Rules, Trust: trust,
 		guarded: options.Guards(trust), compiled: map[contentKey]*compiled{},
 	}
-	if err := e.compileUnits(v.config.Objects, &record, options, v.compiledOf(nil)); err != nil {
+	if err := e.compileUnits(v.config.Objects, &record, options, v.cache(nil)); err != nil {
 		return err
 	}
 	claim := cluster.Claim{Number: record.Accepted.Number, Index: record.Accepted.Index, Commit: record.Position.Commit}

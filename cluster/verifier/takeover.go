@@ -2,7 +2,6 @@ package verifier
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -101,20 +100,13 @@ func (e *Evaluation) refuseTakeOvers(src signing.Source, results map[string]*com
 		}
 		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
 	}
-	running := maps.Clone(terms.Before)
-	maps.DeleteFunc(running, func(name string, _ *desired.Deployment) bool { _, stays := e.Units[name]; return !stays })
-	for name, result := range results {
-		if result.deployment != nil && result.invalid == nil {
-			running[name] = result.deployment
-		}
-	}
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges), terms.CheckSharing(result.deployment, running, gate.Privileges)); err != nil {
+		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}

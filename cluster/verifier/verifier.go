@@ -235,7 +235,7 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 	if previous != nil && !v.stored.Stored(previous, v.config.State.Read()) { // for example, the state was restored from a backup
 		previous = nil
 	}
-	return evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.compiledOf(nil), previous)
+	return evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.cache(nil), previous)
 }
 
 // CountedTags returns the given tags that count as approvals for the tip, in the order in which a

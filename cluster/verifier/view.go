@@ -55,6 +55,9 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		if unit.Invalid != nil {
 			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason}
 			accepted.Consent = unit.Invalid.Consent
+			if key := unitKey(name, record.Position.Units[name]); known[key] == nil {
+				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
+			}
 		}
 		view.Deployments[name] = accepted
 	}
@@ -136,12 +139,7 @@ func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known
 // compiles the tree only if the content is neither in the map "fresh" nor cached from the previous
 // view.
 func (v *Verifier) content(key contentKey, fresh, known map[contentKey]*compiled) (*compiled, error) {
-	result := fresh[key]
-	if result == nil {
-		v.mu.Lock()
-		result = v.compiled[key]
-		v.mu.Unlock()
-	}
+	result := v.cache(fresh)(key)
 	if result == nil {
 		var err error
 		// Do not check privileges. The content was accepted under the policy of its time, and keeps

@@ -18,8 +18,10 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 	renaming := cluster.Renaming{
 		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit, Environments: e.Verdict.Position.Environments,
 		Rules: e.Rules, Distance: func(removed, added string) int { return e.distance(v.config.Objects, removed, added) },
-		Old: func(name string) *desired.Deployment { return v.deploymentOf(name, record.Units[name].Active, nil) },
-		New: func(name string) *desired.Deployment { return v.deploymentOf(name, e.Units[name].Active, e.compiled) },
+		Old: func(name string) *desired.Deployment { return v.cache(nil).deployment(name, record.Units[name].Active) },
+		New: func(name string) *desired.Deployment {
+			return v.cache(e.compiled).deployment(name, e.Units[name].Active)
+		},
 	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)
@@ -136,7 +138,7 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 	var replaced []string // an unchanged deployment still uses all its volumes
 	for name, unit := range record.Units {
 		if unit.Active != e.Units[name].Active {
-			if d := v.deploymentOf(name, unit.Active, nil); d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Prune }) {
+			if d := v.cache(nil).deployment(name, unit.Active); d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool { return v.Prune }) {
 				replaced = append(replaced, name)
 			}
 		}
@@ -148,14 +150,14 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 	held := map[string]bool{} // Docker volume names that the new active revisions use
 	var given []cluster.PrunedVolume
 	for name, unit := range e.Units {
-		if d := v.deploymentOf(name, unit.Active, e.compiled); d != nil {
+		if d := v.cache(e.compiled).deployment(name, unit.Active); d != nil {
 			for _, volume := range d.Volumes {
 				held[d.EngineVolume(volume.Name)] = true
 			}
 		}
 	}
 	for _, name := range replaced {
-		d := v.deploymentOf(name, record.Units[name].Active, nil)
+		d := v.cache(nil).deployment(name, record.Units[name].Active)
 		for _, volume := range d.Volumes {
 			engine := d.EngineVolume(volume.Name)
 			if !volume.Prune || volume.External || held[engine] || renaming.Keeps(record.LeftVolumes, name, volume.Name) {

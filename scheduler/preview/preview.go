@@ -427,7 +427,7 @@ func (p *planner) removed(name string) bool {
 
 // checkConflicts refuses new revisions that use names or volumes of other deployments.
 func (p *planner) checkConflicts() {
-	p.checkTakeOvers()
+	takeOvers := p.checkTakeOvers()
 	stays, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
 	for name, d := range p.old {
 		if p.removed(name) {
@@ -442,7 +442,7 @@ func (p *planner) checkConflicts() {
 	if rules >= signing.RulesFleetSize {
 		terms.MaxSize = cluster.MaxFleetSize(rules)
 	}
-	refused := desired.Conflicts(stays, p.next, terms)
+	refused := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		p.refuseIfInvalid(name, refused[name])
 		delete(p.next, name)

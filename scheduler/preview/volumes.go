@@ -1,7 +1,6 @@
 package preview
 
 import (
-	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -14,27 +13,25 @@ import (
 
 // checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
-func (p *planner) checkTakeOvers() {
+// It returns the terms that it applied.
+func (p *planner) checkTakeOvers() cluster.TakeOver {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
 	if p.State != nil && p.State.View != nil {
 		terms = terms.WithHolders(p.State.View.Holders)
 	}
-	running := maps.Clone(p.old)
-	maps.DeleteFunc(running, func(name string, _ *desired.Deployment) bool { return p.removed(name) })
-	maps.Copy(running, p.next)
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
 		if err == nil {
-			privileges := p.privileges(p.policy, name)
-			err = cmp.Or(terms.CheckReclaims(p.next[name], privileges), terms.CheckSharing(p.next[name], running, privileges))
+			err = terms.CheckReclaims(p.next[name], p.privileges(p.policy, name))
 		}
 		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)
 		}
 	}
+	return terms
 }
 
 // consent returns the consent to a takeover before the change, and after the given signers have approved

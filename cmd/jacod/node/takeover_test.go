@@ -296,6 +296,16 @@ func TestVolumeHasOneHolder(t *testing.T) {
 		f.push()
 		f.wantImage("pay", "web:1")
 	})
+	t.Run("if the revision that releases it is refused", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.commit("bob", files{payFile: volumeCompose("web:1", "data", "")})
+		f.push()
+		f.commit("bob", files{
+			payFile:  volumeCompose("web:1", "other", "x-jaco-from: shop/data"),
+			blogFile: volumeCompose("web:2", "copy", "x-jaco-from: pay/data.latest"),
+		})
+		f.pushAsPlanned("blog", "deployment pay uses a copy of volume jaco_pay_data")
+	})
 	t.Run("if it is unnamed", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		f.changeBlog("alice", "web:2", "x-jaco-from: shop/"+unnamed)
@@ -323,6 +333,14 @@ func TestEarlyClaimDoesNotReplaceTheOrigin(t *testing.T) {
 	f.push()
 	f.wantImage("vault", "db:1")
 	f.changeBlog("bob", "web:3", claim)
+	f.push()
+	f.wantRefusal("blog", askAlice)
+
+	f.changeBlog("bob", "web:4", "x-jaco-from: none")
+	f.git("rm", "-rq", "deployments/vault")
+	f.commit("alice", nil)
+	f.push()
+	f.changeBlog("bob", "web:5", claim)
 	f.push()
 	f.wantRefusal("blog", askAlice)
 }
