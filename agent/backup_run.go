@@ -40,7 +40,7 @@ func problemText(err error) string {
 }
 
 // save saves the volumes of a set, and returns the results in the order of its runs.
-func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
+func (k *backupKeeper) save(ctx context.Context, set backupSet) (results []saveResult) {
 	var result saveResult
 	for _, r := range set.runs {
 		if r.isStateBackup() {
@@ -50,15 +50,18 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) []saveResult {
 		if mark, err := k.Data.VolumeMark(ctx, r.engine); err == nil {
 			r.generation = max(r.generation, mark.Generation)
 		}
-		if err := k.checker.checkCopy(ctx, r.engine); err != nil {
+		if err := k.checker.checkBeforeBackup(ctx, r.engine); err != nil {
 			return slices.Repeat([]saveResult{{err: err}}, set.due) // its backup would hide the newer data
 		}
 	}
-	for _, r := range set.runs {
-		if !r.isStateBackup() {
-			defer k.checker.setSynced(context.WithoutCancel(ctx), r.engine)
+	defer func() {
+		saved := slices.ContainsFunc(results, func(r saveResult) bool { return r.err == nil })
+		for _, r := range set.runs {
+			if !r.isStateBackup() {
+				k.checker.setSynced(context.WithoutCancel(ctx), r.engine, saved)
+			}
 		}
-	}
+	}()
 	switch r := set.runs[0]; {
 	case r.isStateBackup():
 		result.saved, result.err = k.saveState(ctx, r)

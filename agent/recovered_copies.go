@@ -32,8 +32,9 @@ type copyChecker struct {
 	marks  engine.SyncMarks  // may be nil
 	log    *slog.Logger
 
-	mu        sync.Mutex           // guards the field below
-	confirmed map[string]time.Time // nil until it is loaded
+	mu        sync.Mutex             // guards the fields below
+	confirmed map[string]time.Time   // nil until it is loaded
+	targets   map[string]targetCheck // by Docker volume name
 }
 
 // newCopyChecker returns nil if the agent cannot read backups.
@@ -41,7 +42,7 @@ func newCopyChecker(a *Agent) *copyChecker {
 	if a.Archive == nil {
 		return nil
 	}
-	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log}
+	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, targets: map[string]targetCheck{}}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
@@ -58,8 +59,11 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 			record = v
 		}
 	}
-	if err := c.checkReverted(ctx, snapshot, &record); err != nil || !era.Recovered || c.isConfirmed(engineName, era) || era.Created(&record) {
+	if err := c.checkReverted(ctx, snapshot, &record); err != nil {
 		return err
+	}
+	if !era.Recovered || c.isConfirmed(engineName, era) || era.Created(&record) {
+		return c.compareWithTarget(ctx, snapshot, &record)
 	}
 	mark, err := c.readMark(ctx, engineName)
 	if err != nil || unused(&record) && mark.Discardable() { // the start repeats the restore
@@ -125,12 +129,7 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	listed := c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
 	why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own)
 	if why == "" && held.Node == c.lister.node {
-		synced := c.syncedAt(ctx, held)
-		for _, b := range listed.own {
-			if b.Engine == held.Engine && b.Generation == held.Generation && !synced.IsZero() && b.At.After(synced) {
-				why = w.RevertedObjection(deployment, v, held, b.At)
-			}
-		}
+		why = c.revertedObjection(ctx, w, deployment, v, held, listed.own)
 	}
 	if why != "" {
 		return false, errors.New(why)

@@ -7,17 +7,25 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // A disk that is reverted to a snapshot still has its volumes, with older data. To notice that, a node
 // stores the time of each start and backup beside the volume (engine.SyncMarks). A backup of the same copy
 // that is newer than this time was made from data that the disk has lost.
 
-// setSynced stores that a copy has all its data up to now. A failure is only logged, because it must not
-// stop a start or a backup. The receiver may be nil.
-func (c *copyChecker) setSynced(ctx context.Context, engineName string) {
+// revertCheckTimeout limits how long a start waits for the backup target.
+const revertCheckTimeout = 15 * time.Second
+
+// setSynced stores that a copy has all its data up to now. Unless the copy was just backed up, it keeps a mark
+// that compareWithTarget has yet to check. A failure is only logged, because it must not stop a start or a
+// backup. The receiver may be nil.
+func (c *copyChecker) setSynced(ctx context.Context, engineName string, backedUp bool) {
 	if c == nil || c.marks == nil || c.lister.state.Read().Format() < cluster.FormatChanges {
 		return // an older version would make backups without updating the mark
+	}
+	if !backedUp && c.targetCheck(engineName) == targetUnread {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
@@ -75,6 +83,75 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 		return errors.New(why)
 	}
 	return nil
+}
+
+// targetCheck is the result of a copy's last comparison with its backup target.
+type targetCheck int
+
+const (
+	targetNotChecked targetCheck = iota
+	targetUnread
+	targetChecked
+)
+
+func (c *copyChecker) targetCheck(engineName string) targetCheck {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.targets[engineName]
+}
+
+func (c *copyChecker) setTargetCheck(engineName string, result targetCheck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.targets[engineName] = result
+}
+
+// checkBeforeBackup is like checkCopy, but always reads the target. A snapshot that includes the memory
+// also reverts the result of earlier checks. The receiver may be nil.
+func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) error {
+	if c != nil {
+		c.setTargetCheck(engineName, targetNotChecked)
+	}
+	return c.checkCopy(ctx, engineName)
+}
+
+// compareWithTarget returns an error if the target has a backup of a copy that is newer than the copy. That
+// reveals a revert that included the cluster's state. It reads the target once after jacod starts. An
+// unreadable target is no error, because a restart must not depend on it.
+func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
+	view := c.lister.views.View()
+	deployment, v := backedUpVolume(view, held.Engine)
+	if v == nil || c.targetCheck(held.Engine) != targetNotChecked {
+		return nil
+	}
+	target, err := backupTargetOf(view, v)
+	if err != nil || c.syncedAt(ctx, held).IsZero() {
+		return nil //nolint:nilerr // status reports the unknown target
+	}
+	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
+	defer cancel()
+	w := snapshot.Witness(view, time.Now())
+	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	if why := c.revertedObjection(ctx, w, deployment, v, held, listed.own); why != "" {
+		return errors.New(why)
+	}
+	result := targetChecked
+	if listed.report.Listing.At.IsZero() {
+		result = targetUnread
+	}
+	c.setTargetCheck(held.Engine, result)
+	return ctx.Err()
+}
+
+// revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
+func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
+	synced := c.syncedAt(ctx, held)
+	for _, b := range slices.Backward(own) {
+		if b.Engine == held.Engine && b.Generation >= held.Generation && !synced.IsZero() && b.At.After(synced) {
+			return w.RevertedObjection(deployment, v, held, b.At)
+		}
+	}
+	return ""
 }
 
 // checkReplaced returns an error if a volume's backups show that another copy has replaced this node's

@@ -70,6 +70,52 @@ func TestRevertedDiskWaits(t *testing.T) {
 	}
 }
 
+// TestRevertedClusterWaits reverts the cluster's state together with the disk, so that only the target knows the
+// last backup.
+func TestRevertedClusterWaits(t *testing.T) {
+	reverted := func(t *testing.T, then func(w *world, saved time.Time)) {
+		withBackupDetails(t, backedUp(nil), func(w *world) {
+			disk := &memorySyncMarks{marks: map[string]time.Time{}}
+			w.configure = func(d *Deps) { d.SyncMarks = disk }
+			w.kill()
+			w.start()
+			w.replaceReplica("a", "b")
+			w.advance(time.Minute)
+			then(w, w.store("4 orders", 0, BackupInfo{Engine: movedVolume, Verification: cluster.VerifiedReadBack}))
+		})
+	}
+	backupFails := func(w *world, saved time.Time) {
+		w.advance(time.Hour)
+		w.expectStored("4 orders:read-back")
+		if problem := w.backup().Problem; !strings.Contains(problem, restoreLine(saved)) {
+			w.t.Errorf("the backup's problem is %q", problem)
+		}
+	}
+	t.Run("after a boot", func(t *testing.T) {
+		reverted(t, func(w *world, saved time.Time) {
+			w.kill()
+			w.start()
+			w.replaceReplica("b", "c")
+			w.wantBlocked("c", "is older than its backup", restoreLine(saved))
+			w.applyIgnoreLine(backedUp(nil), w.reason("c"))
+			w.expect("a=Stopped b=Stopped c=Running")
+		})
+	})
+	t.Run("with its memory", func(t *testing.T) { reverted(t, backupFails) })
+	t.Run("while the target is down", func(t *testing.T) {
+		reverted(t, func(w *world, saved time.Time) {
+			w.kill()
+			w.archive.breaks("main", ErrTargetUnavailable)
+			w.start()
+			w.replaceReplica("b", "c")
+			w.expect("a=Stopped b=Stopped c=Running")
+			w.advance(time.Hour)
+			w.archive.breaks("main", nil)
+			backupFails(w, saved)
+		})
+	})
+}
+
 // TestReplacedCopyMakesNoBackup runs a node that has not learned that its volume was replaced.
 func TestReplacedCopyMakesNoBackup(t *testing.T) {
 	for name, later := range map[string]BackupInfo{"restored": {Engine: latestVolume}, "moved": {Engine: movedVolume, Generation: 1}} {

@@ -257,7 +257,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 		return nil, err
 	}
 	if v.declared != nil { // it may get x-jaco-backup later
-		x.checker.setSynced(ctx, v.Name)
+		x.checker.setSynced(ctx, v.Name, false)
 	}
 	return nil, nil
 }
