@@ -26,6 +26,8 @@ type DaemonConfig struct {
 	// DataSize, if not 0, puts the data directory on a separate file system of that many bytes, so
 	// that FillDisk can fill it. Like the node's directory, that file system survives PowerOff.
 	DataSize int64
+	// DataOnLoop makes that file system ext4 on a loop device instead of a tmpfs. See LoopMissing.
+	DataOnLoop bool
 }
 
 // Daemon controls jacod on a node and the edge that jacod starts, and runs jaco commands against
@@ -38,19 +40,23 @@ type Daemon struct {
 
 	jacod, jaco string
 	env         []string
-	disk        string // mount point of the separate file system; empty without DataSize
+	disk        string   // mount point of the separate file system; empty without DataSize
+	loop        loopDisk // the same mount point; empty without DataOnLoop
 	proc        *Proc
 }
 
 // readyTimeout bounds the wait for jacod's socket.
 const readyTimeout = 30 * time.Second
 
+// defaultDataDir returns the data directory of a daemon without a separate file system.
+func defaultDataDir(node *Node) string { return filepath.Join(node.Dir, "jacod", "data") }
+
 // NewDaemon writes jacod's configuration and, if DataSize is set, mounts the file system for its
 // data. It does not start jacod.
 func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 	dir := filepath.Join(node.Dir, "jacod")
 	d := &Daemon{
-		Node: node, Socket: filepath.Join(dir, "jacod.sock"), DataDir: filepath.Join(dir, "data"),
+		Node: node, Socket: filepath.Join(dir, "jacod.sock"), DataDir: defaultDataDir(node),
 		ConfigFile: filepath.Join(dir, "jacod.yaml"), jacod: cfg.Jacod, jaco: cfg.Jaco, env: cfg.Env,
 	}
 	for name, path := range map[string]*string{"jacod": &d.jacod, "jaco": &d.jaco} {
@@ -65,7 +71,14 @@ func NewDaemon(node *Node, cfg DaemonConfig) (*Daemon, error) {
 	if cfg.DataSize > 0 {
 		d.disk = node.Dir + "-disk"
 		d.DataDir = filepath.Join(d.disk, "data")
-		if err := mountDisk(d.disk, cfg.DataSize); err != nil {
+		var err error
+		if cfg.DataOnLoop {
+			d.loop = loopDisk(d.disk)
+			err = d.loop.create(context.Background(), cfg.DataSize)
+		} else {
+			err = mountDisk(d.disk, cfg.DataSize)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -5,11 +5,11 @@
 // A Rig is a LAN of nodes. Git servers and an image registry can run on the same LAN. Tests can
 // inject these faults:
 //
-//   - network: Rig.Partition, Isolate and Heal
-//   - node: Node.PowerOff, PowerOn, Pause and Resume
-//   - Docker Engine: Engine.Kill, Stop and Start
-//   - jacod: Daemon.Kill, Stop, Pause, Wipe and FillDisk, or a binary that was linked with a clock
-//     offset
+//   - network: Rig.Partition, Isolate, BlockUDP, BlockOneWay and Heal
+//   - node: Node.PowerOff, PowerOn, Pause and Resume, Daemon.CutPower and Rig.Clone
+//   - Docker Engine: Engine.Kill, Stop, Start, Pause and Resume
+//   - jacod: Daemon.Kill, Stop, Pause and Wipe, or a binary that was linked with a clock offset
+//   - data disk: Daemon.FillDisk, FreezeDisk and FailDisk
 //
 // The package follows these rules:
 //

@@ -57,6 +57,9 @@ disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.snapshotter.v1.a
   address = %q
 `
 
+// engineRoot returns the directory in which a space's engine stores images, containers and volumes.
+func engineRoot(space *Space) string { return filepath.Join(space.Dir, "data") }
+
 // startEngine starts an engine in the space and waits until it responds. After an error, the caller
 // must close the space to kill any processes that were started.
 func startEngine(ctx context.Context, space *Space, cfg EngineConfig) (*Engine, error) {
@@ -148,7 +151,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	args := []string{
 		"--config-file", config, // ignore the machine's daemon.json
 		"--containerd", filepath.Join(dir, "containerd.sock"),
-		"--data-root", filepath.Join(dir, "data"), "--exec-root", filepath.Join(dir, "exec"),
+		"--data-root", engineRoot(e.space), "--exec-root", filepath.Join(dir, "exec"),
 		"--host", e.Host(), "--pidfile", pidfile,
 		"--cgroup-parent", e.space.group.path, "--exec-opt", "native.cgroupdriver=cgroupfs",
 		"--storage-driver", e.storage,
@@ -182,6 +185,13 @@ func (e *Engine) Stop(ctx context.Context) error { return e.dockerd.Stop(ctx, sy
 
 // Kill sends SIGKILL to dockerd to simulate a crash. containerd and the containers keep running.
 func (e *Engine) Kill(ctx context.Context) error { return e.dockerd.Stop(ctx, syscall.SIGKILL) }
+
+// Pause suspends only dockerd, with SIGSTOP, until Resume is called. Its socket still accepts
+// connections, but no request gets a response. Containers keep running.
+func (e *Engine) Pause(context.Context) error { return e.dockerd.Signal(syscall.SIGSTOP) }
+
+// Resume continues a paused dockerd.
+func (e *Engine) Resume(context.Context) error { return e.dockerd.Signal(syscall.SIGCONT) }
 
 // Restart stops and starts dockerd.
 func (e *Engine) Restart(ctx context.Context) error {

@@ -12,6 +12,7 @@ type networkFaults struct {
 	group      map[*Node]int // nodes in different groups cannot reach each other
 	isolated   []*Node       // nodes that are cut off completely
 	udpBlocked [][2]*Node    // pairs of nodes between which UDP is dropped
+	oneWay     [][2]*Node    // senders and receivers between which IP packets are dropped
 }
 
 // Partition splits the LAN so that nodes in different groups cannot reach each other. Nodes that
@@ -50,7 +51,14 @@ func (r *Rig) BlockUDP(ctx context.Context, a, b *Node) error {
 	return r.applyFaults(ctx)
 }
 
-// Heal undoes Partition, Isolate and BlockUDP.
+// BlockOneWay drops all IP packets from one node to another until Heal is called. Packets in the
+// opposite direction still arrive.
+func (r *Rig) BlockOneWay(ctx context.Context, from, to *Node) error {
+	r.faults.oneWay = append(r.faults.oneWay, [2]*Node{from, to})
+	return r.applyFaults(ctx)
+}
+
+// Heal undoes Partition, Isolate, BlockUDP and BlockOneWay.
 func (r *Rig) Heal(ctx context.Context) error {
 	r.faults = networkFaults{}
 	return r.applyFaults(ctx)
@@ -89,7 +97,7 @@ func (s networkFaults) rules(nodes []*Node) string {
 		a, b := pair[0].port(), pair[1].port()
 		udpBlocked = append(udpBlocked, fmt.Sprintf("%q . %q, %q . %q", a, b, b, a))
 	}
-	if len(pairs) == 0 && len(ports) == 0 && len(udpBlocked) == 0 {
+	if len(pairs) == 0 && len(ports) == 0 && len(udpBlocked) == 0 && len(s.oneWay) == 0 {
 		return b.String()
 	}
 	b.WriteString("table bridge rig {\n")
@@ -106,6 +114,9 @@ func (s networkFaults) rules(nodes []*Node) string {
 	}
 	if len(udpBlocked) > 0 {
 		forward = append(forward, "ether type ip meta l4proto udp iifname . oifname { "+strings.Join(udpBlocked, ", ")+" }")
+	}
+	for _, pair := range s.oneWay {
+		forward = append(forward, fmt.Sprintf("ether type ip iifname %q oifname %q", pair[0].port(), pair[1].port()))
 	}
 	if len(ports) > 0 {
 		set := " { " + strings.Join(ports, ", ") + " }"

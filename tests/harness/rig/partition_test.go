@@ -135,6 +135,37 @@ func TestPartition(t *testing.T) {
 	}
 }
 
+// TestBlockOneWay checks that datagrams are dropped in only one direction.
+func TestBlockOneWay(t *testing.T) {
+	r := rig.Start(t, rig.Config{Nodes: 2, NoEngine: true})
+	var sockets [2]net.PacketConn
+	for i, node := range r.Nodes {
+		err := node.NetNS.Do(func() (err error) {
+			sockets[i], err = net.ListenPacket("udp", net.JoinHostPort(node.Address.String(), "0"))
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sockets[i].Close()
+	}
+	arrives := func(from, to int, within time.Duration) bool {
+		rig.Must[int](t)(sockets[from].WriteTo([]byte{1}, sockets[to].LocalAddr()))
+		sockets[to].SetReadDeadline(time.Now().Add(within))
+		_, _, err := sockets[to].ReadFrom(make([]byte, 1))
+		return err == nil
+	}
+	if err := r.BlockOneWay(t.Context(), r.Nodes[0], r.Nodes[1]); err != nil {
+		t.Fatal(err)
+	}
+	if back, forth := arrives(1, 0, time.Minute), arrives(0, 1, silence); !back || forth {
+		t.Errorf("arrived at n1: %t, at n2: %t; want only at n1", back, forth)
+	}
+	if err := r.Heal(t.Context()); err != nil || !arrives(0, 1, time.Minute) {
+		t.Errorf("no datagram arrived at n2 after Heal, which returned %v", err)
+	}
+}
+
 // dialTimesOut checks that a new connection times out instead of being refused.
 func dialTimesOut(t *testing.T, what string, n *line) {
 	t.Helper()

@@ -150,7 +150,7 @@ func (r *Rig) Close(ctx context.Context) error {
 	if r.LAN != nil {
 		spaces = append(spaces, &r.LAN.Space)
 	}
-	var errs error
+	errs := thawUnder(r.Dir)
 	for _, s := range spaces {
 		errs = errors.Join(errs, s.kill(ctx))
 	}

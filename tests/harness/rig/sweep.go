@@ -22,14 +22,15 @@ func Sweep(ctx context.Context, prefix string) error {
 		return errors.New("sweep rigs: empty prefix")
 	}
 	prefix = idPrefix + prefix
-	var errs error
+	dirs, errs := namesWithPrefix(prefix, os.TempDir())
+	for _, name := range dirs {
+		errs = errors.Join(errs, thawUnder(filepath.Join(os.TempDir(), name)))
+	}
 	groups, err := namesWithPrefix(prefix, "/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/pids")
 	errs = errors.Join(errs, err)
 	for _, name := range groups {
 		errs = errors.Join(errs, (&group{path: "/" + name}).kill(ctx))
 	}
-	dirs, err := namesWithPrefix(prefix, os.TempDir())
-	errs = errors.Join(errs, err)
 	for _, name := range dirs {
 		errs = errors.Join(errs, removeDir(filepath.Join(os.TempDir(), name)))
 	}
