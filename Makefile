@@ -5,7 +5,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 # "make test" runs SUITES with -short; they are ordered longest first. "make test-all" runs SUITES
 # and MORE in full. Tests that -short skips call stage.Full.
 SUITES   := data mesh isolation updates push cluster faults ingress forged-leader secrets dns rollouts attacks backups refusals folders approvals
-MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host
+MORE     := dashboard upgrade recover everyday rig engine stage rotation crash idle badinput idle-cluster plan drift certificates swarm monitoring delivery host chaos
 # "make test-all" repeats the ENGINE suites, which depend on the Docker Engine version, in the
 # Debian release NEWER. That release has a newer engine and Docker Compose 2.
 ENGINE   := engine push mesh isolation dns drift reference
@@ -56,7 +56,7 @@ LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./cmd/ja
 # ./cluster/verifier, and that of ./scheduler and ./cluster by ./cmd/jacod/node. ./agent/archive
 # mostly runs a library in a subprocess, which is ten times slower under the detector. "make
 # test-all" also runs these packages with the detector.
-PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/edgestate ./cluster/liveness ./cluster/status ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
+PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/edgestate ./cluster/liveness ./cluster/status ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
 
 .PHONY: unit
 unit: ## Run only the unit tests (SHORT=-short for fewer random cases)

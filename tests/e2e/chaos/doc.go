@@ -1,0 +1,39 @@
+// Package chaos breaks the machines of a three-node cluster, singly and in overlapping pairs, in an
+// order that a seed determines. The cluster runs a stateless web service that signed commits keep
+// updating, and a store with one replica and a volume. Package observer checks that acknowledged
+// writes survive, that the store has one writer, that Healthy means served, and that the cluster
+// recovers without help after each round of faults.
+//
+// These environment variables control a run:
+//
+//	JACO_CHAOS_SEED    the seed; random by default
+//	JACO_CHAOS_TIME    no round starts after this time; 20m by default, 3m with -short
+//	JACO_CHAOS_FAULTS  rounds to run once each instead, such as "clone,hung-disk+power-cut"
+//
+// The faults are:
+//
+//	power-cut-all      all nodes lose power during a rollout
+//	boot-alone         all nodes lose power, and the store's node must serve without a leader
+//	power-cut          one node loses power
+//	flipped-bit        one bit of an entry in a follower's raft.db is wrong after a power cut
+//	clone              a copy of the store's node boots at another address
+//	clone-follow       the same, with follow_address
+//	full-disk          a data disk is full
+//	hung-disk          a data disk is frozen
+//	read-only-disk     a data disk is read-only until the node reboots
+//	hung-dockerd       a dockerd is suspended
+//	paused-jacod       jacod is suspended on the store's node
+//	blocked-udp        UDP is dropped between one node and the others
+//	one-way-partition  packets from one node to another are dropped
+//	partition          one node cannot reach the others
+//
+// No fault repeats until all have run. The first two restart every node, so they run only once, at
+// the beginning. After them n1 is never restarted, and the suite reports the memory, goroutines and
+// file descriptors of the daemons at that point and at the end.
+//
+// A power cut drops the unsynced writes to the data directory, but not to Docker's files. Without loop
+// devices it drops none, and hung-disk and read-only-disk are skipped.
+//
+// The observer's timeline and the nodes' logs are saved in tmp/chaos. A seed repeats the faults and
+// their order, but not their timing or the elections.
+package chaos

@@ -1,0 +1,125 @@
+package observer
+
+import (
+	"io"
+	"net/netip"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestImportsNoProductPackage(t *testing.T) {
+	const module = "github.com/jaco-sh/jaco/"
+	out, err := exec.Command("go", "list", "-deps", ".").Output()
+	if err != nil || !strings.Contains(string(out), module) {
+		t.Fatalf("go list: %v\n%s", err, out)
+	}
+	for _, path := range strings.Fields(string(out)) {
+		if strings.HasPrefix(path, module) && !strings.HasPrefix(path, module+"tests/") {
+			t.Errorf("the observer depends on %s", path)
+		}
+	}
+}
+
+func TestHealthyMeansServed(t *testing.T) {
+	status := func(health, state string) *Status {
+		return &Status{Nodes: []Node{{Name: "n2", State: state}}, Deployments: []Deployment{{Name: Store, Health: health}}}
+	}
+	healthy := status("Healthy", "Ready")
+	for _, test := range []struct {
+		name          string
+		usual, middle *Status // middle is the status halfway through the period
+		served        bool    // one request is served at that time
+		step          time.Duration
+		want          int
+	}{
+		{"all requests fail", healthy, healthy, false, time.Second, 1},
+		{"the ingress is NotReady", status("Healthy", "NotReady"), healthy, false, time.Second, 1},
+		{"the ingress is Down", status("Healthy", "Down"), healthy, false, time.Second, 0},
+		{"one request is served", healthy, healthy, true, time.Second, 0},
+		{"one status is Degraded", healthy, status("Degraded", "Ready"), false, time.Second, 0},
+		{"one status is missing", healthy, nil, false, time.Second, 0},
+		{"the machine stalls", healthy, healthy, false, UnservedPeriod, 0},
+	} {
+		check, counters, got := healthCheck{}, &traffic{}, 0
+		for at := time.Duration(0); at < UnservedPeriod+10*time.Second; at += test.step {
+			st := test.usual
+			counters.failed++
+			if at == (UnservedPeriod / 2).Truncate(time.Second) {
+				st = test.middle
+				if test.served {
+					counters.served++
+				}
+			}
+			got += len(check.update("n1", st, map[route]*traffic{{"n2", Store}: counters}, time.Time{}.Add(at)))
+		}
+		if got != test.want {
+			t.Errorf("%s: %d violations, want %d", test.name, got, test.want)
+		}
+	}
+}
+
+func TestLedger(t *testing.T) {
+	l := ledger{}
+	if v := slices.Concat(l.add(0, "a"), l.add(2, "c"), l.add(3, "d")); len(v) != 0 {
+		t.Errorf("distinct positions gave %q", v)
+	}
+	if got := l.missing([]string{"a", "not acknowledged", "c", "d"}); got != nil {
+		t.Errorf("missing in a complete store = %v", got)
+	}
+	if got := l.missing([]string{"a", "b", "other"}); !slices.Equal(got, []int{2, 3}) {
+		t.Errorf("missing in a forked store = %v, want [2 3]", got)
+	}
+	if v := l.add(2, "again"); len(v) != 1 {
+		t.Errorf("a repeated position gave %q, want one violation", v)
+	}
+}
+
+func TestOneWriter(t *testing.T) {
+	first, restarted, clone := writer{"n3", "a", "1"}, writer{"n3", "a", "2"}, writer{"n4", "a", "1"}
+	for _, test := range []struct {
+		name string
+		seen []writer
+		want int
+	}{
+		{"restart", []writer{first, first, restarted, restarted}, 0},
+		{"move", []writer{first, first, clone, clone}, 0},
+		{"brief second writer", []writer{first, clone, first}, 1},
+		{"lasting second writer", []writer{first, clone, first, clone, first}, 1},
+	} {
+		check, got := writerCheck{}, 0
+		for i, w := range test.seen {
+			asked := time.Unix(int64(i), 0)
+			got += len(check.update(w, asked, asked.Add(time.Millisecond)))
+		}
+		if got != test.want {
+			t.Errorf("%s: %d violations, want %d", test.name, got, test.want)
+		}
+	}
+}
+
+func TestRecoveredStatus(t *testing.T) {
+	n1 := Machine{Name: "n1", Address: netip.MustParseAddr("10.0.0.1")}
+	o := New(nil, io.Discard, []Machine{n1})
+	for name, damage := range map[string]func(*Status){
+		"":              func(*Status) {},
+		"no leader":     func(st *Status) { st.Cluster.Leader = "" },
+		"not ready":     func(st *Status) { st.Nodes[0].State = "NotReady" },
+		"old commit":    func(st *Status) { st.Nodes[0].Accepted = "old" },
+		"other address": func(st *Status) { st.Nodes[0].Address = "10.0.0.10:7000" },
+		"out of sync":   func(st *Status) { st.Deployments[0].Sync = "OutOfSync" },
+		"degraded":      func(st *Status) { st.Deployments[1].Health = "Degraded" },
+	} {
+		st := &Status{
+			Nodes:       []Node{{Name: "n1", Address: "10.0.0.1:7000", State: "Ready", Accepted: "head"}},
+			Deployments: []Deployment{{Name: Web, Sync: "Synced", Health: "Healthy"}, {Name: Store, Sync: "Synced", Health: "Healthy"}},
+		}
+		st.Cluster.Leader = "n1"
+		damage(st)
+		if err := o.checkStatus(n1, st, "head"); (err == nil) != (name == "") {
+			t.Errorf("status with damage %q: error = %v", name, err)
+		}
+	}
+}
