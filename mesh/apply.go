@@ -24,6 +24,7 @@ type hostSync struct {
 	tried       *Plan             // the last plan that was passed to hostSync.apply
 	done        bool              // the last plan was applied completely
 	present     []firewall.Bridge // bridges that were created and not yet removed
+	displaced   bool              // the last result of isDisplaced
 	rulesLoaded bool              // the firewall rules were loaded at least once
 }
 
@@ -66,7 +67,11 @@ func (m *Mesh) syncHost(ctx context.Context) {
 		}
 		if err == nil {
 			pause = 0
-			timer.Reset(resyncInterval)
+			if f.displaced {
+				timer.Reset(displacedRecheck)
+			} else {
+				timer.Reset(resyncInterval)
+			}
 			continue
 		}
 		pause = min(max(2*pause, minRetryBackoff), maxRetryBackoff)
@@ -106,7 +111,7 @@ func (m *Mesh) anyFailed() bool {
 // Docker configuration as the last plan. If the last plan succeeded, skipUnchanged also marks the
 // new state as applied. If the last plan failed, the retry timer is already running.
 func (f *hostSync) skipUnchanged(state *edgestate.State) bool {
-	if f.tried == nil {
+	if f.tried == nil || f.displaced {
 		return false
 	}
 	plan, err := f.planner.build(state, f.local())
@@ -121,6 +126,13 @@ func (f *hostSync) skipUnchanged(state *edgestate.State) bool {
 		f.update(func(s *status) { s.hostIndex = state.Index })
 	}
 	return true
+}
+
+// local returns the result of Mesh.local, with Displaced set.
+func (f *hostSync) local() Local {
+	local := f.Mesh.local()
+	local.Displaced = f.displaced
+	return local
 }
 
 // refusedReason returns why the latest state was refused, or "" if it was not.
@@ -139,6 +151,13 @@ func (f *hostSync) reconcile(ctx context.Context, force bool) error {
 	state := f.state.Load()
 	if state == nil {
 		return nil
+	}
+	if displaced := f.isDisplaced(state); displaced != f.displaced {
+		if f.displaced = displaced; displaced {
+			f.deps.Logger.Warn("this machine does not have the node's address; it stays off the mesh until it does, or the cluster accepts a new address")
+		}
+	} else if displaced && f.done {
+		force = false // only the address is checked this often
 	}
 	plan, err := f.planner.build(state, f.local())
 	switch {

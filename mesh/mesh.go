@@ -84,6 +84,8 @@ type Deps struct {
 	Prober    Prober
 	// Containers is optional. If it is nil, no probes are sent from inside containers.
 	Containers Containers
+	// HasAddress reports whether an interface of the machine has an address. It is optional.
+	HasAddress func(netip.Addr) bool
 	// Keep persists the state that must survive a restart. It is never called concurrently.
 	Keep   func(Memory) error
 	Clock  func() time.Time

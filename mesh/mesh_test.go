@@ -413,7 +413,9 @@ func TestDownAgain(t *testing.T) {
 			tr.pass(time.Second)
 		}
 		state(40, false)
-		tr.pass(4 * time.Second) // includes the first round of probes
+		tr.set(func(h *fakeHost) { h.probeErr = errFake }) // a silent peer would bring the next round forward
+		tr.pass(4 * time.Second)                           // includes the first round of probes
+		tr.set(func(h *fakeHost) { h.probeErr = nil })
 		tr.step("it loses power")
 		state(41, true)
 		tr.step("it is back")

@@ -59,6 +59,8 @@ type Local struct {
 	Upstreams []netip.AddrPort
 	// Silent lists the Down nodes that also did not reply to probes over the mesh.
 	Silent []wireguard.Target
+	// Displaced is set if the machine has lost the node's address; see Mesh.isDisplaced.
+	Displaced bool
 	// Released lists the subnets that this node's networks no longer have.
 	Released []netip.Prefix
 	// RoutePorts are the ports on which this node's ingress listens.
@@ -139,6 +141,9 @@ func buildHost(state *edgestate.State, local Local) (Plan, error) {
 	}
 	for _, n := range networksByName(state.Networks) {
 		addNetwork(&plan, state.Cluster, n)
+	}
+	if local.Displaced {
+		plan.WireGuard.Peers = nil
 	}
 	plan.Firewall.Published = publishedInside(state)
 	plan.Firewall.HostGateway = localAddresses(state, func(s *edgestate.Service, _ string) bool { return s.HostGateway })

@@ -16,9 +16,12 @@ const (
 	probeInterval = 30 * time.Second
 	// earlyProbeDelay is the delay before the next round of probes in two cases:
 	//   - The peers have changed. The delay gives new peers a moment to come up.
-	//   - A probe from inside a container has failed. The next round confirms the failure. A single
-	//     failure is not reported, because the container may just have exited.
+	//   - A probe has failed. The next round confirms the failure, because a container may just have
+	//     exited, or a peer may just be starting.
 	earlyProbeDelay = 2 * time.Second
+	// brokenProbeInterval replaces probeInterval while a peer is unreachable, because deployments stay
+	// Degraded until a probe succeeds.
+	brokenProbeInterval = 5 * time.Second
 	// probeTimeout limits one round of probes.
 	probeTimeout = 10 * time.Second
 	// noHandshake is the handshake age of a peer that never completed a handshake.
@@ -57,7 +60,7 @@ func (m *Mesh) probeLoop(ctx context.Context) {
 	timer := time.NewTimer(probeInterval)
 	defer timer.Stop()
 	var rotation probeRotation
-	var previous blocked // failures seen from inside containers in the previous round
+	var previous failures
 	for {
 		select {
 		case <-ctx.Done():
@@ -73,11 +76,7 @@ func (m *Mesh) probeLoop(ctx context.Context) {
 		pause := probeInterval
 		if targets, mtu := m.targets.Load(), m.currentMTU(); targets != nil && mtu > 0 {
 			found := m.probePeers(ctx, &rotation, *targets, mtu, previous)
-			for what := range found {
-				if !previous[what] {
-					pause = earlyProbeDelay
-				}
-			}
+			pause = found.pauseAfter(previous)
 			previous = found
 		}
 		m.probeDownNodes(ctx)
@@ -85,10 +84,31 @@ func (m *Mesh) probeLoop(ctx context.Context) {
 	}
 }
 
-// probePeers runs one round of probes and publishes the results. It returns the failures that it
-// saw from inside containers. The caller passes that result to the next round, because such a
-// failure is published only if it occurs in two consecutive rounds.
-func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets []wireguard.Target, mtu int, previous blocked) blocked {
+// failures holds what failed in one round of probes.
+type failures struct {
+	blocked blocked         // as seen from inside containers
+	silent  map[string]bool // the peers that did not reply, although they are not Down
+}
+
+// pauseAfter returns the time until the next round, given the failures of the round before.
+func (f failures) pauseAfter(previous failures) time.Duration {
+	pause := probeInterval
+	for what := range f.blocked {
+		if !previous.blocked[what] {
+			return earlyProbeDelay
+		}
+	}
+	for peer := range f.silent {
+		if pause = brokenProbeInterval; !previous.silent[peer] {
+			return earlyProbeDelay
+		}
+	}
+	return pause
+}
+
+// probePeers runs one round of probes and publishes the results. The caller passes the result to the next
+// round, because some failures are published only if they occur in two consecutive rounds.
+func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets []wireguard.Target, mtu int, previous failures) failures {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	due := rotation.due(targets)
@@ -105,7 +125,7 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 		return previous // discard an incomplete round
 	}
 	results := rotation.record(targets, due, probes)
-	found := m.probeFromContainers(ctx, mtu)
+	found := failures{blocked: m.probeFromContainers(ctx, mtu), silent: map[string]bool{}}
 	now := m.deps.Clock()
 	peers := make([]edgestate.PeerStatus, 0, len(targets))
 	for _, t := range targets {
@@ -118,8 +138,11 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 			if !p.Answered && peer.Reason == "" {
 				peer.Reason = "the node does not reply to probes"
 			}
-			if peer.Reason == "" && found[t.Name] && previous[t.Name] {
-				peer.Reason = blockedForwardingMessage
+			if !p.Answered && !slices.Contains(m.downNodes.Load().down, t) {
+				found.silent[t.Name], peer.Unreachable = true, previous.silent[t.Name]
+			}
+			if peer.Reason == "" && found.blocked[t.Name] && previous.blocked[t.Name] {
+				peer.Reason, peer.Unreachable = blockedForwardingMessage, true
 			}
 		}
 		peers = append(peers, peer)
@@ -129,7 +152,7 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 			peers[i].Mode = string(s.mode)
 		}
 		s.peers, s.peersAt, s.blocked = peers, now.Unix(), ""
-		if found[""] && previous[""] {
+		if found.blocked[""] && previous.blocked[""] {
 			s.blocked = blockedDNSMessage
 		}
 	})

@@ -35,7 +35,7 @@ func (c *Cache) Build(s *cluster.Snapshot, v *cluster.View, node string, overlay
 		return State{}, false
 	}
 	b := c.newBuilder(s, v, node, overlay)
-	b.previous = indexState(previous, meta.ID, node)
+	b.previous, b.lastResort = indexState(previous, meta.ID, node), true
 	e := State{Cluster: meta.ID, Node: node, Index: s.Index(), Pool: meta.Pool, Nodes: c.members.list, Networks: b.networks(own)}
 	servesRoutes := c.view.hasRoutes && b.view.Cluster.IngressNode(node)
 	c.join(c.currentParts(b, servesRoutes))
@@ -83,9 +83,12 @@ type builder struct {
 	overlay  map[string]cluster.ReplicaReport // this node's newer replica reports, by replica ID
 	overlaid map[string]bool                  // the deployments of those replicas
 	previous stateIndex
-	// takesTraffic is true for each member whose replicas may receive traffic. builder.nodes fills it,
-	// and must run before builder.services.
-	takesTraffic map[string]bool
+	// traffic states for each member when its replicas receive traffic. builder.nodes fills it, and must
+	// run before builder.services.
+	traffic map[string]trafficRule
+	// lastResort enables the rules for unresponsive nodes. The status leaves it off, because it cannot
+	// know whether their replicas answer.
+	lastResort bool
 	// local holds the networks on this node. builder.networks fills it, and must run before
 	// builder.services.
 	local      map[string]bool
@@ -105,11 +108,11 @@ func (b *builder) setOverlay(overlay []cluster.ReplicaReport) {
 // nodes returns the members that have a WireGuard key and an address block.
 func (b *builder) nodes() []Node {
 	members := b.snapshot.Nodes()
-	b.takesTraffic = make(map[string]bool, len(members))
+	b.traffic = make(map[string]trafficRule, len(members))
 	out := make([]Node, 0, len(members))
 	for i := range members {
 		m := &members[i]
-		b.takesTraffic[m.Name] = m.TakesTraffic()
+		b.traffic[m.Name] = trafficRuleOf(m)
 		mesh, ok := b.snapshot.MeshNode(m.Name)
 		if !ok || len(mesh.Blocks) == 0 {
 			continue
@@ -259,7 +262,9 @@ func (b *builder) replicas(deployment string) []cluster.Replica {
 
 // endpoints adds the replicas of a deployment to its services.
 func (b *builder) endpoints(deployment string, found map[string]*Service) {
-	for _, r := range b.replicas(deployment) {
+	replicas := b.replicas(deployment)
+	ready := b.readyReplicas(replicas)
+	for _, r := range replicas {
 		if cluster.IsExecService(r.Service) {
 			b.addCommand(&r, found)
 			continue
@@ -270,7 +275,7 @@ func (b *builder) endpoints(deployment string, found map[string]*Service) {
 		}
 		s.Endpoints = append(s.Endpoints, Endpoint{
 			Replica: r.ID, Slot: r.Slot, Node: r.Node, Addresses: b.addressesOf(&r), Stopping: r.Ending(),
-			Ready: b.ready(&r) && b.view.Deployments[deployment].ClosedPort(&r) == 0,
+			Ready: ready[r.ID] && b.view.Deployments[deployment].ClosedPort(&r) == 0,
 			Names: b.namesOf(&r),
 		})
 	}
@@ -319,10 +324,4 @@ func (b *builder) addressesOf(r *cluster.Replica) cluster.NetworkAddresses {
 		return !b.local[network] || !b.slicesOf(network).holds(r.Node, at)
 	})
 	return cluster.NewNetworkAddresses(all)
-}
-
-// ready reports whether a replica may receive traffic on its open ports.
-func (b *builder) ready(r *cluster.Replica) bool {
-	spec, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
-	return !r.Stop && r.Serving(spec) && b.takesTraffic[r.Node]
 }

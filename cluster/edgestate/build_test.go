@@ -188,12 +188,13 @@ func TestBuildWithUnknownConfiguration(t *testing.T) {
 	}
 }
 
-// TestServingOnNodes checks that an endpoint is ready only while its node is Ready or NotReady, and
+// TestServingOnNodes checks that one of two endpoints is ready only while its node is Ready or NotReady, and
 // that Node.Down is set for a Down node and for a silent Suspect node.
 func TestServingOnNodes(t *testing.T) {
 	for state, want := range map[cluster.NodeState]bool{cluster.NodeReady: true, cluster.NodeNotReady: true, cluster.NodeSuspect: false, cluster.NodeDown: false} {
 		r := edgeRig(t)
 		running(t, r, "shop", "web", 1, "node-2", cluster.ReplicaReport{Phase: cluster.Running, NoHealthcheck: true, Addresses: "front=10.32.16.18"})
+		running(t, r, "shop", "web", 2, "node-1", cluster.ReplicaReport{Phase: cluster.Running, NoHealthcheck: true, Addresses: "front=10.32.0.18"})
 		n := clustertest.Node("node-2")
 		n.Address, n.State = "192.0.2.2:7000", state
 		if state == cluster.NodeSuspect {
@@ -201,7 +202,7 @@ func TestServingOnNodes(t *testing.T) {
 		}
 		r.Must(&cluster.UpdateNode{Node: n})
 		e, _ := Build(r.State.Read(), edgeView(), "node-1", nil, nil)
-		if web := onlyServices(e, "web"); len(web) != 1 || len(web[0].Endpoints) != 1 || web[0].Endpoints[0].Ready != want {
+		if web := onlyServices(e, "web"); len(web) != 1 || len(web[0].Endpoints) != 2 || web[0].Endpoints[0].Ready != want {
 			t.Errorf("on a node that is %s: %+v", state, web)
 		}
 		for _, other := range e.Nodes {

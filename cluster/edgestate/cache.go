@@ -65,7 +65,7 @@ type members struct {
 	view             *cluster.View
 	nodes, meshNodes cluster.Version
 	list             []Node
-	takesTraffic     map[string]bool
+	traffic          map[string]trafficRule
 }
 
 // commonInputs holds the inputs that all parts read. A change to any of them discards all parts.
@@ -73,7 +73,7 @@ type commonInputs struct {
 	node         string
 	servesRoutes bool
 	declared     cluster.Networks
-	takesTraffic map[string]bool
+	traffic      map[string]trafficRule
 	local        map[string]bool
 }
 
@@ -93,7 +93,7 @@ type part struct {
 func (c *Cache) newBuilder(s *cluster.Snapshot, accepted *cluster.View, node string, overlay []cluster.ReplicaReport) *builder {
 	c.view.update(s, accepted)
 	c.slices.dropChanged(s)
-	b := &builder{snapshot: s, view: c.view.source, node: node, declared: c.view.declared, slices: &c.slices, takesTraffic: c.members.takesTraffic}
+	b := &builder{snapshot: s, view: c.view.source, node: node, declared: c.view.declared, slices: &c.slices, traffic: c.members.traffic}
 	b.setOverlay(overlay)
 	if nodes, meshNodes := s.NodesVersion(), s.MeshNodesVersion(); b.view != c.members.view || nodes != c.members.nodes || meshNodes != c.members.meshNodes {
 		list := b.nodes()
@@ -104,7 +104,7 @@ func (c *Cache) newBuilder(s *cluster.Snapshot, accepted *cluster.View, node str
 		if c.members.list != nil && slices.EqualFunc(list, c.members.list, sameNode) {
 			list = c.members.list
 		}
-		c.members = members{view: b.view, nodes: nodes, meshNodes: meshNodes, list: list, takesTraffic: b.takesTraffic}
+		c.members = members{view: b.view, nodes: nodes, meshNodes: meshNodes, list: list, traffic: b.traffic}
 	}
 	return b
 }
@@ -117,7 +117,7 @@ func sameNode(a, b Node) bool {
 // currentParts returns the parts of the view's deployments and of the deployments in the previous
 // State, sorted by name. builder.networks must have run.
 func (c *Cache) currentParts(b *builder, servesRoutes bool) []*part {
-	common := commonInputs{node: b.node, servesRoutes: servesRoutes, declared: b.declared, takesTraffic: b.takesTraffic, local: b.local}
+	common := commonInputs{node: b.node, servesRoutes: servesRoutes, declared: b.declared, traffic: b.traffic, local: b.local}
 	names := c.deploymentNames(b)
 	var changed map[string]bool
 	if c.parts == nil || !reflect.DeepEqual(common, c.common) {

@@ -106,6 +106,9 @@ type PeerStatus struct {
 	Mode string `json:"mode"`
 	// Reason describes what is broken and how to fix it. It is "" if the connection works.
 	Reason string `json:"reason"`
+	// Unreachable is true if no traffic reached the peer or its containers in two consecutive rounds of
+	// probes, although the peer is not Down.
+	Unreachable bool `json:"unreachable,omitempty"`
 }
 
 // MaxExpiringCertificates limits how many expiring certificates a node reports. The certificates

@@ -144,12 +144,14 @@ func (b *builder) pools(a *cluster.Accepted) *pools {
 		accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]Backend{},
 		earlierRoutes: map[*cluster.Accepted]map[string]*desired.Route{}, status: status,
 	}
-	for _, r := range b.replicas(a.Name) {
+	replicas := b.replicas(a.Name)
+	ready := b.readyReplicas(replicas)
+	for _, r := range replicas {
 		address := b.addressOf(&r)
 		if !address.IsValid() {
 			continue
 		}
-		backend := Backend{Replica: r.ID, Slot: r.Slot, Node: r.Node, Ready: b.ready(&r), Stopping: r.Ending()}
+		backend := Backend{Replica: r.ID, Slot: r.Slot, Node: r.Node, Ready: ready[r.ID], Stopping: r.Ending()}
 		if backend.Stopping {
 			own, _ := b.view.Spec(r.Deployment, r.Service, r.SpecHash)
 			backend.Drain = own.DrainTime()

@@ -14,6 +14,9 @@ type State struct {
 	Cluster string `json:"cluster"` // Meta.ID
 	Node    string `json:"node"`    // the edge's own node
 	Index   uint64 `json:"index"`   // raft index of the state
+	// LocalEndpoint is set if an interface of the machine had the address of the node's own Endpoint. If
+	// none has it any more, the machine may be a copy of the node.
+	LocalEndpoint bool `json:"local_endpoint,omitempty"`
 	// Pool is the prefix that contains all mesh addresses.
 	Pool netip.Prefix `json:"pool"`
 	// Nodes lists the members that have a WireGuard key and an address block, including this node,

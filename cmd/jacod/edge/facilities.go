@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/docker"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
+	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/mesh"
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/dns"
@@ -72,8 +74,14 @@ func newFacilities(config config.Config, dnsOptions dns.Options, logger *slog.Lo
 func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
 		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
-		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
+		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges}, HasAddress: hasAddress,
 	}
+}
+
+// hasAddress reports whether an interface has the address. It returns true if the interfaces cannot be listed.
+func hasAddress(address netip.Addr) bool {
+	all, err := host.Addresses()
+	return err != nil || slices.ContainsFunc(all, func(a host.Address) bool { return a.Address == address })
 }
 
 // close releases the components. A userspace WireGuard interface disappears when it is closed.
