@@ -130,6 +130,8 @@ type NodeStatus struct {
 	Info   engine.Info // the engine's last response; zero if it has never responded
 	// EngineLost is set while the engine is unreachable.
 	EngineLost bool
+	// DiskFull is set while the engine's disk is full. The node can still stop replicas.
+	DiskFull bool
 }
 
 // Deps holds an agent's dependencies. Engine, State, Views, Reporter, Gate, Traffic, Keys,
@@ -195,9 +197,11 @@ type Deps struct {
 	// shutdown.
 	StoppedAtShutdown []string
 	// Ready is closed once this node's copy of the cluster state is up to date. With an older
-	// state, the agent would start outdated assignments and remove new containers as unassigned. If
-	// the cluster has no quorum, the caller decides when the state is recent enough.
+	// state, the agent would start outdated assignments and remove new containers as unassigned.
 	Ready <-chan struct{}
+	// Alone is closed if there is no leader, and the state is the one that this node had before it
+	// restarted. Until Ready is closed, the agent then only resumes replicas; see diffAlone. It may be nil.
+	Alone <-chan struct{}
 	Log   *slog.Logger
 	// Jitter randomizes retry delays; see wait.Backoff.Random. It may be nil.
 	Jitter func() float64

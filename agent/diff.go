@@ -13,21 +13,9 @@ import (
 // diff computes the actions and reports of one reconciliation pass. It reads only its argument. The
 // loop calls it only when the state is current and the containers have been listed.
 func diff(in *input) *plan {
-	d := &differ{
-		input: in,
-		plan: &plan{
-			outcomes: map[string]outcome{},
-			waiting:  map[string]time.Time{},
-		},
-		mesh:        in.networks.of(in.view),
-		recorded:    in.recordsByName(),
-		slotUnnamed: in.slotVolumes(),
-	}
+	d, strays := newDiffer(in)
 	assigned := slices.Clone(in.assigned)
 	slices.SortFunc(assigned, func(a, b cluster.Replica) int { return cmp.Compare(a.ID, b.ID) })
-	var strays []*engine.Container
-	d.own, strays = in.match()
-	d.excess, d.illegitimate = d.excessAssignments()
 	d.starting = slices.ContainsFunc(assigned, func(r cluster.Replica) bool {
 		m := d.memory[r.ID]
 		return m.busy == actStart && m.reached.phase == cluster.Starting
@@ -44,6 +32,23 @@ func diff(in *input) *plan {
 	d.plan.volumes = d.inventory()
 	d.cancelObsolete(assigned)
 	return d.plan
+}
+
+// newDiffer returns a differ with an empty plan, and the containers that match no assignment.
+func newDiffer(in *input) (d *differ, strays []*engine.Container) {
+	d = &differ{
+		input: in,
+		plan: &plan{
+			outcomes: map[string]outcome{},
+			waiting:  map[string]time.Time{},
+		},
+		mesh:        in.networks.of(in.view),
+		recorded:    in.recordsByName(),
+		slotUnnamed: in.slotVolumes(),
+	}
+	d.own, strays = in.match()
+	d.excess, d.illegitimate = d.excessAssignments()
+	return d, strays
 }
 
 // differ holds the working state of one call to diff.
@@ -154,6 +159,10 @@ func (d *differ) planStop(r cluster.Replica, c *engine.Container) {
 func (d *differ) planWithoutContainer(r cluster.Replica) {
 	if o, ok := d.timeoutOutcome(r); ok {
 		d.setOutcome(r, nil, o)
+		return
+	}
+	if m := d.memory[r.ID]; m.resumes != nil && m.failed == actStart { // the start has removed the old container
+		d.setOutcome(r, nil, exitOutcome(engine.Container{ExitCode: exitPowerLost}, eventSummary{}, true))
 		return
 	}
 	if r.Phase.Live() || !d.memory[r.ID].events.diedAt.IsZero() {

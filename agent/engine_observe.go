@@ -16,7 +16,7 @@ type observation struct {
 // onListed replaces the known containers and volumes with a full listing. It keeps observations
 // that are newer than the listing.
 func (l *loop) onListed(m engineListed) {
-	old := l.containers
+	old, firstListing := l.containers, l.info == engine.Info{}
 	l.containers = make(map[string]observation, len(m.containers))
 	for _, c := range m.containers {
 		if gone, ok := l.gone[c.ID]; ok && !gone.Before(m.at) {
@@ -32,6 +32,11 @@ func (l *loop) onListed(m engineListed) {
 	for _, o := range l.containers {
 		if o.Status == engine.StatusRunning && o.Health != engine.HealthNone && o.Labels[engine.LabelReplica] != "" {
 			l.update(o.Labels[engine.LabelReplica], func(m *memory) { m.healthDue = o.HealthDue })
+		}
+	}
+	for id, o := range l.containers {
+		if firstListing && o.Status == engine.StatusExited && o.ExitCode == exitPowerLost {
+			l.endedByShutdown[id] = true
 		}
 	}
 	for id := range l.endedByShutdown {

@@ -179,7 +179,7 @@ func (x *executor) start(ctx, run context.Context, a action) (d actionResult) {
 	if err == nil {
 		err = x.checkSources(ctx, spec, desired.VolumeMount)
 	}
-	if err == nil && a.retry && a.container == nil { // a retry may have to keep waiting, so check before creating a container
+	if err == nil && (a.retry && a.container == nil || a.resumes != nil) { // a retry may have to keep waiting, so check before creating a container
 		err = x.checkSoleWriter(ctx, &a, &spec, "")
 	}
 	if err == nil {
@@ -296,6 +296,8 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 		whole = whole && ok
 	}
 	switch {
+	case a.resumes != nil && c.ID == a.resumes.ended && c.Status == engine.StatusExited:
+		x.saveLog(ctx, ctx, &c)
 	case c.Status != engine.StatusCreated && c.Status != engine.StatusRemoving:
 		return c.ID, true, nil
 	case c.Status == engine.StatusCreated && whole && !a.retry:

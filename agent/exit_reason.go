@@ -29,6 +29,13 @@ const (
 // would count as a success. It is the exit code after SIGKILL.
 const exitInterrupted = 137
 
+// exitPowerLost is the exit code that the engine records after a boot for the containers that ran when the
+// machine lost power.
+const exitPowerLost = 255
+
+// exitedWithZero is the reason of a replica that has ended successfully.
+const exitedWithZero = "exited with code 0"
+
 // exitOutcome determines why a replica's container exited. It distinguishes a crash from a manual
 // stop by the preceding engine events, because a crash produces no signal event. byShutdown is true
 // if the container ended because the engine or the machine shut down.

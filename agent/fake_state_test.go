@@ -361,7 +361,11 @@ func (s *fakeState) NodeState(_ context.Context, n NodeStatus) error {
 	if s.unknown {
 		return cluster.ErrNotFound
 	}
-	s.log.print("state", fmt.Sprintf("node ready=%t %q", n.Ready, n.Reason))
+	full := ""
+	if n.DiskFull {
+		full = " disk-full"
+	}
+	s.log.print("state", fmt.Sprintf("node ready=%t%s %q", n.Ready, full, n.Reason))
 	return nil
 }
 

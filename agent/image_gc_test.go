@@ -203,13 +203,13 @@ func TestExhaustedDiskDoesNotFailReplicas(t *testing.T) {
 		w.state.assign(assigned("a")...)
 		w.advance(20 * time.Second)
 		w.expect("a=Preparing")
-		if state := w.lastNodeState(); !strings.Contains(state, "ready=false") || !strings.Contains(state, "/var/lib/docker is full") {
+		if state := w.lastNodeState(); !strings.Contains(state, "disk-full") || !strings.Contains(state, "/var/lib/docker is full") {
 			t.Errorf("on the full disk: %s", state)
 		}
 		w.engine.set("space is freed", func() { images.disk, w.engine.faults["create"] = 0.5, nil })
 		w.advance(2 * time.Minute)
 		w.expect("a=Running")
-		if state := w.lastNodeState(); !strings.Contains(state, "ready=true") {
+		if state := w.lastNodeState(); strings.Contains(state, "disk-full") {
 			t.Errorf("after space was freed: %s", state)
 		}
 	})

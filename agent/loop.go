@@ -63,15 +63,19 @@ func (l *loop) run(ctx context.Context) error {
 	defer l.exec.wait()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	ready := l.Ready
+	ready, alone := l.Ready, l.Alone
 	for {
 		state, views := l.State.Changed(), l.Views.Changed()
 		for _, m := range l.in.drain() {
 			l.receive(m)
 		}
 		var wake <-chan time.Time
-		if ready == nil && l.observed {
-			if at := l.reconcile(ctx); !at.IsZero() {
+		if l.observed && (ready == nil || isClosed(l.Alone)) {
+			pass := l.reconcile
+			if ready != nil {
+				pass = l.resume
+			}
+			if at := pass(ctx); !at.IsZero() {
 				timer.Reset(time.Until(at))
 				wake = timer.C
 			}
@@ -85,6 +89,8 @@ func (l *loop) run(ctx context.Context) error {
 		case <-wake:
 		case <-ready:
 			ready = nil
+		case <-alone:
+			alone = nil
 		}
 	}
 }
@@ -112,15 +118,20 @@ func (l *loop) reconcile(ctx context.Context) time.Time {
 	for _, key := range p.cancel {
 		l.cancels[key]()
 	}
+	l.begin(ctx, in, p.actions)
+	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
+	l.events = nil
+	return p.wake
+}
+
+// begin starts the actions of a plan.
+func (l *loop) begin(ctx context.Context, in *input, actions []action) {
 	l.exec.bridges.update(in.containers, func(replica string) bool { return l.memory[replica].busy == actStart })
-	for _, a := range p.actions {
+	for _, a := range actions {
 		l.Log.Debug("starting an action", append(a.logAttrs(), "why", a.why)...)
 		l.update(a.key, func(m *memory) { m.busy, m.reached = a.kind, progress{} })
 		l.cancels[a.key] = l.exec.begin(ctx, a)
 	}
-	l.reports.setPending(now, p.reports, p.volumes, assigned, l.events)
-	l.events = nil
-	return p.wake
 }
 
 // gatherInput gathers the input of one reconciliation pass. It reads the view (the verified desired
@@ -189,8 +200,11 @@ func (l *loop) gatherInput(now time.Time) *input {
 // is sent only once per replica and reason.
 func (l *loop) recordOutcome(r cluster.Replica, o outcome) {
 	l.update(r.ID, func(m *memory) { m.outcome = &o })
-	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service,
-		"phase", string(o.phase), "reason", o.reason)
+	phase := string(o.phase)
+	if o.phase == cluster.Failed && o.exitCode == 0 && o.reason == exitedWithZero {
+		phase = "Completed" // the log has no such phase, and stores the exit code instead
+	}
+	l.Log.Info("replica ended", "replica", r.ID, "deployment", r.Deployment, "service", r.Service, "phase", phase, "reason", o.reason)
 	if cluster.IsExecService(r.Service) {
 		l.auditCommand(r, o)
 	}

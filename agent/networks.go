@@ -220,10 +220,13 @@ func (x *executor) attach(ctx context.Context, a *action, spec *engine.Container
 	if err != nil {
 		return err
 	}
-	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, open)
+	bridges, err := x.bridges.reserve(a.replica.ID, a.attachments, a.resumes.keepBridges(open))
 	if err != nil {
 		// The leader will allocate more addresses, or other replicas will end.
 		return &retryAfterError{at: time.Now().Add(x.cfg.BackoffMin), err: err}
+	}
+	if a.resumes != nil {
+		spec.Addresses = a.resumes.addresses
 	}
 	for i, b := range bridges {
 		spec.Networks = append(spec.Networks, desired.Attachment{Network: b.Network, Aliases: a.attachments[i].aliases})

@@ -94,6 +94,7 @@ type memory struct {
 	uninspected string
 	outcome     *outcome // the final outcome, kept until the cluster state records it
 	events      eventSummary
+	resumes     *resumption // set once the replica has been resumed
 }
 
 // progress describes how far a start has got.
@@ -172,6 +173,7 @@ type action struct {
 	accepted  *cluster.Accepted
 	container *engine.Container // the existing container, if any
 	retry     bool              // for actStart: an earlier attempt failed
+	resumes   *resumption       // for actStart: set if the replica has run before
 	// attachments lists the service's networks, for actStart.
 	attachments []attachment
 	// joins is the ID of the container whose network to share (network_mode: service:NAME).

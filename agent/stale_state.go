@@ -60,5 +60,5 @@ func (l *loop) setStaleReason(reason string) {
 
 // nodeStatus returns the node's status, assuming that the engine is reachable.
 func (l *loop) nodeStatus() NodeStatus {
-	return NodeStatus{Ready: l.staleReason == "" && !l.pressure.exhausted, Reason: cmp.Or(l.staleReason, l.pressure.reason), Info: l.info}
+	return NodeStatus{Ready: l.staleReason == "", DiskFull: l.pressure.exhausted, Reason: cmp.Or(l.staleReason, l.pressure.reason), Info: l.info}
 }

@@ -55,6 +55,28 @@ func (s *Snapshot) AuditEntry(number uint64) (AuditEntry, error) {
 	return AuditEntry{}, fmt.Errorf("audit entry %d: %w", number, ErrNotFound)
 }
 
+// ChainMatch is the result of comparing two audit chains.
+type ChainMatch int
+
+// The values of ChainMatch.
+const (
+	ChainUnknown ChainMatch = iota
+	ChainSame
+	ChainDiffers
+)
+
+// CompareAudit compares the head of another node's audit chain with this chain. It reads no segment files, so
+// the result is ChainUnknown unless this state has the entry in memory.
+func (s *Snapshot) CompareAudit(head AuditHead) ChainMatch {
+	switch own := auditEntries().get(s.tx, numberKey(head.Number)); {
+	case own == nil:
+		return ChainUnknown
+	case own.Hash == head.Hash:
+		return ChainSame
+	}
+	return ChainDiffers
+}
+
 // AuditPasses checks that the audit chain contains the entry that the parameter head identifies, by
 // number and hash, and that all later entries chain from that entry. The error wraps:
 //   - ErrNotFound if the log does not reach that number yet, or a segment has not been fetched yet;

@@ -95,6 +95,7 @@ const (
 	NodeStopping    NodeCause = "stopping"    // NotReady: jacod announced that it is stopping
 	NodeShutdown    NodeCause = "shutdown"    // NotReady: the machine is shutting down, and jacod stops its containers
 	NodeNoEngine    NodeCause = "no-engine"   // NotReady: Docker Engine is not responding
+	NodeDiskFull    NodeCause = "disk-full"   // Ready: the node takes no new replicas, but can stop them and send their volumes
 	NodeSilent      NodeCause = "silent"      // Suspect: its heartbeats stopped, and no other node is known to reach it
 	NodeUnreachable NodeCause = "unreachable" // Down: no node that was asked reaches it
 )

@@ -19,6 +19,9 @@ func (s *Snapshot) NodesVersion() Version { return nodes().version(s.tx, allReco
 // MeshNodesVersion returns the version of the result of MeshNodes.
 func (s *Snapshot) MeshNodesVersion() Version { return meshNodes().version(s.tx, allRecords()) }
 
+// VolumesVersion returns the version of the result of Volumes.
+func (s *Snapshot) VolumesVersion() Version { return volumes().version(s.tx, allRecords()) }
+
 // SlicesVersion returns the version of the result of Slices.
 func (s *Snapshot) SlicesVersion() Version { return meshSlices().version(s.tx, allRecords()) }
 

@@ -25,8 +25,8 @@ const (
 	// wait for a volume on a node that is not removed. The state machine refuses to lose a replica on
 	// a member in any other state, even if cluster.yaml removes that member.
 	nodeGone
-	// nodePaused means that the node is Ready, but cluster.yaml pauses it. It keeps its replicas
-	// and accepts no new ones.
+	// nodePaused means that the node is Ready, but cluster.yaml pauses it or its disk is full. It
+	// keeps its replicas and accepts no new ones.
 	nodePaused
 	// nodeDraining means that the node is Ready, but cluster.yaml drains it. It accepts no new
 	// replicas, and its replicas are moved if they fit elsewhere (drain.go).
@@ -49,6 +49,8 @@ func (p *pass) statusOf(n *node) nodeStatus {
 		return nodePaused
 	case n.state == cluster.NodeReady && n.availability == desired.NodeDrain:
 		return nodeDraining
+	case n.state == cluster.NodeReady && n.record.Cause == cluster.NodeDiskFull:
+		return nodePaused
 	case n.state == cluster.NodeReady:
 		return nodeActive
 	case n.state == cluster.NodeDown && !p.inMassLossPause():
@@ -101,6 +103,8 @@ func (n *node) stateOrder() int {
 		return 1
 	case n.state == cluster.NodeSuspect:
 		return 2
+	case n.status == nodePaused && n.availability != desired.NodePause:
+		return 6
 	case n.status == nodePaused:
 		return 4
 	case n.status == nodeDraining:
@@ -122,6 +126,8 @@ func stateName(order int) string {
 		return "paused"
 	case 5:
 		return "drained"
+	case 6:
+		return "out of disk space"
 	}
 	return string(cluster.NodeNotReady)
 }

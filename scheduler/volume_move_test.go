@@ -276,3 +276,21 @@ func TestMovesLoseNoWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveOffFullDisk(t *testing.T) {
+	m, d := newDataSim(t, "n1", "n2")
+	m.accept("shop", svc("db", "v1", 1, volume("data")))
+	m.options("shop", desired.Volume{Name: "data", Node: "n1"})
+	if err := m.settleData(d); err != nil {
+		t.Fatal(err)
+	}
+	m.nodes["n1"].Cause = cluster.NodeDiskFull
+	m.accept("shop", svc("db", "v1", 1, volume("data")), svc("web", "v1", 2))
+	m.options("shop", desired.Volume{Name: "data", Node: "n2"})
+	if err := m.settleData(d); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(m.places(), " "); got != "shop/db.1@n2 shop/web.1@n2 shop/web.2@n2" {
+		t.Errorf("got %s: %s", got, m.reasonOf("shop/db"))
+	}
+}

@@ -67,7 +67,7 @@ func (e *Engine) Create(ctx context.Context, spec engine.ContainerSpec) (string,
 		return "", translate(err)
 	}
 	for _, at := range spec.Networks[min(1, len(spec.Networks)):] {
-		if err := e.connect(ctx, grant, res.ID, at); err != nil {
+		if err := e.connect(ctx, grant, res.ID, at.Network, endpoint(at, spec.Addresses[at.Network])); err != nil {
 			return "", errors.Join(fmt.Errorf("join network %s: %w", at.Network, err), e.Remove(ctx, res.ID))
 		}
 	}
@@ -155,11 +155,20 @@ func createOptions(spec engine.ContainerSpec) (client.ContainerCreateOptions, er
 		first := spec.Networks[0]
 		host.NetworkMode = container.NetworkMode(first.Network)
 		options.NetworkingConfig = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
-			first.Network: {Aliases: first.Aliases},
+			first.Network: endpoint(first, spec.Addresses[first.Network]),
 		}}
 	}
 	host.Sysctls = sysctls(c.Sysctls, host.NetworkMode)
 	return options, nil
+}
+
+// endpoint returns the settings of a container in a network. The engine chooses the address if it is invalid.
+func endpoint(at desired.Attachment, address netip.Addr) *network.EndpointSettings {
+	settings := &network.EndpointSettings{Aliases: at.Aliases}
+	if address.IsValid() {
+		settings.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: address}
+	}
+	return settings
 }
 
 // hostNamespaces selects the host namespaces that the container shares.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // grantOf returns the permissions against which package guard checks the requests for a container.
@@ -40,12 +39,12 @@ func (e *Engine) grantOf(ctx context.Context, spec engine.ContainerSpec) (*guard
 }
 
 // connect attaches a container to a further network, if the grant allows it.
-func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id string, at desired.Attachment) error {
-	options := client.NetworkConnectOptions{Container: id, EndpointConfig: &network.EndpointSettings{Aliases: at.Aliases}}
-	if err := grant.CheckConnect(at.Network, options); err != nil {
+func (e *Engine) connect(ctx context.Context, grant *guard.Grant, id, name string, settings *network.EndpointSettings) error {
+	options := client.NetworkConnectOptions{Container: id, EndpointConfig: settings}
+	if err := grant.CheckConnect(name, options); err != nil {
 		return err
 	}
-	_, err := e.api.NetworkConnect(ctx, at.Network, options)
+	_, err := e.api.NetworkConnect(ctx, name, options)
 	return translate(err)
 }
 

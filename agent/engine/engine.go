@@ -244,6 +244,8 @@ type ContainerSpec struct {
 	// network, the entry names a bridge with free addresses. Such an entry has no aliases, because
 	// the engine would resolve an alias only to this node's replicas.
 	Networks []desired.Attachment
+	// Addresses fixes the container's address in some of the Networks. The engine chooses the others.
+	Addresses map[string]netip.Addr
 	// DNS lists the upstream resolvers for the container. If it is empty, Container.DNS or the
 	// node's resolvers are used.
 	DNS []netip.Addr

@@ -74,6 +74,9 @@ type Config struct {
 	// Logger receives the log output of this package and of raft. Raft's subsystems are named in
 	// the attribute "component". Required.
 	Logger *slog.Logger
+	// Disk, if set, is called before each write to the log, the term or the vote. An error fails the write.
+	// Simulators inject disk faults with it.
+	Disk func() error
 }
 
 // DefaultConfig returns the default configuration. The caller must set Dir, Node, Address and

@@ -41,6 +41,7 @@ type Consensus struct {
 	ran     bool
 	raft    *raft.Raft // nil unless Run has started raft
 	guard   *guard     // set when Run has started raft
+	stores  *stores
 	pending sync.WaitGroup
 }
 
@@ -61,7 +62,7 @@ func New(cfg Config, state State, stream Stream) (*Consensus, error) {
 		hangTimeout: defaultHangTimeout,
 		fsm: &fsm{
 			state: state, faults: faults, members: &members{}, leading: leading, pipelines: &pipelines{open: map[*gatedPipeline]struct{}{}},
-			backlog: newBacklog(cfg),
+			backlog: newBacklog(cfg), advanced: make(chan struct{}, 1),
 		},
 		faults:    faults,
 		leading:   leading,
@@ -127,7 +128,7 @@ func (c *Consensus) Run(ctx context.Context) error {
 		return fmt.Errorf("consensus: %w", errors.Join(err, c.stream.Listener.Close()))
 	}
 	c.mu.Lock()
-	c.raft, c.guard = n.raft, n.stores.guard
+	c.raft, c.guard, c.stores = n.raft, n.stores.guard, n.stores
 	c.mu.Unlock()
 	close(c.started)
 	c.leading.leaderChanged()
@@ -148,7 +149,7 @@ type node struct {
 	raft       *raft.Raft
 	stores     *stores
 	gate       *gate
-	storeUsers sync.WaitGroup // waits for guard.watch and compactLog
+	storeUsers sync.WaitGroup // waits for the goroutines that use the stores
 	stopWatch  chan struct{}
 	watch      sync.WaitGroup
 }
@@ -186,6 +187,7 @@ func (c *Consensus) start(ctx context.Context) (*node, error) {
 		return nil, errors.Join(err, n.gate.Close(), s.close())
 	}
 	n.storeUsers.Go(s.guard.watch)
+	n.storeUsers.Go(func() { c.recordApplied(s) })
 	n.storeUsers.Go(func() { c.compactLog(n.raft, s) })
 	observed := make(chan raft.Observation, 1)
 	n.raft.RegisterObserver(raft.NewObserver(observed, false, func(o *raft.Observation) bool {

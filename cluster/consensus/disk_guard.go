@@ -49,6 +49,7 @@ type guard struct {
 	pendingVoteTerm *uint64
 
 	storing atomic.Pointer[time.Time] // start of the StoreLogs call in progress, or nil
+	testing atomic.Pointer[time.Time] // start of the test write in progress, or nil
 
 	mu         sync.Mutex // guards the fields below
 	lastWrite  time.Time  // time of the last successful write
@@ -299,10 +300,10 @@ func (g *guard) probe(size int) error {
 	return g.recordWrite(voteSize, g.store.Set([]byte(keyProbe), []byte{1}))
 }
 
-// hasHungFor reports whether a StoreLogs call has been in progress for at least d.
+// hasHungFor reports whether a StoreLogs call or a test write has been in progress for at least d.
 func (g *guard) hasHungFor(d time.Duration) bool {
-	begun := g.storing.Load()
-	return begun != nil && time.Since(*begun) >= d
+	hung := func(begun *time.Time) bool { return begun != nil && time.Since(*begun) >= d }
+	return hung(g.storing.Load()) || hung(g.testing.Load())
 }
 
 // watch performs the test writes that checkWritable requests, and probes a faulty disk
@@ -313,7 +314,10 @@ func (g *guard) watch() {
 	for {
 		select {
 		case answer := <-g.testWrites:
-			answer <- g.recordWrite(voteSize, g.store.Set([]byte(keyProbe), []byte{1}))
+			g.testing.Store(new(time.Now()))
+			err := g.store.Set([]byte(keyProbe), []byte{1})
+			g.testing.Store(nil)
+			answer <- g.recordWrite(voteSize, err)
 		case <-g.writeFailed:
 			if again == nil {
 				again = time.After(diskRetryInterval)

@@ -33,6 +33,7 @@ type faults struct {
 	// directly to Run, which also recovers from raft's panics.
 	raftRunning atomic.Bool
 	lost        lostEntries
+	passive     atomic.Bool // see Consensus.SetPassive
 
 	mu         sync.Mutex // guards the fields below
 	halted     error      // why the state machine is halted, or nil

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,6 +47,10 @@ type fsm struct {
 	backlog   *backlog
 	// first is the index of the oldest log entry when raft was started, or 0 if the log was empty.
 	first uint64
+
+	applying sync.Mutex // held while the state changes, because Replay runs beside raft's goroutine
+	applied  atomic.Pointer[logPosition]
+	advanced chan struct{} // signals a change of the field applied
 }
 
 var (
@@ -58,12 +64,15 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if err := f.faults.haltError(); err != nil {
 		return cluster.Result{Index: entry.Index, Err: err}
 	}
+	f.applying.Lock()
+	defer f.applying.Unlock()
 	for {
 		result := f.state.Apply(entry.Index, entry.Data)
 		switch {
 		case !cluster.Stops(result.Err):
 			f.faults.clear(faultState)
 			f.backlog.add(entry, result)
+			f.noteApplied(entry)
 			return result
 		case errors.Is(result.Err, cluster.ErrStorage):
 			// The state is unchanged, so the entry can be retried when the disk has free space.
@@ -112,6 +121,8 @@ func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration)
 func (f *fsm) Restore(source io.ReadCloser) error {
 	stored, labelled := unwrap(source)
 	defer func() { source.Close() }()
+	f.applying.Lock()
+	defer f.applying.Unlock()
 	for {
 		err := f.state.Load(source)
 		if err == nil {
@@ -153,6 +164,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	if labelled {
 		f.faults.lost.received(logPosition{stored.meta.Term, stored.meta.Index})
+		f.applied.Store(&logPosition{stored.meta.Term, stored.meta.Index})
 		f.backlog.reset()
 		f.backlog.setSnapshotSize(stored.meta.Size)
 		f.members.set(stored.meta.ConfigurationIndex, stored.meta.Configuration)

@@ -278,3 +278,6 @@ func isClosed(ch <-chan struct{}) bool {
 		return false
 	}
 }
+
+// SetPassive sets whether this server stays out of elections as a candidate.
+func (c *Consensus) SetPassive(passive bool) { c.faults.passive.Store(passive) }

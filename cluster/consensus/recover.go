@@ -151,7 +151,7 @@ func (c *Consensus) CutOff(reason string) {
 // Otherwise the node halts and has to join again.
 func (c *Consensus) mayReplace(first uint64) error {
 	r, err := c.currentRaft()
-	if err != nil || first > r.AppliedIndex() {
+	if err != nil || first > max(r.AppliedIndex(), c.fsm.position().index) {
 		return nil
 	}
 	if first > c.Stats().SnapshotIndex {

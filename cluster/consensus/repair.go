@@ -112,6 +112,9 @@ func (s *stores) repair(self string, lost *lostEntries, logger *slog.Logger) (er
 			err = fmt.Errorf("%w: %v", ErrDamaged, p)
 		}
 	}()
+	if err := s.discardIfDue(logger); err != nil {
+		return fmt.Errorf("remove the raft log in %s: %w", s.path, err)
+	}
 	d, err := s.findDamage()
 	if err != nil {
 		return err
@@ -133,30 +136,44 @@ func (s *stores) repair(self string, lost *lostEntries, logger *slog.Logger) (er
 			return fmt.Errorf("remove the damaged entry %d from %s: %w", d.covered, s.path, err)
 		}
 	}
-	end := s.lostEnd()
+	end := s.position(keyLostEnd)
 	lost.end.Store(&end)
 	lost.received(d.intact)
 	return nil
 }
 
-// truncate stores the end of the log under keyLostEnd, and removes the entries from d.needed on.
+// truncate removes the entries from d.needed on.
 func (s *stores) truncate(d logDamage) error {
-	end := logPosition{s.guard.term.Load(), d.last} // no entry has a later term than the node
-	var entry raft.Log
-	if s.guard.GetLog(d.last, &entry) == nil {
-		end.term = entry.Term
-	}
-	if s.lostEnd().isBefore(end) {
-		if err := s.bolt.Set([]byte(keyLostEnd), binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, end.term), end.index)); err != nil {
-			return err
-		}
+	if err := s.rememberEnd(d); err != nil {
+		return err
 	}
 	return s.bolt.DeleteRange(d.needed, d.last)
 }
 
-// lostEnd returns the value of keyLostEnd, or zero.
-func (s *stores) lostEnd() logPosition {
-	value, err := s.bolt.Get([]byte(keyLostEnd))
+// rememberEnd stores the end of the log under keyLostEnd, unless a later position is stored there.
+func (s *stores) rememberEnd(d logDamage) error {
+	end := d.intact
+	if d.needed != 0 {
+		end = logPosition{s.guard.term.Load(), d.last} // no entry has a later term than the node
+		var entry raft.Log
+		if s.guard.GetLog(d.last, &entry) == nil {
+			end.term = entry.Term
+		}
+	}
+	if !s.position(keyLostEnd).isBefore(end) {
+		return nil
+	}
+	return s.setPosition(keyLostEnd, end)
+}
+
+// setPosition stores a position in raft's stable store.
+func (s *stores) setPosition(key string, p logPosition) error {
+	return s.bolt.Set([]byte(key), binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, p.term), p.index))
+}
+
+// position returns what setPosition has stored, or zero.
+func (s *stores) position(key string) logPosition {
+	value, err := s.bolt.Get([]byte(key))
 	if err != nil || len(value) != 16 {
 		return logPosition{}
 	}

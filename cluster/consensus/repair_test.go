@@ -121,3 +121,32 @@ func TestDamagedEntryInSnapshotIsDropped(t *testing.T) {
 		t.Errorf("the log is still damaged: %+v, %v", damage, err)
 	}
 }
+
+func TestDiscard(t *testing.T) {
+	r := newRig(t, 3)
+	r.bootstrap()
+	leader := r.leader()
+	n := r.others(leader)[0]
+	leader.mustPropose("first")
+	n.state.waitFor(t, "first")
+	if err := n.Snapshot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	leader.mustPropose("second")
+	n.state.waitFor(t, "first second")
+	if !n.Discard() || !errors.Is(n.Halted(), ErrDiverged) {
+		t.Fatalf("no restart was requested; halted: %v", n.Halted())
+	}
+	n.isolate()
+	n.restart()
+	receive(t, n.started)
+	if err := n.Replay(); err != nil || n.state.messages() != "" || !errors.Is(n.Fault(), errRepairing) {
+		t.Fatalf("the state has %q, the fault is %v, and Replay returned %v", n.state.messages(), n.Fault(), err)
+	}
+	n.heal()
+	n.state.waitFor(t, "first second")
+	eventually(t, "the repair has ended", func() bool { return n.Fault() == nil })
+	if n.Discard() || !strings.Contains(n.Halted().Error(), "again after a repair") {
+		t.Errorf("a second repair followed at once; halted: %v", n.Halted())
+	}
+}

@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -30,7 +32,7 @@ type Stats struct {
 func (c *Consensus) Stats() Stats {
 	r, err := c.currentRaft()
 	if err != nil {
-		return Stats{Role: strings.ToLower(raft.Shutdown.String()), Fault: c.faults.current()}
+		return Stats{Role: strings.ToLower(raft.Shutdown.String()), Fault: c.Fault()}
 	}
 	// Raft exposes the snapshot index only through Stats.
 	snapshot, err := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
@@ -45,12 +47,21 @@ func (c *Consensus) Stats() Stats {
 		AppliedIndex:  r.AppliedIndex(),
 		SnapshotIndex: snapshot,
 		Voters:        countVoters(c.Servers()),
-		Fault:         c.faults.current(),
+		Fault:         c.Fault(),
 	}
 }
 
 // Fault is a cheaper way to get Stats().Fault.
-func (c *Consensus) Fault() error { return c.faults.current() }
+func (c *Consensus) Fault() error {
+	c.mu.Lock()
+	guard := c.guard
+	c.mu.Unlock()
+	err := c.faults.current()
+	if err == nil && guard != nil && guard.hasHungFor(c.hangTimeout) {
+		return fmt.Errorf("%w: a write to %s has taken more than %v: check the disk, and the kernel's log", errHangs, c.cfg.Dir, c.hangTimeout)
+	}
+	return err
+}
 
 // LastIndex is a cheaper way to get Stats().LastIndex.
 func (c *Consensus) LastIndex() uint64 {
@@ -84,7 +95,7 @@ func (c *Consensus) LastContact() time.Time {
 }
 
 // Quorum reports whether, as far as this node knows, the cluster has a leader with a majority. That
-// is the case if this node is the leader and is not halted, or if it had contact with the leader
+// is the case if this node is the leader and is neither halted nor stuck on its disk, or if it had contact with the leader
 // within twice Config.Heartbeat.
 func (c *Consensus) Quorum() bool {
 	r, err := c.currentRaft()
@@ -92,7 +103,7 @@ func (c *Consensus) Quorum() bool {
 		return false
 	}
 	if r.State() == raft.Leader {
-		return c.Halted() == nil
+		return c.Halted() == nil && (!errors.Is(c.Fault(), errHangs) || c.fsm.members.voters() < 2)
 	}
 	_, leader := r.LeaderWithID()
 	return leader != "" && time.Since(r.LastContact()) <= 2*c.cfg.Heartbeat

@@ -62,7 +62,11 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 		return nil, withAdvice(cfg.Dir, fmt.Errorf("open %s: %w", path, err))
 	}
 	formats := &formats{raise: cfg.RaiseFormat, halt: c.fsm.halt}
-	s := &stores{path: path, bolt: bolt, guard: newGuard(c.wrap(checkedLog{bolt}), c.faults, formats.recordEntries)}
+	var log disk = checkedLog{bolt}
+	if cfg.Disk != nil {
+		log = injectedDisk{log, cfg.Disk}
+	}
+	s := &stores{path: path, bolt: bolt, guard: newGuard(c.wrap(log), c.faults, formats.recordEntries)}
 	s.guard.beforeTruncate = c.mayReplace
 	if s.log, err = raft.NewLogCache(cachedEntries, s.guard); err == nil {
 		var files *raft.FileSnapshotStore

@@ -190,6 +190,9 @@ func (g *gate) checkCandidate(rpc raft.RPC) error {
 
 // checkMayLead returns an error if this node must not become the leader.
 func (g *gate) checkMayLead() error {
+	if g.faults.passive.Load() {
+		return errors.New("cannot lead: this machine may be a copy of another node")
+	}
 	if err := g.faults.current(); err != nil {
 		return fmt.Errorf("cannot lead: %w", err)
 	}

@@ -12,7 +12,7 @@ type AddressChange struct {
 	Follow bool `json:"follow,omitempty"`
 	// Left is true if Old was on one of the machine's interfaces, and no longer is.
 	Left bool `json:"left,omitempty"`
-	// Cloned is true if another machine with the node's keys has answered at Old. Only the leader sets it.
+	// Cloned is true if another machine with the node's keys has answered at Old.
 	Cloned bool `json:"cloned,omitempty"`
 	// Problem is why the leader has not switched to New. Only the leader sets it.
 	Problem string `json:"problem,omitempty"`

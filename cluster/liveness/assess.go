@@ -191,7 +191,11 @@ func (m *Monitor) applyRefusal(tracked *trackedNode, n cluster.Node) cluster.Nod
 	if leader == nil || tracked.heartbeat.Refusal == "" || leader.heartbeat.Refusal != "" || tracked.heartbeat.Claim != leader.heartbeat.Claim {
 		return n
 	}
-	n.State, n.Reason = cluster.NodeNotReady, cluster.JoinReasons(reasonRefusedClaim, n.Reason)
+	reason := reasonRefusedClaim
+	if tracked.heartbeat.CatchingUp {
+		reason = "catching up with the raft log"
+	}
+	n.State, n.Reason = cluster.NodeNotReady, cluster.JoinReasons(reason, n.Reason)
 	return n
 }
 
@@ -233,6 +237,8 @@ func (tracked *trackedNode) applyHeartbeat(n cluster.Node) cluster.Node {
 		setState(&n, cluster.NodeNotReady, cluster.NodeStopping, cluster.NodeReasonStopping)
 	case hb.EngineLost:
 		n.Cause = cluster.NodeNoEngine
+	case hb.DiskFull && n.State == cluster.NodeReady:
+		n.Cause = cluster.NodeDiskFull
 	}
 	n.Reason, n.ClockWarning = cluster.JoinReasons(n.Reason, tracked.clockWarning), tracked.clockWarning
 	n.Version = hb.Version

@@ -19,6 +19,10 @@ type Heartbeat struct {
 	Node    string `json:"node"`
 	Version string `json:"version"` // the version of jacod
 	Index   uint64 `json:"index"`   // the last applied raft index
+	// Audit is the head of the node's audit chain. It is zero for versions that do not report it.
+	Audit AuditHead `json:"audit,omitzero"`
+	// Instance is a random number that identifies the sender's process, or 0.
+	Instance uint32 `json:"instance,omitempty"`
 	// Commit is the newest commit that the node accepted.
 	Commit signing.Hash `json:"commit"`
 	// Claim is the number of the newest claim (a log entry that names an approved commit) that the
@@ -30,6 +34,8 @@ type Heartbeat struct {
 	// verify claims at all, and older versions of jacod do not send it. Set it with SetRefusal, and
 	// read it with RefusedForTime.
 	RefusalReason signing.Reason `json:"refusal_reason,omitempty"`
+	// CatchingUp is true if Refusal only means that the node waits for entries of the log.
+	CatchingUp bool `json:"catching_up,omitempty"`
 	// Ready reports whether the node can run replicas, which needs a working Docker Engine and edge
 	// process.
 	Ready bool `json:"ready"`
@@ -66,6 +72,8 @@ type Heartbeat struct {
 	Shutdown bool `json:"shutdown,omitempty"`
 	// EngineLost is set while Docker Engine is unreachable.
 	EngineLost bool `json:"engine_lost,omitempty"`
+	// DiskFull is set while the disk of Docker or of the data directory is full. Reason has the details.
+	DiskFull bool `json:"disk_full,omitempty"`
 	// Mesh is the status of the node's edge. It is nil if the node has no edge.
 	Mesh *edgestate.MeshStatus `json:"mesh,omitempty"`
 	// Traffic reports where the node sends requests. It is nil for versions that do not report it.
@@ -115,6 +123,8 @@ type LeaderStatus struct {
 	OverQuota map[string]cluster.CommandKind `json:"over_quota,omitempty"`
 	// AddressChanges holds, by node, the address changes that are not in the state.
 	AddressChanges map[string]AddressChange `json:"address_changes,omitempty"`
+	// Diverged is the result of the function Diverged.
+	Diverged []string `json:"diverged,omitempty"`
 	// Head is the newest branch tip that the leader has seen, or zero.
 	Head signing.Hash `json:"head"`
 	// FetchedAt is when the git remote last responded.

@@ -119,6 +119,9 @@ type trackedNode struct {
 	heartbeat    Heartbeat
 	// clockOffset is how far the node's clock was ahead of the leader's at the last heartbeat.
 	clockOffset time.Duration
+	// formerInstance is the Heartbeat.Instance before the current one, and clonedAt is when it last returned.
+	formerInstance uint32
+	clonedAt       time.Time
 	// excusedUntil is the time until which the node may be silent.
 	excusedUntil time.Time
 	// probeRequestedAt is when the last probe was requested, and prober is the node that was asked.
@@ -156,6 +159,13 @@ func NewMonitor(config Config, start time.Time) (*Monitor, error) {
 	return &Monitor{config: config, start: start, resumedAt: start, nodes: map[string]*trackedNode{}}, nil
 }
 
+// A node whose heartbeats alternate between two processes has the fault faultCloned, until they have not done so
+// for clonedFor.
+const (
+	faultCloned = "two machines run as this node, and use the same address: switch the copy off; see \"A machine is cloned\" in docs/failures.md"
+	clonedFor   = time.Minute
+)
+
 // RecordHeartbeat records a heartbeat that arrived at the given time. The caller must have
 // authenticated the sender as hb.Node. The leader must pass its own heartbeats too.
 func (m *Monitor) RecordHeartbeat(hb Heartbeat, at time.Time) {
@@ -168,6 +178,15 @@ func (m *Monitor) RecordHeartbeat(hb Heartbeat, at time.Time) {
 		mesh := *hb.Mesh // do not modify the caller's value
 		mesh.KeepPeers(tracked.heartbeat.Mesh)
 		hb.Mesh = &mesh
+	}
+	if before := tracked.heartbeat.Instance; hb.Instance != before {
+		if hb.Instance != 0 && hb.Instance == tracked.formerInstance && !tracked.heartbeat.Stopping {
+			tracked.clonedAt = at // a process that has ended does not return
+		}
+		tracked.formerInstance = before
+	}
+	if !tracked.clonedAt.IsZero() && at.Sub(tracked.clonedAt) < clonedFor {
+		hb.Fault = faultCloned
 	}
 	tracked.heartbeatAt, tracked.heartbeat, tracked.clockOffset = at, hb, hb.SentAt.Sub(at)
 	tracked.probeRequestedAt, tracked.probe, tracked.unansweredAt, tracked.excusedUntil = time.Time{}, nil, time.Time{}, time.Time{}

@@ -118,7 +118,7 @@ func Build(in Input) *Status {
 	addLoginGaps(in, status)
 	addLoginFailures(in, status)
 	addOIDCFailures(in, status)
-	addStalledIngress(in, status)
+	addIngressFailures(in, status)
 	if meta := in.Snapshot.Meta(); meta != nil {
 		status.Cluster.ID, status.Cluster.Name, status.Cluster.Environments = meta.ID, meta.Name, meta.Environments
 	}

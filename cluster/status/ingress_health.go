@@ -1,12 +1,13 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
-	"github.com/jaco-sh/jaco/cluster/liveness"
 )
 
 // failRoutes marks the routes for which "why" returns a reason as not ready, and their deployments as
@@ -29,24 +30,27 @@ func failRoutes(status *Status, why func(*Route) string) {
 	}
 }
 
-// addStalledIngress fails the routes that have changed since an ingress node stopped following the
-// cluster, for example because its disk is full. That node still sends requests to the old replicas.
-func addStalledIngress(in Input, status *Status) {
+// lagTolerance is how long an ingress node without a known fault may lag behind a change.
+const lagTolerance = 5 * time.Second
+
+// addIngressFailures fails the routes that a live ingress node cannot serve, because it has missed their
+// latest change or reaches none of their replicas.
+func addIngressFailures(in Input, status *Status) {
 	if in.View == nil || in.Soft.FromLeader == nil {
 		return
 	}
-	stalled := slices.DeleteFunc(slices.Clone(status.Nodes), func(n Node) bool {
-		return in.Soft.FromLeader.Nodes[n.Name].Fault == "" || !n.State.Alive() || !in.View.Cluster.IngressNode(n.Name)
-	})
-	if len(stalled) == 0 {
-		return
+	var ingress []*Node
+	for i := range status.Nodes {
+		if n := &status.Nodes[i]; n.State.Alive() && in.View.Cluster.IngressNode(n.Name) {
+			ingress = append(ingress, n)
+		}
 	}
 	reasons := map[cluster.ServiceKey]string{}
 	for _, r := range edgestate.Routes(in.Snapshot, in.View, in.Soft.Node) {
-		if i := slices.IndexFunc(stalled, func(n Node) bool { return hasMissed(in, in.Soft.FromLeader.Nodes[n.Name].Heartbeat, &r) }); i >= 0 {
-			reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}] = fmt.Sprintf(
-				"ingress node %s has missed the latest change, so take it out of the load balancer or DNS until it is repaired: %s",
-				stalled[i].Name, in.Soft.FromLeader.Nodes[stalled[i].Name].Fault)
+		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
+		changes := changesOf(in, &r)
+		for i := 0; i < len(ingress) && reasons[key] == ""; i++ {
+			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r))
 		}
 	}
 	failRoutes(status, func(r *Route) string {
@@ -54,13 +58,55 @@ func addStalledIngress(in Input, status *Status) {
 	})
 }
 
-// hasMissed reports whether the sender of a heartbeat lacks a route's revision or one of its replicas.
-func hasMissed(in Input, node liveness.Heartbeat, r *edgestate.Route) bool {
-	if a := in.View.Deployments[r.Deployment]; a != nil && node.Claim < a.Claim {
-		return true
+// routeChange is a claim or a log entry that a node needs in order to serve a route.
+type routeChange struct {
+	claim, index uint64
+	at           time.Time
+}
+
+// changesOf returns the claim of a route's revision, and the creation of its newest ready replica.
+func changesOf(in Input, r *edgestate.Route) [2]routeChange {
+	var revision, newest routeChange
+	if a := in.View.Deployments[r.Deployment]; a != nil {
+		claim, _ := in.Snapshot.Claim(a.Claim)
+		revision = routeChange{claim: a.Claim, at: claim.Time}
 	}
-	return slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool {
-		replica, _ := in.Snapshot.Replica(b.Replica)
-		return b.Ready && node.Index < replica.CreateIndex
-	})
+	for _, b := range r.Backends {
+		if replica, _ := in.Snapshot.Replica(b.Replica); b.Ready && replica.CreateIndex > newest.index {
+			newest = routeChange{index: replica.CreateIndex, at: replica.CreatedAt}
+		}
+	}
+	return [2]routeChange{revision, newest}
+}
+
+// missedChange returns why a node lacks one of the changes, or "". Such a node still sends requests to the
+// old replicas.
+func missedChange(in Input, node string, changes [2]routeChange) string {
+	last, heard := in.Soft.FromLeader.Nodes[node]
+	for _, c := range changes {
+		overdue := !c.at.IsZero() && in.Now.Add(-last.Age).Sub(c.at) > lagTolerance && last.Index > 0
+		switch {
+		case !heard || last.Claim >= c.claim && last.Index >= c.index:
+		case last.Fault != "":
+			return fmt.Sprintf("ingress node %s has missed the latest change, so take it out of the load balancer or DNS until it is repaired: %s", node, last.Fault)
+		case overdue:
+			return fmt.Sprintf("ingress node %s has not caught up with the latest change", node)
+		}
+	}
+	return ""
+}
+
+// unreachedReplicas returns why a node reaches none of a route's ready replicas, or "".
+func unreachedReplicas(n *Node, r *edgestate.Route) (reason string) {
+	for _, b := range r.Backends {
+		if !b.Ready {
+			continue
+		}
+		i := slices.IndexFunc(n.Peers, func(p edgestate.PeerStatus) bool { return p.Unreachable && p.Node == b.Node })
+		if i < 0 {
+			return ""
+		}
+		reason = fmt.Sprintf("ingress node %s reaches no replica: %s", n.Name, connectionText(n.Name, n.Peers[i]))
+	}
+	return reason
 }

@@ -1,13 +1,17 @@
 package status
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 func TestHealthIsMeasuredAtTheIngress(t *testing.T) {
@@ -38,4 +42,55 @@ func TestHealthIsMeasuredAtTheIngress(t *testing.T) {
 			t.Errorf("%s: the warnings are %q", name, st.Cluster.Warnings)
 		}
 	}
+}
+
+func TestIngressThatCannotReachReplicas(t *testing.T) {
+	for name, test := range map[string]struct {
+		beat   liveness.Heartbeat
+		after  time.Duration
+		reason string
+	}{
+		"one probe failed": {beat: liveness.Heartbeat{Index: 1000, Mesh: probed(false)}},
+		"two probes failed": {
+			beat: liveness.Heartbeat{Index: 1000, Mesh: probed(true)}, reason: "ingress node node-2 reaches no replica: node-2 \u2194 node-1: UDP is blocked",
+		},
+		"a brief lag": {beat: liveness.Heartbeat{Index: 1}},
+		"a long lag":  {beat: liveness.Heartbeat{Index: 1}, after: 2 * lagTolerance, reason: "ingress node node-2 has not caught up"},
+	} {
+		r := clustertest.Initialized(t)
+		view := routedShop(r)
+		in := Input{
+			Snapshot: r.State.Read(), View: view, Now: r.State.Read().Time().Add(test.after), Health: map[string]DeploymentHealth{"shop": {Health: HealthHealthy}},
+			Soft: Soft{Node: "node-1", Quorum: true, FromLeader: &liveness.LeaderStatus{Nodes: map[string]liveness.LastHeartbeat{"node-2": {Heartbeat: test.beat}}}},
+		}
+		if d := Build(in).Deployments[0]; (d.Health == HealthHealthy) != (test.reason == "") || !strings.Contains(d.Reason, test.reason) {
+			t.Errorf("%s: shop is %s: %s", name, d.Health, d.Reason)
+		}
+	}
+}
+
+// probed returns the status of a node whose probes of node-1 fail.
+func probed(unreachable bool) *edgestate.MeshStatus {
+	return &edgestate.MeshStatus{PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", Reason: "UDP is blocked", Unreachable: unreachable}}}
+}
+
+// routedShop returns a view with a route, and starts the route's only replica on node-1.
+func routedShop(r *clustertest.Rig) *cluster.View {
+	r.Must(&cluster.ReportMesh{Node: "node-1", PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel"})
+	block := netip.PrefixFrom(r.State.Read().Meta().Pool.Addr(), cluster.BlockBits)
+	subnet := netip.PrefixFrom(block.Addr(), 24)
+	for range 256 {
+		subnet = netip.PrefixFrom(subnet.Addr().Next(), 24)
+	}
+	r.Must(&cluster.ApplyPlan{
+		Blocks: []cluster.NodeBlock{{Node: "node-1", Prefix: block}}, Slices: []cluster.Slice{clustertest.Slice("node-1", "front", 1, subnet.String())},
+		Services: []cluster.Service{{Deployment: "shop", Name: "api", NextSerial: 1}},
+	})
+	address := cluster.NewNetworkAddresses(map[string]netip.Addr{"front": subnet.Addr().Next().Next()})
+	replicaAt(r, 1, 1, "1", cluster.ReplicaReport{Phase: cluster.Healthy, ContainerID: "c", Addresses: address})
+	shop := accepted(newCommit, spec("api", "1"))
+	shop.Desired.Services[0].Container.Networks = []desired.Attachment{{Network: "front"}}
+	shop.Desired.Networks = []desired.Network{{Name: "front", Engine: "front"}}
+	shop.Desired.Routes = []desired.Route{{Domain: "shop.example.com", Path: "/", Service: "api", Port: 80}}
+	return viewOf(shop)
 }

@@ -61,7 +61,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 	}
 	reasons := []string{stateReason(n, soft, downReason(n, replicas, removed, impact))}
 	if delay := in.View.RescheduleDelay(n.Name); n.Cause == cluster.NodeSilent && replicas > 0 && delay > 0 {
-		reasons = append(reasons, fmt.Sprintf("its replicas get no traffic, and are rescheduled after %s without a heartbeat (`reschedule.after` in cluster.yaml)", delay))
+		reasons = append(reasons, fmt.Sprintf("traffic prefers other nodes, and its replicas are rescheduled after %s without a heartbeat (`reschedule.after` in cluster.yaml)", delay))
 	}
 	if n.State != cluster.NodeDown {
 		reasons = append(reasons, refusal)
@@ -117,7 +117,9 @@ func (s *Node) addSoft(in Input) (soft *liveness.LastHeartbeat, refusal string) 
 			s.HeartbeatAge, s.ClockOffset = seconds(last.Age), seconds(last.ClockOffset)
 			s.Upgrade = last.Upgrade
 			s.addMesh(last.Mesh)
-			refusal = refusalReason(last.Claim, last.Refusal)
+			if refusal = last.Refusal; !last.CatchingUp {
+				refusal = refusalReason(last.Claim, last.Refusal)
+			}
 		}
 	}
 	if s.Name == in.Soft.Node {

@@ -50,6 +50,9 @@ func clusterWarnings(in Input, nodes []Node) []string {
 			return append(out, fmt.Sprintf("a signed commit removed node %s from the cluster, so this status is out of date\n"+
 				"Stop jacod on this machine, and remove its containers and its data directory. It can then join as a new node, with a new join token.", in.Soft.Node))
 		}
+		if in.Soft.Fault != "" { // the other nodes may well have a leader
+			return append(out, fmt.Sprintf("node %s cannot take part in the cluster: %s\nThis status may be out of date. Run `jaco status` on another node.", in.Soft.Node, in.Soft.Fault))
+		}
 		return append(out, noLeaderWarning(in))
 	}
 	if text := faultToleranceWarning(in); text != "" {
@@ -62,12 +65,33 @@ func clusterWarnings(in Input, nodes []Node) []string {
 		out = append(out, text)
 	}
 	out = append(out, quotaWarnings(in.Soft.FromLeader)...)
+	out = append(out, diskWarnings(in)...)
+	out = append(out, divergenceWarnings(in)...)
 	for i := range nodes {
 		if f := nodes[i].Firewall; f != nil && f.Blocked != "" && !isUnresponsive(in, nodes[i].Name) {
 			out = append(out, fmt.Sprintf("node %s: %s", nodes[i].Name, f.Blocked))
 		}
 	}
 	return append(out, meshWarnings(in, nodes)...)
+}
+
+// diskWarnings returns a warning for each live node whose disk is full or fails.
+func diskWarnings(in Input) (out []string) {
+	for _, n := range in.Snapshot.Nodes() {
+		problem := ""
+		switch {
+		case n.Name == in.Soft.Node && in.Soft.Fault != "":
+			problem = in.Soft.Fault
+		case n.Cause == cluster.NodeDiskFull:
+			problem = n.Reason
+		case n.Name != in.Soft.Node && n.State.Alive() && in.Soft.FromLeader != nil:
+			problem = in.Soft.FromLeader.Nodes[n.Name].Fault
+		}
+		if problem != "" {
+			out = append(out, fmt.Sprintf("node %s: %s", n.Name, problem))
+		}
+	}
+	return out
 }
 
 // limitWarnings returns the warnings for amounts that have almost reached their limits.

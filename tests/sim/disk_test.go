@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -16,6 +17,7 @@ type disk struct {
 
 	mu    sync.Mutex // guards the fields below
 	full  bool
+	hung  chan struct{}                // non-nil while the disk hangs; closed when it recovers
 	files map[uint64][]byte            // contents, by inode
 	names map[string]map[string]uint64 // inodes, by directory and name
 }
@@ -29,6 +31,37 @@ func (d *disk) fill(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full = full
+}
+
+// hang makes all writes to the raft log block, or releases them.
+func (d *disk) hang(on bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case on && d.hung == nil:
+		d.hung = make(chan struct{})
+	case !on && d.hung != nil:
+		close(d.hung)
+		d.hung = nil
+	}
+}
+
+// write returns the result of a write to the raft log by a process.
+func (d *disk) write(process context.Context) error {
+	d.mu.Lock()
+	hung, full := d.hung, d.full
+	d.mu.Unlock()
+	if full {
+		return syscall.ENOSPC
+	}
+	if hung != nil {
+		select {
+		case <-hung:
+		case <-process.Done():
+			return syscall.EIO
+		}
+	}
+	return nil
 }
 
 func inode(info os.FileInfo) uint64 {

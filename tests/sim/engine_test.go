@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -312,7 +313,7 @@ func (e *simEngine) runLocked(c *container) {
 	c.Status, c.StartedAt, c.ExitCode = engine.StatusRunning, time.Now(), 0
 	c.since++
 	for _, n := range c.spec.Networks {
-		c.Networks[n.Network] = e.freeAddressLocked(n.Network)
+		c.Networks[n.Network] = cmp.Or(c.spec.Addresses[n.Network], e.freeAddressLocked(n.Network))
 	}
 	run := c.since
 	later := func(wait time.Duration, then func()) {
@@ -415,7 +416,7 @@ func (e *simEngine) power(on bool) {
 	e.dark = !on
 	if !on {
 		for _, c := range e.sortedLocked() {
-			e.endLocked(c, 137)
+			e.endLocked(c, 255)
 		}
 		e.cutLocked()
 	}

@@ -9,7 +9,7 @@ type fault func(p *player, m, other *machine)
 func faults() []fault {
 	return []fault{
 		stopped, killed, unpowered, cutOff, slowNetwork, engineAway, engineHangs, noRegistry, noArchive, diskFull, wrongClock, unsigned, takenOver,
-		crashLoop, closedPort, shutDown,
+		crashLoop, closedPort, shutDown, diskHangs, cloned,
 	}
 }
 
@@ -94,6 +94,19 @@ func diskFull(p *player, m, _ *machine) {
 	m.disk.fill(true)
 }
 
+func diskHangs(p *player, m, _ *machine) {
+	p.say("%s: the disk hangs", m.name)
+	m.disk.hang(true)
+}
+
+// cloned boots a copy of a machine without follow_address. With that setting, the copy would rightly replace an
+// original that another fault has stopped.
+func cloned(p *player, m, _ *machine) {
+	if m.up && p.copy == nil && len(p.machines) > 2 && !p.intruded {
+		p.clone(m, false)
+	}
+}
+
 func wrongClock(p *player, m, _ *machine) {
 	skew := []time.Duration{-time.Hour, -10 * time.Minute, -time.Minute, time.Minute, 10 * time.Minute, time.Hour}[p.dice.IntN(6)]
 	p.say("%s: the clock is %s ahead", m.name, skew)
@@ -115,6 +128,7 @@ func takenOver(p *player, m, _ *machine) {
 func (p *player) repair() {
 	p.calm = time.Now()
 	p.clients.looping = false
+	p.dropCopy()
 	p.network.heal()
 	p.reachArchive(true)
 	for _, m := range p.machines {
@@ -128,6 +142,7 @@ func (p *player) repair() {
 		m.engine.closePorts("")
 		m.engine.setCrashing("")
 		m.disk.fill(false)
+		m.disk.hang(false)
 		// Restart jacod when its clock is set back. A real process would still have a monotonic
 		// clock, which the simulation cannot provide.
 		if m.skew.Swap(0) > 0 && m.up {

@@ -36,6 +36,8 @@ type machine struct {
 	edge    *edge
 	memory  *memory
 	disk    *disk
+	isCopy  bool         // the machine was cloned from another one
+	follow  bool         // follow_address
 	skew    atomic.Int64 // clock offset in nanoseconds
 
 	shuttingDown atomic.Bool // the machine is shutting down in an orderly way
@@ -81,6 +83,10 @@ const restartTime = 2 * time.Second
 func (m *machine) jacod(process context.Context) *node.Node {
 	settings := config.Default(m.name)
 	settings.DataDir, settings.AdvertiseAddress, settings.Version = m.dir, m.address.String(), "devel"
+	settings.FollowAddress = m.follow
+	if m.isCopy { // a copy of the configuration would name the original's address
+		settings.AdvertiseAddress = ""
+	}
 	settings.Socket, settings.Edge.Socket = filepath.Join(m.dir, "no.sock"), filepath.Join(m.dir, "no-edge.sock")
 	at := func(_ context.Context, address string) (net.Listener, error) {
 		return m.world.network.listen(m.address, address)
@@ -114,6 +120,7 @@ func (m *machine) jacod(process context.Context) *node.Node {
 		Proc:         fstest.MapFS{}, // a kernel without load statistics
 		Check:        func(context.Context, preflight.Node) []preflight.Finding { return nil },
 		Disk:         atomicfile.Disk{Sync: m.disk.sync},
+		LogDisk:      func() error { return m.disk.write(process) },
 		Random:       rand.Float64,
 		Retention:    m.world.retention,
 		PollOnly:     true,
@@ -129,6 +136,7 @@ func (m *machine) clock() time.Time { return time.Now().Add(time.Duration(m.skew
 
 // stop stops jacod gracefully.
 func (m *machine) stop() {
+	m.disk.hang(false) // systemd would kill a jacod that waits for the disk
 	m.end()
 	if err := <-m.over; err != nil && !errors.Is(err, syscall.ENOSPC) { // the disk may be full
 		m.world.fail("jacod on %s exited with %v", m.name, err)

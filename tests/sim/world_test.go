@@ -31,6 +31,7 @@ type world struct {
 	network   *network
 	archive   *archive
 	machines  []*machine
+	copy      *machine // a running copy of one of the machines, or nil
 	log       buffer
 	retention cluster.Retention // zero for the default
 	calm      atomic.Bool       // the cluster has converged and no faults are being injected
@@ -196,6 +197,7 @@ func (w *world) move(commit string) {
 
 // end stops all nodes.
 func (w *world) end() {
+	w.dropCopy()
 	w.network.heal()
 	for _, m := range w.machines {
 		if m.up {

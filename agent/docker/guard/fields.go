@@ -41,8 +41,8 @@ func (t fieldTable) with(parent string, fields map[class]string) fieldTable {
 }
 
 var endpointFields = map[class]string{
-	harmless: "Aliases",
-	unused: `IPAMConfig Links DriverOpts GwPriority NetworkID EndpointID Gateway IPAddress MacAddress IPPrefixLen
+	harmless: "Aliases IPAMConfig", // only the agent sets an address, and the engine checks that it is in the subnet and free
+	unused: `Links DriverOpts GwPriority NetworkID EndpointID Gateway IPAddress MacAddress IPPrefixLen
 		IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen DNSNames`,
 }
 

@@ -26,12 +26,28 @@ func (m *member) watchAddress(ctx context.Context) error {
 		if err != nil {
 			m.logger.Debug("cannot check this node's address", "error", err)
 		} else {
+			m.checkCloned(ctx, change)
 			m.publishAddressChange(ctx, change)
 		}
 		if !wait.Sleep(ctx, addressCheckInterval) {
 			return nil
 		}
 	}
+}
+
+// checkCloned sets change.Cloned if another machine with this node's keys has answered at the old address since
+// jacod started. This machine is then a copy, and must not replace the original even while that is down. A
+// machine that the leader reaches is no copy; a router may forward the old address to it.
+func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange) {
+	if change == nil || !change.Left || m.consensus.Quorum() || len(m.knownMembers()) < 2 {
+		m.consensus.SetPassive(false)
+		return
+	}
+	m.consensus.SetPassive(true)
+	before := m.addressChange.Load()
+	change.Cloned = before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil
+	// The original may just be down. A cluster with two voters needs this one as its leader.
+	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
 }
 
 // checkAddress returns how this node's address has changed, or nil if it has not. It keeps the
@@ -58,6 +74,13 @@ func (m *member) checkAddress() (*liveness.AddressChange, error) {
 		}
 	}
 	return findAddressChange(m.config, known, local, here), nil
+}
+
+// hasLocalAddress reports whether an interface had this node's address in the cluster state at the last check.
+func (m *member) hasLocalAddress(snapshot *cluster.Snapshot) bool {
+	node, _ := snapshot.Node(m.info.Node)
+	saved, change := m.saved.Load(), m.addressChange.Load()
+	return saved.LocalAddress && saved.Address == node.Address && (change == nil || !change.Left)
 }
 
 func hasAddress(here []host.Address, address netip.Addr) bool {

@@ -45,7 +45,7 @@ func (r *addressReports) record(node string, change liveness.AddressChange, now 
 		r.latest = map[string]addressReport{}
 	}
 	// A clone must not take over while the original reboots.
-	change.Cloned = before.change.Cloned && before.change.New == change.New && now.Sub(before.at) < addressReportTimeout
+	change.Cloned = change.Cloned || before.change.Cloned && before.change.New == change.New && now.Sub(before.at) < addressReportTimeout
 	r.latest[node] = addressReport{change, now}
 	return true
 }

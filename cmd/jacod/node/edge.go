@@ -29,7 +29,7 @@ func (m *member) openFeed() error {
 func (m *member) feedDeps() edgefeed.Deps {
 	var cache edgestate.Cache // the feed calls Build from one goroutine
 	return edgefeed.Deps{
-		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current,
+		Node: m.info.Node, Version: m.config.Version, Socket: m.config.Edge.Socket, Dial: m.machine.Edge, Current: m.current, Alone: m.alone,
 		Changed: func() (state, view <-chan struct{}) { return m.state.Changed(), guardedViews{m.guard}.Changed() },
 		Index:   func() uint64 { return m.state.Read().Index() },
 		Build: func(overlay []cluster.ReplicaReport, before *edgestate.State) (edgestate.State, bool) {
@@ -37,7 +37,9 @@ func (m *member) feedDeps() edgefeed.Deps {
 			if m.guard.problem(snapshot) != nil {
 				return edgestate.State{}, false
 			}
-			return cache.Build(snapshot, m.guard.views.View(), m.info.Node, overlay, before)
+			state, known := cache.Build(snapshot, m.guard.views.View(), m.info.Node, overlay, before)
+			state.LocalEndpoint = m.hasLocalAddress(snapshot)
+			return state, known
 		},
 		Clean:       func() uint64 { return m.agent.CleanIndex() },
 		LastRelease: func() uint64 { return m.state.Read().LastRelease() },

@@ -5,10 +5,15 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -80,11 +85,11 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 func (p *heartbeatSender) send(ctx context.Context) {
 	m := p.member
 	leader, _ := m.consensus.Leader()
-	if leader == "" {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
+	if m.consensus.Halted() == nil && m.consensus.Fault() != nil && p.sendToAnyLeader(ctx, leader) || leader == "" {
+		return
+	}
 	if term := m.consensus.Term(); leader != p.sentLeader || term != p.sentTerm {
 		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
@@ -94,6 +99,7 @@ func (p *heartbeatSender) send(ctx context.Context) {
 			t.handleHeartbeat(hb)
 			p.sentRound = hb.Mesh.PeersAt
 			m.contact.confirm(ctx, leader, sent)
+			m.repairIfListed(t.findDiverged())
 		}
 		return
 	}
@@ -108,6 +114,29 @@ func (p *heartbeatSender) send(ctx context.Context) {
 		m.contact.confirm(ctx, leader, sent)
 	}
 	p.fetchLeaderIndex(ctx, leader)
+}
+
+// sendToAnyLeader sends a heartbeat to all other voters, and reports whether one other than the known leader
+// has accepted it. A node whose disk fails cannot enter a new raft term, so it may not know the leader. Its
+// silence would look like a network fault.
+func (p *heartbeatSender) sendToAnyLeader(ctx context.Context, known string) bool {
+	m := p.member
+	ctx, cancel := context.WithTimeout(ctx, heartbeatInterval/2)
+	defer cancel()
+	hb := m.heartbeat(noRound)
+	var accepted atomic.Bool
+	var calls sync.WaitGroup
+	for _, voter := range consensus.Voters(m.consensus.Servers()) {
+		if voter != m.info.Node && voter != known {
+			calls.Go(func() {
+				if _, err := m.peers.Heartbeat(ctx, voter, hb); err == nil {
+					accepted.Store(true)
+				}
+			})
+		}
+	}
+	calls.Wait()
+	return accepted.Load()
 }
 
 // fetchLeaderIndex asks the leader for its applied index. It asks after each change of leader or
@@ -131,6 +160,7 @@ func (p *heartbeatSender) fetchLeaderIndex(ctx context.Context, leader string) {
 	p.askBackoff.Reset()
 	m.verifier.FollowSince(soft.Index, now)
 	m.catchUp.setTarget(soft.Index)
+	m.repairIfListed(soft.Diverged)
 }
 
 // catchUp holds the raft index that this node's state must reach to count as caught up. A follower
@@ -183,14 +213,17 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 // heartbeat builds this node's heartbeat. The parameter told is the round of mesh probe results
 // that the receiver already has.
 func (m *member) heartbeat(told int64) liveness.Heartbeat {
-	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: m.state.Read().Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
-		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus()}
+	snapshot := m.state.Read()
+	head := snapshot.AuditHead()
+	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
+		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus(),
+		Audit: liveness.AuditHead{Number: head.Number, Hash: head.Hash[:]}, Instance: m.instance}
 	if view := m.verifier.View(); view != nil {
 		hb.Commit, hb.Claim = view.Commit, view.Claim
 		hb.SetRefusal(view.Refusal)
 	}
 	if problem := m.verifier.Problem(); problem != nil {
-		hb.Refusal, hb.RefusalReason = problem.Error(), ""
+		hb.Refusal, hb.RefusalReason, hb.CatchingUp = problem.Error(), "", errors.Is(problem, verifier.ErrWaiting)
 	}
 	if fault := m.diskFault(); fault != nil {
 		hb.Fault = fault.Error()
@@ -198,7 +231,11 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 	hb.Reason = "the Docker engine has not been checked yet"
 	if status := m.engineStatus.Load(); status != nil {
 		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
-		hb.CPU, hb.Memory = status.Info.CPU, status.Info.Memory
+		hb.CPU, hb.Memory, hb.DiskFull = status.Info.CPU, status.Info.Memory, status.DiskFull
+	}
+	if m.reserve.check() && !hb.DiskFull {
+		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
+			"almost no space left on device, so the node takes no new replicas: "+cluster.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
 	}
 	if problem := m.feed.Problem(); problem != "" {
 		if hb.Reason != "" {

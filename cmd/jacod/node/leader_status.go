@@ -47,7 +47,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 		return t.status()
 	}
 	m := t.member
-	brief := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index()}
+	brief := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Diverged: t.lastDiverged()}
 	if query.Alerts {
 		brief.Nodes = m.alerts.get("", func() (map[string]liveness.LastHeartbeat, int) {
 			all := t.soft()

@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
@@ -60,6 +61,10 @@ type Machine struct {
 	Check func(context.Context, preflight.Node) []preflight.Finding
 	// Disk is the file system that the trust store writes to.
 	Disk atomicfile.Disk
+	// LogDisk is consensus.Config.Disk.
+	LogDisk func() error
+	// Reserve returns the disk reserve in a data directory. If it is nil, no space is reserved.
+	Reserve func(directory string) Reserve
 	// Process describes the running jacod for self-upgrades, and Replace ends it so that another
 	// version can take over. If Process is nil, the node does not upgrade itself.
 	Process *upgrade.Process
@@ -88,6 +93,7 @@ func ThisMachine() Machine {
 		Archive:      newArchiver,
 		Repositories: newRepositoryReader,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
+		Reserve:      func(directory string) Reserve { return datadir.Reserve{Directory: directory} },
 		Random:       rand.Float64,
 		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"), ShuttingDown: host.MachineStops,
 		Check: func(ctx context.Context, node preflight.Node) []preflight.Finding {

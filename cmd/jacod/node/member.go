@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"path/filepath"
 	"sync"
@@ -37,13 +38,14 @@ import (
 
 // member is this node as part of a cluster. It owns the stores and the background loops.
 type member struct {
-	config  config.Config
-	info    datadir.Membership
-	saved   atomic.Pointer[datadir.Membership] // the membership file, with the last known members
-	saving  sync.Mutex                         // held by updateSaved
-	members atomic.Pointer[memberList]         // the last result of memberList
-	logger  *slog.Logger
-	clock   func() time.Time
+	config   config.Config
+	info     datadir.Membership
+	saved    atomic.Pointer[datadir.Membership] // the membership file, with the last known members
+	saving   sync.Mutex                         // held by updateSaved
+	members  atomic.Pointer[memberList]         // the last result of memberList
+	logger   *slog.Logger
+	clock    func() time.Time
+	instance uint32 // see liveness.Heartbeat.Instance
 
 	identity  *identity.Identity
 	objects   *cluster.DiskObjects
@@ -92,6 +94,7 @@ type member struct {
 	prefetch  atomic.Pointer[liveness.PrefetchStatus]
 	pressure  agent.PressureGauge
 	resources resourceGauge
+	reserve   *reserveKeeper
 	beatNow   chan struct{}             // triggers an immediate heartbeat
 	beatAt    atomic.Pointer[time.Time] // time of the last heartbeat
 	stopping  atomic.Bool
@@ -103,6 +106,7 @@ type member struct {
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
 	current      chan struct{}
+	alone        chan struct{} // closed by awaitAlone
 	misbehaved   chan struct{}
 	planning     chan struct{} // semaphore that allows one plan preview at a time
 	admitting    chan struct{} // semaphore; see lockAdmission
@@ -130,7 +134,8 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.contact, m.admitting = newContact(m), make(chan struct{}, 1)
 	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
 	m.secrets = newClusterSecrets(m)
-	m.checkpoints = newCheckpoints(m)
+	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
+	m.instance, m.alone = uint32(m.machine.Random()*math.MaxUint32)|1, make(chan struct{})
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -177,7 +182,7 @@ func (m *member) open(port net.Listener) (err error) {
 func (m *member) openConsensus(directory string) (err error) {
 	settings := consensus.DefaultConfig()
 	settings.Dir, settings.Node, settings.Address = directory, m.info.Node, m.info.Address
-	settings.Clock, settings.Logger = m.clock, m.logger
+	settings.Clock, settings.Logger, settings.Disk = m.clock, m.logger, m.machine.LogDisk
 	setTimers(&settings, m.config.Raft)
 	settings.Join, settings.RaiseFormat, settings.Pulse = m.info.Joining, m.raiseFormat, m.onRaftHeartbeat
 	m.consensus, err = consensus.New(settings, m.state, consensus.Stream{
@@ -213,7 +218,7 @@ func (m *member) openAgent() (err error) {
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
+		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
 		SyncMarks: syncMarks, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
@@ -249,9 +254,9 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
+		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.awaitAlone, m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
 		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
-		m.auditExecs, m.serveMetrics, m.checkpoints.run,
+		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.run,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

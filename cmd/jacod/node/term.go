@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -40,6 +41,7 @@ type term struct {
 
 	images    prefetchReports
 	addresses addressReports
+	diverged  atomic.Pointer[[]string] // see findDiverged
 
 	mu            sync.Mutex // guards the fields below
 	liveness      *liveness.Monitor
@@ -139,6 +141,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	m := t.member
 	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
 	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
+	status.Diverged = t.lastDiverged()
 	status.OverQuota = m.quotas.recentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	return status

@@ -1,9 +1,11 @@
 package faults
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -29,6 +31,38 @@ func diskFull(f *trial) {
 	f.Check(full.FreeDisk(f.t.Context()))
 	f.Settle(settleTime)
 	f.unchanged(calm, "calm")
+}
+
+// movedOffFullDisk checks that a node accepts the commit that moves its volume away, although its disk is full.
+func movedOffFullDisk(f *trial) {
+	full := f.follower()
+	to := f.but(full)[0]
+	store := func(node string) map[string]string {
+		return map[string]string{
+			stage.Path("store"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 1, Extra: "    volumes: [\"data:/data\"]\n"}) +
+				"volumes: {data: {x-jaco-node: " + node + "}}\n",
+			"deployments/store/notes": node + noise(256<<10), // more than the free pages of the node's files
+		}
+	}
+	runsOn := func(node string) func(*status.Status) (bool, string) {
+		return func(st *status.Status) (bool, string) {
+			s := stage.FindService(st, "store", "web")
+			return s != nil && slices.ContainsFunc(s.Replicas, func(r status.Replica) bool { return r.Node == node && r.Phase == cluster.Healthy }), stage.Summary(st)
+		}
+	}
+	f.Deploy(store(full.Name()))
+	f.Eventually(settleTime, "the store to run on "+full.Name(), runsOn(full.Name()))
+	f.Check(full.FillDisk(f.t.Context()))
+	f.Deploy(store(to.Name()))
+	f.Eventually(settleTime, "the store to run on "+to.Name(), runsOn(to.Name()))
+	f.Eventually(settleTime, "a warning about the disk", func(st *status.Status) (bool, string) {
+		warnings := strings.Join(st.Cluster.Warnings, "\n")
+		return strings.Contains(warnings, "node "+full.Name()+": ") && strings.Contains(warnings, "no space left"), warnings
+	})
+	f.Check(full.FreeDisk(f.t.Context()))
+	f.Eventually(settleTime, "the warning to end", func(st *status.Status) (bool, string) {
+		return nodeIn(st, full.Name()).Reason == "", nodeIn(st, full.Name()).Reason
+	})
 }
 
 // noise returns deterministic text that compresses poorly.

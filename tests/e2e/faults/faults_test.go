@@ -77,6 +77,7 @@ func TestFaults(t *testing.T) {
 		{"disk of the leader full", diskFull},
 		{"clock of a follower ahead", full(followerAhead)},
 		{"leader killed during rollouts", leaderKilled},
+		{"volume moved off a full disk", movedOffFullDisk},
 	} {
 		whole := false
 		passed := t.Run(fault.name, func(t *testing.T) {

@@ -58,6 +58,8 @@ type Deps struct {
 	// Current is closed once this node's cluster state has caught up. Until then, the feed sends no
 	// state, and the edge continues to use its saved state.
 	Current <-chan struct{}
+	// Alone is closed if the node uses the state on its own disk for lack of a leader. It may be nil.
+	Alone <-chan struct{}
 	// Changed returns channels that are closed when the state or the view changes.
 	Changed func() (state, view <-chan struct{})
 	// Index returns the state's applied index.
@@ -158,12 +160,16 @@ func (f *Feed) read(read func(t *edgestate.Tracker)) (changed <-chan struct{}) {
 // starts from the state that the edge already has, so that existing entries remain until the
 // cluster state removes them.
 func (f *Feed) followState(ctx context.Context) error {
-	for _, ready := range []<-chan struct{}{f.deps.Current, f.firstReport} {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ready:
-		}
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-f.deps.Current:
+	case <-f.deps.Alone:
+	}
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-f.firstReport:
 	}
 	for {
 		state, view := f.deps.Changed()
