@@ -56,8 +56,8 @@ func TestChaos(t *testing.T) {
 	}
 	c.reportUsage(before, c.measureUsage())
 	served, failed := c.observer.Requests()
-	t.Logf("%d rounds and %d commits in %s; %d requests served, %d failed; faults that did not run: [%s]",
-		number, c.release, time.Since(start).Round(time.Second), served, failed, round(remaining))
+	t.Logf("%d rounds and %d commits in %s; %d requests served, %d failed; faults that did not run: %v",
+		number, c.release, time.Since(start).Round(time.Second), served, failed, namesOf(remaining))
 }
 
 func readSeed(t *testing.T) uint64 {

@@ -12,12 +12,13 @@ import (
 // round is one fault, or two that overlap. The second starts after the first has been checked.
 type round []*fault
 
-func (r round) String() string {
-	var names []string
-	for _, f := range r {
+func (r round) String() string { return strings.Join(namesOf(r), "+") }
+
+func namesOf(list []*fault) (names []string) {
+	for _, f := range list {
 		names = append(names, f.name)
 	}
-	return strings.Join(names, "+")
+	return names
 }
 
 // canOverlap reports whether second may start while first is active. Two network faults cannot
@@ -61,7 +62,7 @@ func parseRounds(text string) ([]round, error) {
 		for name := range strings.SplitSeq(names, "+") {
 			i := slices.IndexFunc(faults, func(f *fault) bool { return f.name == name })
 			if i < 0 {
-				return nil, fmt.Errorf("JACO_CHAOS_FAULTS: unknown fault %q; the faults are %s", name, strings.ReplaceAll(round(faults).String(), "+", ", "))
+				return nil, fmt.Errorf("JACO_CHAOS_FAULTS: unknown fault %q; the faults are %s", name, strings.Join(namesOf(faults), ", "))
 			}
 			r = append(r, faults[i])
 		}

@@ -47,9 +47,6 @@ func (l loopDisk) image() string { return string(l) + imageSuffix }
 
 // create formats and mounts a new disk of the given size in bytes.
 func (l loopDisk) create(ctx context.Context, size int64) error {
-	if err := os.MkdirAll(string(l), 0o755); err != nil {
-		return fmt.Errorf("create disk: %w", err)
-	}
 	if _, err := output(exec.CommandContext(ctx, "mkfs.ext4", "-q", "-m0", "-b4096", l.image(), fmt.Sprintf("%dk", size>>10))); err != nil {
 		return err
 	}
@@ -57,6 +54,9 @@ func (l loopDisk) create(ctx context.Context, size int64) error {
 }
 
 func (l loopDisk) mount(ctx context.Context) error {
+	if err := os.Mkdir(string(l), 0o755); err != nil {
+		return fmt.Errorf("create mount point: %w", err)
+	}
 	_, err := output(exec.CommandContext(ctx, "mount", "-t", "ext4", "-o", "loop,errors=remount-ro", l.image(), string(l)))
 	return err
 }
@@ -66,7 +66,11 @@ func (l loopDisk) remount(ctx context.Context) error {
 	if err := unix.Unmount(string(l), unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("unmount %s: %w", l, err)
 	}
-	// A container that is being created on another node briefly holds a copy of the mount.
+	// Mount namespaces that were created since the disk was mounted have a copy of the mount. Removing the
+	// mount point detaches those copies too.
+	if err := os.Remove(string(l)); err != nil {
+		return fmt.Errorf("remove mount point: %w", err)
+	}
 	err := WaitFor(ctx, "the loop device of "+string(l)+" to be released", func(ctx context.Context) (bool, string) {
 		out, err := output(exec.CommandContext(ctx, "losetup", "--associated", l.image()))
 		return err == nil && out == "", fmt.Sprint(out, err)

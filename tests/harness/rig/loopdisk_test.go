@@ -20,7 +20,8 @@ func TestLoopDisk(t *testing.T) {
 	if err := rig.LoopMissing(); err != nil {
 		t.Skip(err)
 	}
-	ctx := t.Context()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -34,6 +35,11 @@ func TestLoopDisk(t *testing.T) {
 	check(os.WriteFile(synced, []byte("data"), 0o600))
 	check(exec.Command("sync", "--file-system", synced).Run())
 	check(os.WriteFile(unsynced, []byte("data"), 0o600))
+	// A copy of the mount in another mount namespace must not delay the power cut.
+	holder := rig.Must[*rig.Proc](t)(r.LAN.Start(ctx, rig.ProcConfig{Name: "holder", Path: "unshare", Args: []string{"--mount", "sh", "-c", "echo unshared; exec sleep 1000"}}))
+	rig.Eventually(t, time.Minute, "a second mount namespace", func(context.Context) (bool, string) {
+		return strings.Contains(holder.Tail(1), "unshared"), holder.Tail(1)
+	})
 	check(d.CutPower(ctx))
 	if data, err := os.ReadFile(synced); string(data) != "data" {
 		t.Errorf("synced file after a power cut = %q, %v", data, err)
@@ -66,9 +72,7 @@ func TestLoopDisk(t *testing.T) {
 	check(writer.Err())
 
 	blockWriter()
-	closing, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	check(r.Close(closing))
+	check(r.Close(ctx))
 	rig.Eventually(t, time.Minute, "the loop device to be released", func(context.Context) (bool, string) {
 		out, err := exec.Command("losetup", "--all").Output()
 		return err == nil && !strings.Contains(string(out), r.ID), string(out)
