@@ -189,14 +189,11 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 	return ""
 }
 
-// tookOver reports whether the replica's deployment has taken over a volume with x-jaco-from, and the other
-// deployment may no longer mount it. A deployment that declares the volume as external has a privilege for it.
+// tookOver reports whether a volume of the replica's deployment is mounted by another deployment that no longer has
+// a right to it. A deployment that declares the volume as external only shares it.
 func (a *action) tookOver(volume, other string) bool {
-	declares := func(r *cluster.Accepted, matches func(*desired.Volume) bool) bool {
-		return r != nil && r.Desired != nil && slices.ContainsFunc(r.Desired.Volumes, func(v desired.Volume) bool { return v.Engine == volume && matches(&v) })
-	}
-	return other != a.replica.Deployment && declares(a.accepted, func(v *desired.Volume) bool { return v.FromEngine() != "" }) &&
-		!declares(a.view.Deployments[other], func(v *desired.Volume) bool { return v.External })
+	external := slices.ContainsFunc(a.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Engine == volume && v.External })
+	return other != a.replica.Deployment && !external && !a.view.MayMount(other, volume)
 }
 
 // inUseError returns an error that names the container that uses a volume or path. If the agent

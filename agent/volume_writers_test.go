@@ -111,12 +111,32 @@ func TestOneWriter(t *testing.T) {
 
 // TestTakeOverWaitsForReaders leaves a reader of the previous holder running, as a long grace period would.
 func TestTakeOverWaitsForReaders(t *testing.T) {
+	t.Run("x-jaco-from", func(t *testing.T) { waitsForReader(t, "blog/data", "jaco_blog_data") })
+	t.Run("the original folder takes the volume back", func(t *testing.T) { waitsForReader(t, "", "jaco_shop_data") })
+}
+
+func TestEarlierRevisionCannotMountLostVolume(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		newest := shop("2", 1)
+		newest.Volumes = nil
+		view := accepted(rev2, newest, accepted(rev1, onData("web"), nil).Deployments["shop"])
+		view.CurrentHolders = map[string]string{"jaco_shop_data": "vault"}
+		w.state.accept(view)
+		w.state.assign(assignmentOf("web", "a", 1))
+		w.advance(3 * time.Second)
+		if got := w.reason("a"); !strings.Contains(got, "deployment vault has taken over volume jaco_shop_data") {
+			t.Errorf("the reason is %q", got)
+		}
+	})
+}
+
+func waitsForReader(t *testing.T, from, volume string) {
 	inWorld(t, "", func(w *world) {
 		d, labels := onData("web"), labelsOf(testCluster, "reader", "x")
-		d.Volumes[0].From, d.Volumes[0].Engine, labels[engine.LabelDeployment] = "blog/data", "jaco_blog_data", "blog"
+		d.Volumes[0].From, d.Volumes[0].Engine, labels[engine.LabelDeployment] = from, volume, "blog"
 		w.state.accept(accepted(rev1, d, nil))
 		w.engine.set("the reader ignores its stop signal", func() { w.engine.stuck["stop other"] = true })
-		w.engine.runs("other", labels, engine.Mount{Volume: "jaco_blog_data", Target: "/data"})
+		w.engine.runs("other", labels, engine.Mount{Volume: volume, Target: "/data"})
 		w.state.assign(assignmentOf("web", "a", 1))
 		w.advance(20 * time.Second)
 		if r := w.state.get("a"); r.Phase == cluster.Running || !strings.Contains(r.Reason, "docker stop -t 60 other") {

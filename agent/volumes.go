@@ -152,6 +152,9 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 		if holder := a.view.Withheld[v.Name]; holder != "" && holder != a.replica.Deployment && v.target != "" {
 			return &finalError{errors.New("the unnamed volume " + cluster.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
 		}
+		if holder := a.view.LostTo(a.replica.Deployment, v.Name); holder != "" && v.target == "" && !v.External {
+			return &finalError{fmt.Errorf("deployment %s has taken over volume %s: push a revision that works without it", holder, v.Name)}
+		}
 	}
 	if a.command != nil {
 		return x.findCommandVolumes(ctx, a, volumes)

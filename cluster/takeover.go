@@ -25,13 +25,24 @@ type TakeOver struct {
 	Position signing.Position
 	// Rules is the version of the approval rules.
 	Rules signing.Rules
-	// Holders is set by WithHolders.
+	// Holders is set by WithHolders, which must be called before the other methods.
 	Holders map[string]string
 	// Consent limits the signers whose approvals count from signing.RulesChanges on, by deployment.
 	Consent map[string]Consent
 	// Adds applies AddsTakeOver to a deployment's running revision and its new revision. It is required
 	// from signing.RulesChanges on.
 	Adds func(deployment string, need desired.Need, restoresSource bool) bool
+
+	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
+	// by their restore. Each list is sorted.
+	declarers map[string][]string
+	restorers map[restoreKey][]string
+}
+
+// restoreKey identifies a restore by its Docker volume and the backup that it selects.
+type restoreKey struct {
+	into   string
+	backup desired.BackupSelector
 }
 
 // Requirement returns the approvals that a deployment needs in order to take over a volume, and the
@@ -67,7 +78,7 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 	// The signers of the holder decide too. So do those of the folder that the volume is named after, unless
 	// the holder uses the volume now. A past holder may only have claimed the name.
 	others := []string{t.holderOf(need)}
-	if t.Rules >= signing.RulesChanges && !holdsVolume(t.Before[owner], need.Privilege) {
+	if t.Rules >= signing.RulesChanges && !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
 		others = append(others, need.From)
 	}
 	for _, other := range others {
@@ -115,33 +126,52 @@ func (t TakeOver) Owner(deployment string, need desired.Need) string {
 // ownerOf returns the deployment whose data a need refers to, and whether the given deployment already
 // has that data.
 func (t TakeOver) ownerOf(deployment string, need desired.Need) (owner string, holds bool) {
-	if need.Into != "" {
+	switch {
+	case need.Into != "" && t.Rules < signing.RulesChanges:
+		return need.From, t.holds(deployment, need.Into)
+	case need.Into != "":
 		// A renamed deployment continues its restore. Its x-jaco-from is a need of its own.
-		renamed := t.Rules >= signing.RulesChanges && slices.ContainsFunc(slices.Collect(maps.Values(t.Before)), func(d *desired.Deployment) bool { return t.hasRestore(d, need) })
-		return need.From, renamed || t.hasRestore(t.Before[deployment], need)
+		return need.From, len(t.restorers[restoreKey{need.Into, need.Backup}]) > 0
 	}
-	owner = cmp.Or(t.holderOf(need), need.From)
-	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
-		if holdsVolume(t.Before[name], need.Privilege) {
-			if name == deployment {
-				return name, true
-			}
-			owner = name // the current holder, which may have taken the volume over itself
-		}
+	switch names := t.declarers[strings.TrimPrefix(need.Privilege, "volume:")]; {
+	case slices.Contains(names, deployment):
+		return deployment, true
+	case len(names) > 0:
+		return names[len(names)-1], false // the current holder, which may have taken the volume over itself
 	}
-	return owner, false
+	return cmp.Or(t.holderOf(need), need.From), false
+}
+
+// holds reports whether a deployment in t.Before declares a Docker volume, or takes it over.
+func (t TakeOver) holds(deployment, engine string) bool {
+	return slices.Contains(t.declarers[engine], deployment)
 }
 
 // WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.
 func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
-	if t.Rules < signing.RulesChanges {
-		return t
-	}
-	t.Holders = replaced
+	t.declarers, t.restorers, t.Holders = map[string][]string{}, map[restoreKey][]string{}, nil
+	var running []*desired.Deployment
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
-		if d := t.Before[name]; d != nil {
-			t.Holders = NextHolders(t.Holders, d)
+		d := t.Before[name]
+		if d == nil {
+			continue
 		}
+		running = append(running, d)
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			if v.Restores() {
+				key := restoreKey{v.Engine, v.Restore.Selects()}
+				t.restorers[key] = append(t.restorers[key], name)
+			}
+			for _, engine := range []string{v.EngineName(d.Name), v.FromEngine()} {
+				if engine != "" && !v.External {
+					t.declarers[engine] = append(t.declarers[engine], name)
+				}
+			}
+		}
+	}
+	if t.Rules >= signing.RulesChanges {
+		t.Holders = NextHolders(replaced, running...)
 	}
 	return t
 }
@@ -177,7 +207,7 @@ func (t TakeOver) Withheld() map[string]string {
 	maps.DeleteFunc(withheld, func(engine, holder string) bool {
 		origin, _, _ := strings.Cut(desired.VolumeFrom(engine), "/")
 		privileges := t.Trust.UnitPrivileges(t.Position, origin)
-		inUse := holdsVolume(t.Before[holder], "volume:"+engine) && !slices.Contains(privileges, "volume:"+engine)
+		inUse := holder != origin && t.holds(holder, engine) && !slices.Contains(privileges, "volume:"+engine)
 		return !inUse && t.mayReclaim(origin, engine, privileges)
 	})
 	return withheld
@@ -186,38 +216,6 @@ func (t TakeOver) Withheld() map[string]string {
 // ReclaimProblem explains why a deployment must not use a volume that is named after it.
 func ReclaimProblem(engine, holder, remedy string) string {
 	return fmt.Sprintf("%s holds the data of deployment %s; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
-}
-
-// NextHolders returns the value of View.Holders after a revision has been replaced or removed. It does not
-// modify its argument.
-func NextHolders(holders map[string]string, d *desired.Deployment) map[string]string {
-	for i := range d.Volumes {
-		v := &d.Volumes[i]
-		engine := desired.BaseVolume(v.EngineName(d.Name))
-		if holder := holders[engine]; holder != d.Name && (holder != "" || v.FromEngine() != "") {
-			holders = maps.Collect(maps.All(holders))
-			holders[engine] = d.Name
-		}
-	}
-	return holders
-}
-
-// hasRestore reports whether a revision already restores the same backup into the same volume. The
-// revision may be nil. Rules before signing.RulesChanges compare only the volume's name.
-func (t TakeOver) hasRestore(d *desired.Deployment, need desired.Need) bool {
-	if t.Rules < signing.RulesChanges {
-		return holdsVolume(d, "volume:"+need.Into)
-	}
-	return d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool {
-		return v.Restores() && v.Engine == need.Into && v.Restore.Selects() == need.Backup
-	})
-}
-
-// holdsVolume reports whether a deployment has the volume that a privilege names.
-func holdsVolume(d *desired.Deployment, privilege string) bool {
-	return d != nil && slices.ContainsFunc(d.Volumes, func(v desired.Volume) bool {
-		return !v.External && ("volume:"+d.EngineVolume(v.Name) == privilege || "volume:"+v.FromEngine() == privilege)
-	})
 }
 
 // Missing describes the approvals that a takeover still needs, or returns "" if it needs none. It

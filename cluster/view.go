@@ -56,7 +56,9 @@ type View struct {
 	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
 	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
 	Holders map[string]string
-	// Withheld is like Holders, but lists only the volumes that their original deployment must not use
+	// CurrentHolders is like Holders, but also considers the running revisions.
+	CurrentHolders map[string]string
+	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment must not use
 	// again. The verifier enforces that for named volumes, and the agent for unnamed volumes.
 	Withheld map[string]string
 	// Skipped lists the latest deployments that were added and removed again within one claim. After a

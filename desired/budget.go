@@ -14,14 +14,15 @@ const MaxReadBytes = 256 << 20
 // costs of ServiceImagesBudgeted and ClusterSectionsBudgeted affect verdicts, so a change needs new
 // approval rules.
 const (
-	itemCost      = 1 << 10 // a YAML node, a file lookup, a directory entry, a template or a message
-	variableCost  = 256     // a line of an env file, a reference to a variable, or a port
-	parseCost     = 32      // a byte that is parsed as YAML or as a template
-	textCost      = 8       // a byte of a value in the merged compose file
-	visitCost     = 16      // a YAML node or a name that is compared or copied again
-	pairsPerByte  = 4       // the entries of one list or mapping are compared with each other
-	charsPerByte  = 128     // the characters of a command are copied once for each later character
-	maxRangeWidth = 1 << 16 // a wider port range is refused without being expanded
+	itemCost       = 1 << 10 // a YAML node, a file lookup, a directory entry, a template or a message
+	variableCost   = 256     // a line of an env file, a reference to a variable, or a port
+	parseCost      = 32      // a byte that is parsed as YAML or as a template
+	textCost       = 8       // a byte of a value in the merged compose file
+	visitCost      = 16      // a YAML node or a name that is compared or copied again
+	volumePairCost = 1 << 10 // two volumes of a deployment, which every node compares for each commit
+	pairsPerByte   = 4       // the entries of one list or mapping are compared with each other
+	charsPerByte   = 128     // the characters of a command are copied once for each later character
+	maxRangeWidth  = 1 << 16 // a wider port range is refused without being expanded
 )
 
 // errOverBudget stops the reader that exceeded the budget. Users see budget.problem instead.

@@ -101,6 +101,9 @@ func expensiveInputs() map[string]func() map[string]string {
 		"wide port ranges": func() files {
 			return files{"compose.yaml": everyService(1, "ports: ["+strings.Repeat("1-65000:1-65000,", 4000)+"]")}
 		},
+		"many volumes": func() files {
+			return files{"compose.yaml": everyService(1, "volumes: ["+numbered(600, "v%[1]d:/%[1]d,")+"]") + "volumes:\n" + numbered(600, "  v%d:\n")}
+		},
 		"long word":               func() files { return files{"compose.yaml": everyService(4, "command: "+large)} },
 		"long word in a variable": func() files { return files{".env": "A=" + large, "compose.yaml": everyService(4, "command: $A")} },
 		"long values in jaco.yaml": func() files {

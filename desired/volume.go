@@ -15,6 +15,9 @@ const FromNothing = "none"
 
 // volumes validates all declared volumes and returns those that services use.
 func (b *builder) volumes(d *Deployment) []Volume {
+	if n := len(b.project.Volumes) + len(b.folders); !b.budget.spend(n, int64(n)*volumePairCost) {
+		return nil
+	}
 	used := map[string]bool{}
 	for _, s := range d.Services {
 		for _, m := range s.Container.Mounts {

@@ -106,7 +106,7 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 		for name, a := range view.Deployments {
 			a.Allowed = trust.UnitPrivileges(record.Position, name)
 		}
-		view.Withheld = withheldVolumes(view, record, trust)
+		viewHolders(view, record, trust)
 		list, err = trust.Reapprovals(v.config.Objects, outdatedPart(view, record.Position), options)
 	}
 	if err != nil {

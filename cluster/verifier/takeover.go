@@ -67,15 +67,20 @@ func restoreLimits(d *desired.Deployment, renamed string, record *Record, option
 	return limits
 }
 
-// withheldVolumes returns the value of View.Withheld.
-func withheldVolumes(view *cluster.View, record *Record, trust *signing.Trust) map[string]string {
+// viewHolders sets View.CurrentHolders and View.Withheld.
+func viewHolders(view *cluster.View, record *Record, trust *signing.Trust) {
 	terms := cluster.TakeOver{Trust: trust, Position: record.Position, Rules: record.Rules, Before: map[string]*desired.Deployment{}}
+	anyTakeOver := len(record.Holders) > 0
 	for name, a := range view.Deployments {
-		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return v.From != "" }) {
+		if a.Desired != nil {
 			terms.Before[name] = a.Desired
+			anyTakeOver = anyTakeOver || slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return v.From != "" })
 		}
 	}
-	return terms.WithHolders(record.Holders).Withheld()
+	if anyTakeOver {
+		terms = terms.WithHolders(record.Holders)
+		view.CurrentHolders, view.Withheld = terms.Holders, terms.Withheld()
+	}
 }
 
 // lastBeforeRemoval returns the last revision of a deployment that the verdict approves and then

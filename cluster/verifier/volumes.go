@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"cmp"
 	"io/fs"
 	"maps"
 	"slices"
@@ -101,14 +102,14 @@ func (r *Record) addGiveUps(verdict *signing.Verdict, index uint64, at time.Time
 // blockRollbacksAfterTakeOver forbids a rollback if the older revision declares a volume that now
 // belongs to another deployment. After such a rollback, two deployments would write to the volume.
 func blockRollbacksAfterTakeOver(view *cluster.View) {
-	holders := map[string]string{} // deployment names by Docker volume name
+	holders := map[string]string{} // by Docker volume name; View.LostTo needs signing.RulesChanges
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
 		}
 		for _, volume := range a.Desired.Volumes {
 			if volume.From != "" && !volume.External {
-				holders[a.Desired.EngineVolume(volume.Name)] = name
+				holders[volume.EngineName(name)] = name
 			}
 		}
 	}
@@ -118,7 +119,8 @@ func blockRollbacksAfterTakeOver(view *cluster.View) {
 				continue
 			}
 			for _, volume := range before.Desired.Volumes {
-				if holder := holders[before.Desired.EngineVolume(volume.Name)]; !volume.External && holder != "" && holder != name {
+				engine := volume.EngineName(name)
+				if holder := cmp.Or(view.LostTo(name, engine), holders[engine]); !volume.External && holder != "" && holder != name {
 					before.NoReturn = "deployment " + holder + " has taken over its volume " + volume.Name
 				}
 			}

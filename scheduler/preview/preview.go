@@ -143,6 +143,7 @@ func (p *planner) review() error {
 		p.plan.Units = append(p.plan.Units, unitOf(u, p.environmentOf(u.Unit)))
 		p.guardedSections(u)
 		p.warnOfMissingApprovals(u)
+		p.warnOfStricterRename(u)
 	}
 	if err := p.checkMassDeletion(); err != nil {
 		return err

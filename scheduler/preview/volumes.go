@@ -16,9 +16,11 @@ import (
 // It returns the terms that it applied.
 func (p *planner) checkTakeOvers() cluster.TakeOver {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
+	var replaced map[string]string
 	if p.State != nil && p.State.View != nil {
-		terms = terms.WithHolders(p.State.View.Holders)
+		replaced = p.State.View.Holders
 	}
+	terms = terms.WithHolders(replaced)
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
 		err := p.next[name].Gate(desired.Options{
 			Privileges: p.privileges(p.policy, name), ImagesPinned: p.policy.ImagesPinned,

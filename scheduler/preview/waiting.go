@@ -3,6 +3,7 @@ package preview
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -33,5 +34,24 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 			"a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
 				`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
 			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main")))
+	}
+}
+
+// warnOfStricterRename adds a warning if a new deployment may be a removed one that had a weaker rule. A
+// commit's signature does not approve such a rename, because the diff hides the lines.
+func (p *planner) warnOfStricterRename(u signing.UnitReview) {
+	if u.Known || u.Tree.IsZero() || p.verifyOptions().Rules < signing.RulesChanges {
+		return
+	}
+	folder, environment := p.after.Locate(u.Unit)
+	for _, old := range slices.Sorted(maps.Keys(p.changed)) {
+		from, _ := p.position().Locate(old)
+		if old != signing.TrustUnit && old != signing.ClusterUnit && p.removed(old) &&
+			!p.Trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+				"the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
+					"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old))
+			return
+		}
 	}
 }

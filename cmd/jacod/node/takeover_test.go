@@ -306,6 +306,16 @@ func TestVolumeHasOneHolder(t *testing.T) {
 		})
 		f.pushAsPlanned("blog", "deployment pay uses a copy of volume jaco_pay_data")
 	})
+	t.Run("if a refused claim waits for a rename", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		f.commit("bob", files{"deployments/zz/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data.latest")})
+		f.pushAsPlanned("zz", "deployment blog uses a copy")
+		f.git("mv", "deployments/blog", "deployments/vault")
+		f.commit("alice", files{"deployments/vault/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
+		f.push()
+		f.wantImage("vault", "web:1")
+		f.wantRefusal("zz", "deployment vault uses a copy")
+	})
 	t.Run("if it is unnamed", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		f.changeBlog("alice", "web:2", "x-jaco-from: shop/"+unnamed)
@@ -319,6 +329,41 @@ func TestVolumeHasOneHolder(t *testing.T) {
 			t.Errorf("the volume is withheld for %q", holder)
 		}
 	})
+}
+
+func TestPlanAnnouncesTagForStricterRename(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop+"  - {paths: [\"deployments/vault/**\"], signers: [alice]}\n")
+	f.git("mv", "deployments/blog", "deployments/vault")
+	head := f.commit("alice", files{"deployments/vault/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
+	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "together with a signed tag approve/vault/NAME") {
+		t.Fatalf("the warnings are %q", warnings)
+	}
+	f.tag("alice", "approve/vault/1", head, "Approve")
+	f.push()
+	f.wantImage("vault", "web:1")
+}
+
+func TestRollbackDoesNotReclaimVolume(t *testing.T) {
+	const vaultFile = "deployments/vault/compose.yaml"
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.addBackupTarget()
+	f.commit("bob", files{blogFile: webCompose("web:2")})
+	f.push()
+	for _, step := range []func(){
+		func() {
+			f.commit("alice", files{vaultFile: volumeCompose("db:1", "data", withBackup+", x-jaco-from: blog/data")})
+		},
+		func() {
+			f.commit("alice", files{vaultFile: volumeCompose("db:1", "data", withBackup+", x-jaco-from: blog/data, x-jaco-restore: latest")})
+		},
+		func() { f.git("rm", "-q", vaultFile); f.commit("alice", nil) },
+	} {
+		step()
+		f.pushAsPlanned("vault", "")
+		if why := f.member().verifier.View().Deployments["blog"].Previous.NoReturn; !strings.Contains(why, "deployment vault has taken over") {
+			t.Fatalf("the rollback of blog is blocked by %q", why)
+		}
+	}
 }
 
 func TestEarlyClaimDoesNotReplaceTheOrigin(t *testing.T) {

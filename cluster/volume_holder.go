@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// A volume and all its restored copies have one holder, which is the deployment that declared one of them last.
+// The verifier checks each new revision against the holder; see TakeOver. This file has the check for what the
+// verifier does not see: earlier revisions, which run again after a rollback or keep running in a paused rollout.
+
+// NextHolders returns the holders after the given revisions have run, in that order. The key is a volume's
+// desired.BaseVolume. Volumes that were never taken over are left out. NextHolders does not modify its argument.
+func NextHolders(holders map[string]string, revisions ...*desired.Deployment) map[string]string {
+	copied := false
+	for _, d := range revisions {
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			if v.External || len(holders) == 0 && v.FromEngine() == "" {
+				continue
+			}
+			base := desired.BaseVolume(v.EngineName(d.Name))
+			if holder := holders[base]; holder != d.Name && (holder != "" || v.FromEngine() != "") {
+				if !copied {
+					holders, copied = maps.Collect(maps.All(holders)), true
+				}
+				holders[base] = d.Name
+			}
+		}
+	}
+	return holders
+}
+
+// MayMount reports whether a deployment's newest revision declares a Docker volume or a copy of it, or the
+// deployment has the privilege for that volume.
+func (v *View) MayMount(deployment, engine string) bool {
+	a, base := v.Deployments[deployment], desired.BaseVolume(engine)
+	if a == nil || a.Desired == nil {
+		return false
+	}
+	return slices.Contains(a.Allowed, "volume:"+engine) || slices.Contains(a.Allowed, "volume:"+base) ||
+		slices.ContainsFunc(a.Desired.Volumes, func(d desired.Volume) bool {
+			name := d.EngineName(deployment)
+			return strings.HasPrefix(name, base) && desired.BaseVolume(name) == base
+		})
+}
+
+// LostTo returns the deployment that now has a volume which an earlier revision of the given deployment declares.
+// It returns "" if that revision may still mount the volume.
+func (v *View) LostTo(deployment, engine string) string {
+	if len(v.CurrentHolders) == 0 {
+		return ""
+	}
+	base := desired.BaseVolume(engine)
+	holder := v.CurrentHolders[base]
+	if origin, service := unnamedVolumeOf(base); holder == deployment && service != "" && v.Withheld[base] == "" {
+		if a := v.Deployments[origin]; a != nil && a.Desired != nil && a.Desired.Service(service) != nil {
+			holder = origin // it uses the volume without declaring it
+		}
+	}
+	if holder == "" || holder == deployment || v.MayMount(deployment, engine) {
+		return ""
+	}
+	return holder
+}
+
+// unnamedVolume matches the part of an unnamed volume's name that follows the deployment. The group is the
+// service.
+var unnamedVolume = regexp.MustCompile(`^(.+)\.\d+_[0-9a-f]{8}$`)
+
+// unnamedVolumeOf returns the deployment that a volume is named after, or "". If the volume is unnamed, it also
+// returns the service.
+func unnamedVolumeOf(base string) (origin, service string) {
+	origin, name, _ := strings.Cut(desired.VolumeFrom(base), "/")
+	if match := unnamedVolume.FindStringSubmatch(name); match != nil {
+		return origin, match[1]
+	}
+	return origin, ""
+}
