@@ -343,6 +343,33 @@ func TestPlanAnnouncesTagForStricterRename(t *testing.T) {
 	f.wantImage("vault", "web:1")
 }
 
+func TestTwoRenamesInOneCommit(t *testing.T) {
+	for _, hidden := range []bool{false, true} {
+		f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n")
+		for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
+			f.commit("alice", files{"deployments/" + name + "/compose.yaml": webCompose("web:1")})
+		}
+		f.push()
+		want := ""
+		if hidden {
+			f.changeBlog("bob", "INVALID", "x-jaco-from: shop/data")
+			f.push()
+			want = "takes over the volume"
+		}
+		for _, name := range []string{"blog", "shop"} {
+			f.git("mv", "deployments/"+name, "deployments/"+name+"2")
+		}
+		f.commit("alice", files{
+			"deployments/blog2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data"),
+			"deployments/shop2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: shop/data"),
+		})
+		if f.pushAsPlanned("shop2", want); !hidden {
+			f.wantImage("shop2", "web:1")
+			f.wantImage("blog2", "web:1")
+		}
+	}
+}
+
 func TestRollbackDoesNotReclaimVolume(t *testing.T) {
 	const vaultFile = "deployments/vault/compose.yaml"
 	f := newShopAndBlog(t, aliceOwnsShop)
