@@ -62,6 +62,7 @@ type Snapshot interface {
 	HostPathsVersion() cluster.Version
 	// Era returns the period since the cluster was created or recovered.
 	Era() cluster.Era
+	Secret() cluster.SecretState
 	// Backup returns the backup record of a volume.
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
@@ -186,6 +187,8 @@ type Deps struct {
 	ConfirmedCopies ConfirmedCopies
 	// SyncMarks, if set, lets the agent notice a disk that was reverted to a snapshot.
 	SyncMarks engine.SyncMarks
+	// Fetch, if set, returns once this node has verified the newest commit of the repository, or cannot get it.
+	Fetch func(context.Context)
 	// Copies fetches volumes from other nodes. Volumes can move to this node only if both Copies
 	// and Data are set.
 	Copies Copies

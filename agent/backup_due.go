@@ -30,6 +30,7 @@ type backupInput struct {
 	holds   map[string]*cluster.BackupHold // by deployment
 	open    map[DataName][]demand
 	demands *demands
+	checker *copyChecker // may be nil
 }
 
 // backupRun is a backup that is due.
@@ -44,7 +45,9 @@ type backupRun struct {
 	generation uint64 // the volume's Generation
 	// markPending is set if the backup is stored as cluster.VerificationPending at first.
 	markPending bool
-	due         time.Time // when a scheduled backup was due
+	// unchecked makes the backup due at once, because it begins with a check for a reverted disk.
+	unchecked bool
+	due       time.Time // when a scheduled backup was due
 
 	// The fields below are zero for a scheduled backup.
 	cause     cluster.BackupCause
@@ -55,7 +58,7 @@ type backupRun struct {
 // readInputLocked reads the input of dueBackups from the current state and view.
 func (k *backupKeeper) readInputLocked() backupInput {
 	snapshot, view := k.State.Read(), k.Views.View()
-	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format(), demands: k.demands}
+	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format(), demands: k.demands, checker: k.checker}
 	if view == nil || in.format < cluster.FormatBackups || !hasBackups(view) {
 		k.demands.forgetClosed(nil)
 		return in
@@ -149,6 +152,7 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 				continue // jaco status explains why there is no backup
 			}
 			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engineName, accepted: a, target: target, branch: holder.Branch, generation: holder.Generation}
+			r.unchecked = in.checker.isUnchecked(engineName)
 			r.before, r.markPending = in.last(r.name), in.format >= cluster.FormatChanges
 			if hold := in.holds[name]; hold != nil && hold.Running != nil {
 				r.useRunning(hold.Running)
@@ -189,7 +193,7 @@ func (r *backupRun) dueAt(now, made time.Time) time.Time {
 	}
 	at := schedule.Next(since)
 	switch {
-	case r.hasNewKeys():
+	case r.hasNewKeys(), r.unchecked:
 		since, at = never, never
 	case at.IsZero():
 		return at

@@ -48,6 +48,7 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Cont
 	d.PipeReader, d.writer = io.Pipe()
 	defer func() { _ = d.Close() }() // cannot fail
 	contents.Stream = d
+	k.checker.markSaving(ctx, r.engine)
 	return k.Archive.Save(ctx, r.target, r.name, contents)
 }
 

@@ -58,7 +58,7 @@ func (k *backupKeeper) save(ctx context.Context, set backupSet) (results []saveR
 		saved := slices.ContainsFunc(results, func(r saveResult) bool { return r.err == nil })
 		for _, r := range set.runs {
 			if !r.isStateBackup() {
-				k.checker.setSynced(context.WithoutCancel(ctx), r.engine, saved)
+				k.checker.markSaved(context.WithoutCancel(ctx), r.engine, saved)
 			}
 		}
 	}()
@@ -84,9 +84,11 @@ func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Con
 	if contents.Directory, err = k.Data.VolumePath(ctx, r.engine); err != nil {
 		return BackupInfo{}, fmt.Errorf("volume %s: %w", r.engine, err)
 	}
+	k.checker.markSaving(ctx, r.engine)
 	saved, err = k.Archive.Save(ctx, r.target, r.name, contents)
 	if errors.Is(err, ErrBackupDamaged) && !contents.Repair { // the previous backup is damaged
 		contents.Repair = true
+		k.checker.markSaving(ctx, r.engine)
 		return k.Archive.Save(ctx, r.target, r.name, contents)
 	}
 	return saved, err

@@ -40,6 +40,7 @@ type recentListing struct {
 	// unread is why a target other than the volume's own could not be read, or "".
 	unread string
 	own    []cluster.CopyBackup // this cluster's backups, oldest first
+	locked []LockedRepository   // including those that may belong to another cluster
 	at     time.Time
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
@@ -220,7 +221,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, targe
 	var limited cluster.Backup
 	limited.SetEntries(all, report.Listing.At)
 	report.Entries = limited.Entries
-	return recentListing{report: report, own: own}
+	return recentListing{report: report, own: own, locked: locked}
 }
 
 // report proposes a listing, unless it would add nothing to the cluster's record. Only the first

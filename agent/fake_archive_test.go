@@ -35,6 +35,7 @@ type fakeArchive struct {
 	unlisted string // the text of a backup whose repository cannot be listed
 	fakeInspection
 	locked []LockedRepository
+	onSave func() // called while a backup is stored, if set
 }
 
 type fakeBackup struct {
@@ -83,6 +84,9 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 				a.frozen = append(a.frozen, name)
 			}
 		}
+	}
+	if a.onSave != nil {
+		a.onSave()
 	}
 	a.serial++
 	if from.Repair {

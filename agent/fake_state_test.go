@@ -453,3 +453,5 @@ func (fakeSnapshot) HostPathsVersion() (v cluster.Version) { return v }
 func (s fakeSnapshot) Era() cluster.Era {
 	return cluster.Era{ID: testCluster, Since: s.extra.recovered, Recovered: !s.extra.recovered.IsZero()}
 }
+
+func (fakeSnapshot) Secret() cluster.SecretState { return cluster.SecretState{} }

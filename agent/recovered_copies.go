@@ -26,14 +26,18 @@ type ConfirmedCopies interface {
 // failover or a restore, which only the backups of the later copy reveal. A copy from before the
 // recovery is therefore unconfirmed until its node has read the target and found no such backup.
 type copyChecker struct {
-	lister *backupLister
-	data   engine.DataEngine // may be nil
-	store  ConfirmedCopies   // may be nil
-	marks  engine.SyncMarks  // may be nil
-	log    *slog.Logger
+	lister  *backupLister
+	data    engine.DataEngine // may be nil
+	store   ConfirmedCopies   // may be nil
+	marks   engine.SyncMarks  // may be nil
+	log     *slog.Logger
+	fetch   func(context.Context) // may be nil
+	started time.Time
+	fetched sync.Once
 
 	mu        sync.Mutex             // guards the fields below
 	confirmed map[string]time.Time   // nil until it is loaded
+	unchecked map[string]bool        // see isUnchecked
 	targets   map[string]targetCheck // by Docker volume name
 }
 
@@ -42,7 +46,8 @@ func newCopyChecker(a *Agent) *copyChecker {
 	if a.Archive == nil {
 		return nil
 	}
-	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, targets: map[string]targetCheck{}}
+	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, fetch: a.Fetch, started: time.Now(),
+		targets: map[string]targetCheck{}, unchecked: map[string]bool{}}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.
@@ -60,6 +65,9 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 		}
 	}
 	if err := c.checkReverted(ctx, snapshot, &record); err != nil {
+		return err
+	}
+	if err := c.checkArrived(ctx, snapshot, &record); err != nil {
 		return err
 	}
 	if !era.Recovered || c.isConfirmed(engineName, era) || era.Created(&record) {
@@ -80,6 +88,7 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 	case incomplete:
 		return fmt.Errorf("volume %s on node %s is an incomplete copy: see jaco status volumes", engineName, record.Node)
 	case compared:
+		c.setTargetCheck(engineName, targetChecked)
 		c.confirm(engineName, era)
 	}
 	return nil

@@ -7,33 +7,78 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // A disk that is reverted to a snapshot still has its volumes, with older data. To notice that, a node
-// stores the time of each start and backup beside the volume (engine.SyncMarks). A backup of the same copy
-// that is newer than this time was made from data that the disk has lost.
+// stores a time beside each volume (engine.SyncMarks): that of the copy's last backup, or else of its first
+// start on this node. A later backup of the copy was made from data that the disk has lost. Later starts
+// leave the mark alone, so that every check can still find the revert.
 
-// revertCheckTimeout limits how long a start waits for the backup target.
-const revertCheckTimeout = 15 * time.Second
+const (
+	// revertCheckTimeout limits how long a start waits for the backup target, or for the repository.
+	revertCheckTimeout = 15 * time.Second
+	// saveSlack is how far ahead the mark is set while a backup is saved. It covers the time until the archive
+	// dates the backup, so that a crash during the backup does not look like a revert.
+	saveSlack = 2 * time.Minute
+)
 
-// setSynced stores that a copy has all its data up to now. Unless the copy was just backed up, it keeps a mark
-// that compareWithTarget has yet to check. A failure is only logged, because it must not stop a start or a
-// backup. The receiver may be nil.
-func (c *copyChecker) setSynced(ctx context.Context, engineName string, backedUp bool) {
-	if c == nil || c.marks == nil || c.lister.state.Read().Format() < cluster.FormatChanges {
-		return // an older version would make backups without updating the mark
-	}
-	if !backedUp && c.targetCheck(engineName) == targetUnread {
+// markStarted sets the mark of a copy that has none, or that has arrived since. The record is nil for a new
+// volume. The receiver may be nil.
+func (c *copyChecker) markStarted(ctx context.Context, engineName string, record *cluster.Volume) {
+	if c == nil {
 		return
+	}
+	var arrived time.Time // by the leader's clock
+	if record != nil {
+		arrived = record.AsOf
+	}
+	if synced := c.syncedAt(ctx, &cluster.Volume{Engine: engineName}); synced.IsZero() || synced.Before(arrived) {
+		c.setMark(ctx, engineName, latest(time.Now(), arrived))
+	}
+}
+
+// markSaving sets the mark before a backup is saved, and markSaved sets it afterwards. They keep a mark that
+// could not be compared with the target, unless a backup has replaced it. The receiver may be nil.
+func (c *copyChecker) markSaving(ctx context.Context, engineName string) {
+	if c != nil && c.targetCheck(engineName) == targetChecked {
+		c.setMark(ctx, engineName, time.Now().Add(saveSlack))
+	}
+}
+
+func (c *copyChecker) markSaved(ctx context.Context, engineName string, saved bool) {
+	if c != nil && (saved || c.targetCheck(engineName) == targetChecked) {
+		c.setMark(ctx, engineName, time.Now())
+	}
+}
+
+// setMark stores a copy's mark. A failure is only logged, because it must not stop a start or a backup.
+func (c *copyChecker) setMark(ctx context.Context, engineName string, at time.Time) {
+	snapshot := c.lister.state.Read()
+	if c.marks == nil || snapshot.Format() < cluster.FormatChanges {
+		return // an older version would make backups without updating the mark
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	// The clock may have been set back since the last backup.
-	at := latest(time.Now(), newestBackupOf(c.lister.state.Read(), c.lister.node, engineName, func(*cluster.BackupEntry) bool { return true }))
+	at = latest(at, newestBackupOf(snapshot, c.lister.node, engineName, func(*cluster.BackupEntry) bool { return true }))
 	if err := c.marks.SetSyncMark(ctx, engineName, at); err != nil {
 		c.log.Debug("cannot store the time of a volume's data", "volume", engineName, "error", err)
 	}
+}
+
+// checkArrived returns an error if the disk predates the move or failover that brought a copy to this node.
+func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
+	if held.State != cluster.VolumeHeld || held.Generation == 0 || held.AsOf.IsZero() {
+		return nil
+	}
+	mark, err := c.readMark(ctx, held.Engine)
+	if synced := c.syncedAt(ctx, held); err != nil || mark.Generation >= held.Generation || synced.IsZero() || !synced.Before(held.AsOf) {
+		return err
+	}
+	if why := snapshot.Witness(c.lister.views.View(), time.Now()).ArrivalObjection(held); why != "" {
+		return errors.New(why)
+	}
+	return nil
 }
 
 // syncedAt returns the time of a copy's mark, or zero if the copy has no readable mark.
@@ -67,7 +112,8 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 	if newest.IsZero() {
 		return nil
 	}
-	if synced := c.syncedAt(ctx, held); synced.IsZero() || !newest.After(synced) {
+	synced := c.syncedAt(ctx, held)
+	if synced.IsZero() || !newest.After(synced) {
 		return nil
 	}
 	view := c.lister.views.View()
@@ -79,79 +125,10 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 	if target, err := backupTargetOf(view, v); err == nil {
 		c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
 	}
-	if why := w.RevertedObjection(deployment, v, held, newest); why != "" {
+	if why := w.RevertedObjection(deployment, v, held, synced, newest); why != "" {
 		return errors.New(why)
 	}
 	return nil
-}
-
-// targetCheck is the result of a copy's last comparison with its backup target.
-type targetCheck int
-
-const (
-	targetNotChecked targetCheck = iota
-	targetUnread
-	targetChecked
-)
-
-func (c *copyChecker) targetCheck(engineName string) targetCheck {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.targets[engineName]
-}
-
-func (c *copyChecker) setTargetCheck(engineName string, result targetCheck) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.targets[engineName] = result
-}
-
-// checkBeforeBackup is like checkCopy, but always reads the target. A snapshot that includes the memory
-// also reverts the result of earlier checks. The receiver may be nil.
-func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) error {
-	if c != nil {
-		c.setTargetCheck(engineName, targetNotChecked)
-	}
-	return c.checkCopy(ctx, engineName)
-}
-
-// compareWithTarget returns an error if the target has a backup of a copy that is newer than the copy. That
-// reveals a revert that included the cluster's state. It reads the target once after jacod starts. An
-// unreadable target is no error, because a restart must not depend on it.
-func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
-	view := c.lister.views.View()
-	deployment, v := backedUpVolume(view, held.Engine)
-	if v == nil || c.targetCheck(held.Engine) != targetNotChecked {
-		return nil
-	}
-	target, err := backupTargetOf(view, v)
-	if err != nil || c.syncedAt(ctx, held).IsZero() {
-		return nil //nolint:nilerr // status reports the unknown target
-	}
-	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
-	defer cancel()
-	w := snapshot.Witness(view, time.Now())
-	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
-	if why := c.revertedObjection(ctx, w, deployment, v, held, listed.own); why != "" {
-		return errors.New(why)
-	}
-	result := targetChecked
-	if listed.report.Listing.At.IsZero() {
-		result = targetUnread
-	}
-	c.setTargetCheck(held.Engine, result)
-	return ctx.Err()
-}
-
-// revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
-func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
-	synced := c.syncedAt(ctx, held)
-	for _, b := range slices.Backward(own) {
-		if b.Engine == held.Engine && b.Generation >= held.Generation && !synced.IsZero() && b.At.After(synced) {
-			return w.RevertedObjection(deployment, v, held, b.At)
-		}
-	}
-	return ""
 }
 
 // checkReplaced returns an error if a volume's backups show that another copy has replaced this node's

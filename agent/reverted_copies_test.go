@@ -74,13 +74,7 @@ func TestRevertedDiskWaits(t *testing.T) {
 // last backup.
 func TestRevertedClusterWaits(t *testing.T) {
 	reverted := func(t *testing.T, then func(w *world, saved time.Time)) {
-		withBackupDetails(t, backedUp(nil), func(w *world) {
-			disk := &memorySyncMarks{marks: map[string]time.Time{}}
-			w.configure = func(d *Deps) { d.SyncMarks = disk }
-			w.kill()
-			w.start()
-			w.replaceReplica("a", "b")
-			w.advance(time.Minute)
+		withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 			then(w, w.store("4 orders", 0, BackupInfo{Engine: movedVolume, Verification: cluster.VerifiedReadBack}))
 		})
 	}
@@ -109,10 +103,92 @@ func TestRevertedClusterWaits(t *testing.T) {
 			w.start()
 			w.replaceReplica("b", "c")
 			w.expect("a=Stopped b=Stopped c=Running")
-			w.advance(time.Hour)
 			w.archive.breaks("main", nil)
-			backupFails(w, saved)
+			w.advance(2 * retryBackupMin)
+			if problem := w.backup().Problem; !strings.Contains(problem, restoreLine(saved)) {
+				t.Errorf("the backup's problem is %q", problem)
+			}
 		})
+	})
+	t.Run("before x-jaco-backup", func(t *testing.T) {
+		reverted(t, func(w *world, _ time.Time) {
+			w.kill()
+			view, configure := backedUp(nil), w.configure
+			view.Deployments["shop"].Desired.Volumes[0].Backup = nil
+			w.state.accept(view)
+			w.configure = func(d *Deps) {
+				configure(d)
+				d.Fetch = func(context.Context) { w.state.accept(backedUp(nil)) }
+			}
+			w.start()
+			w.replaceReplica("b", "c")
+			w.wantBlocked("c", "is older than its backup")
+		})
+	})
+}
+
+// withSyncMarks runs a scenario on a backed-up volume whose replica is b.
+func withSyncMarks(t *testing.T, scenario func(w *world, disk *memorySyncMarks)) {
+	withBackupDetails(t, backedUp(nil), func(w *world) {
+		disk := &memorySyncMarks{marks: map[string]time.Time{}}
+		w.configure = func(d *Deps) { d.SyncMarks = disk }
+		w.kill()
+		w.start()
+		w.replaceReplica("a", "b")
+		w.advance(time.Minute)
+		scenario(w, disk)
+	})
+}
+
+func TestRevertBeforeKeyRotation(t *testing.T) {
+	for _, rotating := range []bool{true, false} {
+		withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
+			w.kill()
+			w.archive.locked = []LockedRepository{{Folder: "shop/data/other", Changed: time.Now().Add(-time.Second)}}
+			view := backedUp(nil)
+			if rotating {
+				view.KeyRequests.Secret = 7
+			}
+			w.state.accept(view)
+			w.start()
+			w.replaceReplica("b", "c")
+			if rotating {
+				w.wantBlocked("c", "from before a key rotation", "previous_passwords")
+				w.applyIgnoreLine(view, w.reason("c"))
+			}
+			w.expect("a=Stopped b=Stopped c=Running")
+		})
+	}
+}
+
+// TestRevertBeforeMoveBack leaves the disk as it was before the volume moved away and back.
+func TestRevertBeforeMoveBack(t *testing.T) {
+	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
+		w.changeState(func(s *fakeState) {
+			v := s.volumes[movedVolume]
+			v.Generation, v.Origin, v.AsOf = v.Generation+2, cluster.OriginMove, time.Now()
+			s.volumes[movedVolume] = v
+		})
+		w.replaceReplica("b", "c")
+		w.wantBlocked("c", "predates its arrival")
+		w.applyIgnoreLine(backedUp(nil), w.reason("c"))
+		w.expect("a=Stopped b=Stopped c=Running")
+	})
+}
+
+// TestCrashDuringBackupIsNoRevert keeps the mark that the disk had while the last backup was being saved.
+func TestCrashDuringBackupIsNoRevert(t *testing.T) {
+	withSyncMarks(t, func(w *world, disk *memorySyncMarks) {
+		var crash func()
+		w.archive.mu.Lock()
+		w.archive.onSave = func() { crash = disk.snapshot() }
+		w.archive.mu.Unlock()
+		w.advance(time.Hour)
+		w.kill()
+		crash()
+		w.start()
+		w.replaceReplica("b", "c")
+		w.expect("a=Stopped b=Stopped c=Running")
 	})
 }
 

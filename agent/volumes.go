@@ -183,6 +183,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 		}
 		if saved != nil {
 			restored = append(restored, v.Name)
+			x.checker.markSaved(ctx, v.Name, true)
 		}
 		if record == nil || record.State != cluster.VolumeHeld {
 			report.Volumes = append(report.Volumes, a.reportOf(v, record, saved))
@@ -207,7 +208,7 @@ func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replic
 		if x.lister == nil || v.declared == nil {
 			continue
 		}
-		check := x.checker.checkCopy
+		check := x.checker.checkBeforeStart
 		// A replica that waits for a missing volume would create it after a Give-Up.
 		if record := a.records[v.Name]; (unused(record) || !record.GivenUp.IsZero()) && (v.declared.Backup != nil || v.declared.Restores()) {
 			switch err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) }); {
@@ -260,7 +261,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 		return nil, err
 	}
 	if v.declared != nil { // it may get x-jaco-backup later
-		x.checker.setSynced(ctx, v.Name, false)
+		x.checker.markStarted(ctx, v.Name, record)
 	}
 	return nil, nil
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -67,12 +68,46 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *Volu
 
 // RevertedObjection returns the message for a copy that is older than one of its own backups. It returns ""
 // if the compose file ignores that backup.
-func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *Volume, backup time.Time) string {
+func (w *Witness) RevertedObjection(deployment string, v *desired.Volume, held *Volume, synced, backup time.Time) string {
 	if !backup.Truncate(time.Second).After(v.IgnoreBackups) {
 		return ""
 	}
-	return JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is older than its backup, so its disk may have been reverted to a snapshot", v.Name, held.Node),
-		w.RestoreAdvice(deployment, v.Name).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
+	return JoinReasons(fmt.Sprintf("the copy of volume %s on node %s is older than its backup, %s", v.Name, held.Node, revertedCopy),
+		w.restoreAdviceSince(deployment, v.Name, synced).Text, "to continue with this copy, add `"+ignoreLine(backup)+"` "+w.View.VolumePlace(deployment, v.Name))
+}
+
+// LockedObjection is like RevertedObjection, for a repository that no password opens and that has changed after
+// the copy's last backup.
+func (w *Witness) LockedObjection(deployment string, v *desired.Volume, held *Volume, target string, listing BackupListing) string {
+	record := Backup{Target: target, Listing: listing}
+	if !isLockedAfter(v, &record, time.Time{}) {
+		return ""
+	}
+	return JoinReasons(fmt.Sprintf("the disk of node %s may have been reverted to a snapshot from before a key rotation, because %s", held.Node, passwordAdvice(&record)),
+		"to continue with this copy of volume "+v.Name+", add `"+ignoreLine(record.Listing.LockedAt)+"` "+w.View.VolumePlace(deployment, v.Name))
+}
+
+// revertedCopy is part of every message about a copy that is older than the cluster's record.
+const revertedCopy = "so its disk may have been reverted to a snapshot"
+
+// ArrivalObjection returns the message for a copy whose disk predates the move or failover that created it. It
+// returns "" if the compose file accepts that.
+func (w *Witness) ArrivalObjection(held *Volume) string {
+	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
+		d := w.View.Deployments[deployment].Desired
+		for i := 0; d != nil && i < len(d.Volumes); i++ {
+			v := &d.Volumes[i]
+			if v.EngineName(deployment) != held.Engine || v.External || !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
+				continue
+			}
+			problem := fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)
+			if before := Survivor(w.Volumes, held.Engine); before != nil && w.IsMember(before.Node) {
+				problem += "; use the copy from before the arrival with " + homeAdvice(before.Node)
+			}
+			return JoinReasons(problem, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))
+		}
+	}
+	return ""
 }
 
 // laterBackups returns the backups of the copies that replaced a copy, unless the compose file ignores

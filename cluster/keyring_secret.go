@@ -139,3 +139,11 @@ func (c *RotateSecret) describe() (node, message string) {
 func (c *ReportBackupKeyRead) describe() (node, message string) {
 	return "", fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
 }
+
+// Secret returns the state of the cluster secret's rotation, which is zero before the cluster is initialized.
+func (s *Snapshot) Secret() SecretState {
+	if meta := s.Meta(); meta != nil {
+		return meta.Keys.Secret
+	}
+	return SecretState{}
+}

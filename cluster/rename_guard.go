@@ -265,6 +265,9 @@ func (l LeftVolume) Advice(view *View) string {
 	text := fmt.Sprintf("volume %s would start empty, but deployment %s, which had a volume of that name, was removed when this deployment was added; %s, ",
 		l.Volume, l.From, d.VolumePlace(l.Volume))
 	empty := "`x-jaco-from: " + desired.FromNothing + "` to start empty"
+	if v := volumeOf(d, l.Volume); v != nil && v.Restores() {
+		empty = "`x-jaco-from: " + desired.FromNothing + "` to restore its own backup instead"
+	}
 	if l.BeganEmpty {
 		empty = "set `x-jaco-from: !reset null`, push, and then set " + empty
 		if d.Environment == "" {

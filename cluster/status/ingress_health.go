@@ -36,7 +36,7 @@ const lagTolerance = 5 * time.Second
 // addIngressFailures fails the routes that a live ingress node cannot serve, because it has missed their
 // latest change or reaches none of their replicas.
 func addIngressFailures(in Input, status *Status) {
-	if in.View == nil || in.Soft.FromLeader == nil {
+	if in.View == nil {
 		return
 	}
 	var ingress []*Node
@@ -82,6 +82,9 @@ func changesOf(in Input, r *edgestate.Route) [2]routeChange {
 // missedChange returns why a node lacks one of the changes, or "". Such a node still sends requests to the
 // old replicas.
 func missedChange(in Input, node string, changes [2]routeChange) string {
+	if in.Soft.FromLeader == nil {
+		return ""
+	}
 	last, heard := in.Soft.FromLeader.Nodes[node]
 	for _, c := range changes {
 		overdue := !c.at.IsZero() && in.Now.Add(-last.Age).Sub(c.at) > lagTolerance && last.Index > 0

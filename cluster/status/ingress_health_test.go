@@ -69,6 +69,15 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 	}
 }
 
+func TestCutOffNodeUsesItsOwnProbes(t *testing.T) {
+	r := clustertest.Initialized(t)
+	view := routedShop(r)
+	st := Build(Input{Snapshot: r.State.Read(), View: view, Health: map[string]DeploymentHealth{"shop": {Health: HealthHealthy}}, Soft: Soft{Node: "node-2", Mesh: probed(true)}})
+	if st.Deployments[0].Health != HealthDegraded || st.Nodes[0].State != cluster.NodeSuspect {
+		t.Errorf("shop is %s, and node-1 is %s", st.Deployments[0].Health, st.Nodes[0].State)
+	}
+}
+
 // probed returns the status of a node whose probes of node-1 fail.
 func probed(unreachable bool) *edgestate.MeshStatus {
 	return &edgestate.MeshStatus{PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", Reason: "UDP is blocked", Unreachable: unreachable}}}

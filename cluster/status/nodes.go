@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -73,6 +74,10 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 				s.State, reasons = cluster.NodeNotReady, append([]string{own}, reasons...)
 			}
 		}
+	}
+	if !in.Soft.Quorum && s.State.Alive() && in.Soft.Mesh != nil && slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
+		// Without a leader, nobody updates the record.
+		s.State, reasons = cluster.NodeSuspect, []string{"node " + in.Soft.Node + " cannot reach it"}
 	}
 	if s.Lag != nil && *s.Lag > lagThreshold {
 		reasons = append(reasons, fmt.Sprintf("%d log entries behind the leader", *s.Lag))

@@ -17,6 +17,9 @@ type volumeCopies struct {
 	view     *cluster.View // the desired state with rollbacks applied
 	statuses []cluster.DeploymentStatus
 	witness  *cluster.Witness
+	// starting holds the node and deployment of each replica that waits to start. Its volume may turn out
+	// to be unusable.
+	starting map[[2]string]bool
 	declared map[string]bool // Docker names of the volumes that the running revisions declare
 	// families maps the desired.BaseVolume of each declared volume to its deployment and compose
 	// name. It is built on first use.
@@ -28,6 +31,12 @@ func newVolumeCopies(u *volumeUses) *volumeCopies {
 	c.accepted, c.view, c.statuses = u.View, u.View.InForce(u.Deployments), u.Deployments
 	for _, v := range u.all {
 		c.byEngine[v.Engine] = append(c.byEngine[v.Engine], v)
+	}
+	c.starting = map[[2]string]bool{}
+	for i := range u.Replicas {
+		if r := &u.Replicas[i]; r.Phase == cluster.Preparing && r.Reason != "" {
+			c.starting[[2]string{r.Node, r.Deployment}] = true
+		}
 	}
 	for i := range u.Nodes {
 		c.nodes[u.Nodes[i].Name] = u.Nodes[i].State
@@ -81,7 +90,7 @@ func (c *volumeCopies) removable(v *cluster.Volume) bool {
 	}
 	return !v.GivenUp.IsZero() || v.Redundant(c.byEngine[v.Engine], func(node string) bool {
 		state, member := c.nodes[node]
-		return member && state != cluster.NodeDown
+		return member && state != cluster.NodeDown && !c.starting[[2]string{node, v.Deployment}]
 	})
 }
 

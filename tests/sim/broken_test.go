@@ -85,10 +85,17 @@ func (p *player) wantInStatus(m *machine, want, unwanted string) {
 
 func TestClonedMachine(t *testing.T) {
 	f := newFleet(t, extras{routed: true})
-	for name, follow := range map[string]bool{"default": false, "follow_address": true} {
+	for name, follow := range map[string]bool{"default": false, "follow_address": true, "leader": true} {
 		playStalls(t, f, name, func(p *player) {
 			m := p.hostOf("shop/db")
 			p.clone(m, follow)
+			for tries := 0; name == "leader" && p.leader() != m && tries < 20; tries++ {
+				if leader := p.leader(); leader != nil {
+					leader.stop()
+					leader.start()
+				}
+				p.pass(15 * time.Second)
+			}
 			p.pass(time.Minute)
 			for _, on := range append(slices.Clone(p.machines), p.copy) {
 				p.wantInStatus(on, "two machines run as node "+m.name, "follow_address")

@@ -134,7 +134,7 @@ func (m *member) publishAddressChange(ctx context.Context, change *liveness.Addr
 		return
 	}
 	for _, peer := range m.knownMembers() {
-		if peer.Name == m.info.Node {
+		if peer.Name == m.info.Node && !change.Cloned { // the original may be the leader
 			continue
 		}
 		if _, err := m.peers.Heartbeat(ctx, peer.Name, liveness.Heartbeat{Node: m.info.Node, AddressChange: change}); err == nil {

@@ -220,7 +220,7 @@ func (m *member) openAgent() (err error) {
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
-		SyncMarks: syncMarks, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
+		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()

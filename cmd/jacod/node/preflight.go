@@ -97,13 +97,14 @@ const (
 	// this machine. preflightInterval applies at all other times.
 	preflightRetryInterval = time.Minute
 	preflightInterval      = 10 * time.Minute
+	preflightBootInterval  = 5 * time.Second
 )
 
 // watchPreflight runs the preflight checks periodically, and logs each finding once. It stores the
 // findings that concern the cluster in d.findings, for the heartbeat.
 func (d *Node) watchPreflight(ctx context.Context) {
 	logged := map[preflight.Finding]bool{}
-	for {
+	for first := true; ; first = false {
 		findings := d.machine.Check(ctx, PreflightInput(d.config, d.machine.Addresses))
 		if ctx.Err() != nil {
 			return
@@ -123,6 +124,9 @@ func (d *Node) watchPreflight(ctx context.Context) {
 		d.findings.Store(&text)
 		if text != "" {
 			delay = preflightRetryInterval
+		}
+		if text != "" && first { // after a boot, the check may have raced with the start of the edge
+			delay = preflightBootInterval
 		}
 		if !wait.Sleep(ctx, delay) {
 			return

@@ -285,6 +285,29 @@ func (m *member) refresh(ctx context.Context, revision string) (head string, con
 	}
 }
 
+// fetchNewest implements agent.Deps.Fetch.
+func (m *member) fetchNewest(ctx context.Context) {
+	if !m.isCurrent() {
+		return
+	}
+	if _, _, err := m.refresh(ctx, ""); err != nil {
+		m.logger.Info("starting replicas without fetching the repository first", "error", err)
+		return
+	}
+	m.catchUpWithLeader(ctx)
+	for last, _ := m.state.Read().LastClaim(); ; {
+		changed := m.verifier.Changed()
+		if view := m.verifier.View(); view == nil || view.Claim >= last.Number {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
 // refreshLocal makes this node's own sync fetch now.
 func (m *member) refreshLocal(ctx context.Context, revision string) (string, bool, error) {
 	syncer := m.syncer.Load()

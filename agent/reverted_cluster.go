@@ -1,0 +1,136 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// This file finds a revert that includes the cluster's state. Only the backup target shows such a revert.
+
+// targetCheck is the result of a copy's last comparison with its backup target.
+type targetCheck int
+
+const (
+	targetNotChecked targetCheck = iota
+	targetUnread
+	targetChecked
+)
+
+// isUnchecked reports whether a replica has started on a copy while the target could not be read, and the target
+// has not been read since. The receiver may be nil.
+func (c *copyChecker) isUnchecked(engineName string) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unchecked[engineName]
+}
+
+// checkBeforeStart is like checkCopy. Before the first start on an existing copy, it lets the cluster fetch the
+// repository, because a reverted cluster does not know the newest backup settings. The receiver may be nil.
+func (c *copyChecker) checkBeforeStart(ctx context.Context, engineName string) error {
+	if c == nil {
+		return nil
+	}
+	if c.fetch != nil && !c.syncedAt(ctx, &cluster.Volume{Engine: engineName}).IsZero() {
+		c.fetched.Do(func() {
+			ctx, cancel := context.WithTimeout(ctx, revertCheckTimeout)
+			defer cancel()
+			c.fetch(ctx)
+		})
+	}
+	first := c.targetCheck(engineName) == targetNotChecked
+	err := c.checkCopy(ctx, engineName)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if first && c.targets[engineName] == targetUnread {
+		c.unchecked[engineName] = true
+	}
+	return err
+}
+
+func (c *copyChecker) targetCheck(engineName string) targetCheck {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.targets[engineName]
+}
+
+func (c *copyChecker) setTargetCheck(engineName string, result targetCheck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.targets[engineName] = result; result == targetChecked {
+		delete(c.unchecked, engineName)
+	}
+}
+
+// checkBeforeBackup is like checkCopy, but always reads the target. A snapshot that includes the memory
+// also reverts the result of earlier checks. The receiver may be nil.
+func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) error {
+	if c != nil {
+		c.setTargetCheck(engineName, targetNotChecked)
+	}
+	return c.checkCopy(ctx, engineName)
+}
+
+// compareWithTarget returns an error if the target has a backup of a copy that is newer than the copy. That
+// reveals a revert that included the cluster's state. It reads the target once after jacod starts. An
+// unreadable target is no error, because a restart must not depend on it.
+func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
+	view := c.lister.views.View()
+	deployment, v := backedUpVolume(view, held.Engine)
+	if v == nil || c.targetCheck(held.Engine) != targetNotChecked {
+		return nil
+	}
+	target, err := backupTargetOf(view, v)
+	if err != nil || c.syncedAt(ctx, held).IsZero() {
+		return nil //nolint:nilerr // status reports the unknown target
+	}
+	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
+	defer cancel()
+	w := snapshot.Witness(view, time.Now())
+	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	why := c.revertedObjection(ctx, w, deployment, v, held, listed.own)
+	for _, r := range listed.locked {
+		// Another cluster that shares the target keeps changing its repository.
+		if why == "" && isRotating(snapshot, view) && r.Changed.After(c.syncedAt(ctx, held)) && r.Changed.Before(c.started) {
+			why = w.LockedObjection(deployment, v, held, target.Name, cluster.BackupListing{Locked: r.Folder, LockedAt: r.Changed})
+		}
+	}
+	if why != "" {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.unchecked, held.Engine)
+		return errors.New(why)
+	}
+	result := targetChecked
+	if listed.report.Listing.At.IsZero() {
+		result = targetUnread
+	}
+	c.setTargetCheck(held.Engine, result)
+	return ctx.Err()
+}
+
+// isRotating reports whether the cluster secret is being rotated. A cluster that repeats a rotation after a revert
+// gets another secret, so it cannot open the backups that it made in between. At other times, a repository that no
+// password opens may belong to another cluster. So may one in a cluster with environments.
+func isRotating(snapshot Snapshot, view *cluster.View) bool {
+	secret := snapshot.Secret()
+	return len(view.Environments) == 0 && (view.KeyRequests.Secret > secret.Index || secret.OldValid || secret.BackupKeyUnread)
+}
+
+// revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
+func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
+	synced := c.syncedAt(ctx, held)
+	for _, b := range slices.Backward(own) {
+		if b.Engine == held.Engine && b.Generation >= held.Generation && !synced.IsZero() && b.At.After(synced) {
+			return w.RevertedObjection(deployment, v, held, synced, b.At)
+		}
+	}
+	return ""
+}
