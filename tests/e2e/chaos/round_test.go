@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// A round's faults last for a random time between minHold and maxHold, and until their checks have
-	// finished. minHold is long enough for a silent node to become Down.
-	minHold = 20 * time.Second
-	maxHold = 40 * time.Second
+	// Commits continue for a random time between minHold and maxHold after a round's last fault has
+	// started. The faults last longer, until their checks have finished.
+	minHold = 10 * time.Second
+	maxHold = 30 * time.Second
 	// maxLead is the longest time between a commit and the first fault, which thus often hits a rollout.
 	maxLead = 4 * time.Second
 
@@ -73,12 +73,24 @@ func (c *cluster) runFaults(r round, random *rand.Rand) {
 		}
 	}
 	c.keepRolling(hold - time.Since(started))
-	c.expect("the status to match the traffic", func() error {
+	c.awaitHealthCheck()
+}
+
+// awaitHealthCheck stops the commits and gives the last rollout time to finish. If a deployment is then
+// Healthy but not served, it waits until that ends or the observer reports a violation.
+func (c *cluster) awaitHealthCheck() {
+	err := c.await(expectTimeout, "the status to match the traffic", func(context.Context) error {
 		if c.observer.Suspects(observer.Web) || c.observer.Suspects(observer.Store) {
 			return errors.New("a deployment is Healthy although requests fail")
 		}
+		if time.Since(c.rolledAt) < rollInterval {
+			return errors.New("the last commit is too recent")
+		}
 		return nil
 	})
+	if err != nil {
+		c.t.Error(err)
+	}
 }
 
 // keepRolling lets time pass while the regular commits continue.

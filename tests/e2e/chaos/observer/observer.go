@@ -58,7 +58,7 @@ type Observer struct {
 }
 
 // New returns an observer of the given nodes. It sends requests with client, and writes a line to
-// timeline for every change that it sees.
+// timeline for each observed change.
 func New(client *http.Client, timeline io.Writer, nodes []Machine) *Observer {
 	return &Observer{
 		client: client, nodes: nodes, timeline: timeline, logged: map[string]string{},

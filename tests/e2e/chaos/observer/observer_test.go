@@ -91,8 +91,8 @@ func TestOneWriter(t *testing.T) {
 	} {
 		check, got := writerCheck{}, 0
 		for i, w := range test.seen {
-			asked := time.Unix(int64(i), 0)
-			got += len(check.update(w, asked, asked.Add(time.Millisecond)))
+			sent := time.Unix(int64(i), 0)
+			got += len(check.update(w, sent, sent.Add(time.Millisecond)))
 		}
 		if got != test.want {
 			t.Errorf("%s: %d violations, want %d", test.name, got, test.want)

@@ -26,7 +26,7 @@ type traffic struct {
 }
 
 // send sends one request through a machine's ingress. It returns the rest of the response after
-// prefix. A response without the prefix is an error, because it comes from another service.
+// prefix. A response without the prefix is an error, because another service sent it.
 func (o *Observer) send(ctx context.Context, m Machine, deployment, method, path, body, prefix string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

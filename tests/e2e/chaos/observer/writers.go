@@ -26,15 +26,15 @@ type lifetime struct {
 // cannot be inspected at one instant.
 type writerCheck map[writer]*lifetime
 
-// update records that a writer was running at some time between asked and answered. It returns the
+// update records that a writer was running at some time between a request and its response. It returns the
 // new violations.
-func (c writerCheck) update(w writer, asked, answered time.Time) (violations []string) {
+func (c writerCheck) update(w writer, sent, received time.Time) (violations []string) {
 	own := c[w]
 	if own == nil {
-		own = &lifetime{from: answered}
+		own = &lifetime{from: received}
 		c[w] = own
 	}
-	own.to = asked
+	own.to = sent
 	for other, l := range c {
 		// Each of the two was seen running after the other had started.
 		if other != w && own.to.After(l.from) && l.to.After(own.from) && (!own.reported || !l.reported) {
@@ -58,15 +58,15 @@ func (o *Observer) pollEngine(ctx context.Context, m Machine) {
 	defer cancel()
 	containers, _ := Containers(ctx, m, Store)
 	for _, c := range containers {
-		asked := time.Now()
+		sent := time.Now()
 		details, err := m.Engine.Inspect(ctx, c.ID)
 		if err != nil || !details.State.Running {
 			continue
 		}
-		answered, w := time.Now(), writer{m.Name, c.ID, details.State.StartedAt}
+		received, w := time.Now(), writer{m.Name, c.ID, details.State.StartedAt}
 		o.mu.Lock()
 		o.logChange("writer on "+m.Name, w.String()+", started at "+w.startedAt)
-		o.report(o.writers.update(w, asked, answered)...)
+		o.report(o.writers.update(w, sent, received)...)
 		o.mu.Unlock()
 	}
 }

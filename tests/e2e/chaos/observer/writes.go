@@ -21,7 +21,7 @@ func (l ledger) add(position int, record string) (violations []string) {
 	return violations
 }
 
-// missing returns the sorted positions at which stored lacks the acknowledged record.
+// missing returns the sorted positions whose acknowledged record is not in stored.
 func (l ledger) missing(stored []string) (positions []int) {
 	for position, record := range l {
 		if position < 0 || position >= len(stored) || stored[position] != record {
@@ -45,7 +45,7 @@ func (o *Observer) VerifyWrites(ctx context.Context) (int, error) {
 		}
 		if lost := acknowledged.missing(strings.Split(text, "\n")); len(lost) > 0 {
 			o.mu.Lock()
-			o.report(fmt.Sprintf("lost writes: the store, read through %s, lacks %d of %d acknowledged writes; the first is %s at position %d",
+			o.report(fmt.Sprintf("lost writes: the store, read through %s, is missing %d of %d acknowledged writes; the first is %s at position %d",
 				m.Name, len(lost), len(acknowledged), acknowledged[lost[0]], lost[0]))
 			o.mu.Unlock()
 			break

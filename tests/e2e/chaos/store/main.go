@@ -61,7 +61,7 @@ type store struct {
 	mu    sync.Mutex // guards the fields below
 	file  *os.File
 	count int   // number of complete records
-	size  int64 // of the complete records, in bytes
+	size  int64 // total length of the complete records, in bytes
 }
 
 // open opens or creates the file. An incomplete last line is overwritten by the next record.
