@@ -20,7 +20,6 @@ func bootClone(followAddress bool) func(*cluster, stage.Member, *rand.Rand) func
 	return func(c *cluster, m stage.Member, _ *rand.Rand) func(context.Context) error {
 		clone := rig.Must[*rig.Daemon](c.t)(c.Rig.Clone(c.t.Context(), m.Daemon, map[string]any{
 			"name": m.Name(), "advertise_address": nil, "follow_address": followAddress,
-			"log": map[string]string{"format": "text", "level": "debug"},
 		}))
 		c.clone = clone
 		c.Check(clone.Start(c.t.Context()))

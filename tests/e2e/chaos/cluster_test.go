@@ -44,6 +44,7 @@ func startCluster(t *testing.T, seed uint64) *cluster {
 	onLoop := rig.LoopMissing() == nil
 	c.Cluster = stage.NewCluster(t, stage.ClusterConfig{
 		Transport: stage.HTTP,
+		Settings:  map[string]any{"log": map[string]string{"level": "info"}}, // debug would log every request
 		Images:    []rig.Image{{Ref: storeImage, Binary: rig.Must[string](t)(rig.Bin("store"))}},
 		Daemon:    func(_ *rig.Node, config *rig.DaemonConfig) { config.DataSize, config.DataOnLoop = diskSize, onLoop },
 	})
