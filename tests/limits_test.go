@@ -20,10 +20,10 @@ import (
 // limitsPage is the page that lists the limits.
 const limitsPage = "docs/limits.md"
 
-// limitUnits holds the factor of each unit in limitsPage.
+// limitUnits holds the factor of each unit in the docs.
 var limitUnits = map[string]int64{
 	"": 1, "levels": 1, "bytes": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "PiB": 1 << 50,
-	"minutes": int64(time.Minute), "hour": int64(time.Hour), "days": int64(24 * time.Hour),
+	"s": int64(time.Second), "minutes": int64(time.Minute), "hour": int64(time.Hour), "days": int64(24 * time.Hour),
 }
 
 // TestLimitsPage compares each value in limitsPage with the constant that the comment after it names.
@@ -39,18 +39,8 @@ func TestLimitsPage(t *testing.T) {
 	}
 	packages, listed := constantImporter{}, map[string]bool{}
 	for _, cell := range cells {
-		number, unit, path, name := cell[1], cell[2], cell[3], cell[4]
-		listed[path+"."+name] = true
-		documented, err := strconv.ParseInt(strings.ReplaceAll(number, ",", ""), 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c, found := packages.scope(t, path).Lookup(name).(*types.Const)
-		if !found {
-			t.Errorf("%s names %s.%s, which is not a constant", limitsPage, path, name)
-		} else if value, _ := constant.Int64Val(constant.ToInt(c.Val())); value != documented*limitUnits[unit] || value == 0 {
-			t.Errorf("%s.%s is %s, but %s says %s %s", path, name, c.Val(), limitsPage, number, unit)
-		}
+		listed[cell[3]+"."+cell[4]] = true
+		packages.checkFigure(t, limitsPage, cell)
 	}
 	scope := packages.scope(t, "desired")
 	for _, name := range scope.Names() {
@@ -72,6 +62,23 @@ func (c constantImporter) scope(t *testing.T, path string) *types.Scope {
 		t.Fatal(err)
 	}
 	return pkg.Scope()
+}
+
+// checkFigure compares a figure with its constant. The groups of the match are the number, the unit, the
+// package's directory and the constant's name.
+func (c constantImporter) checkFigure(t *testing.T, page string, match []string) {
+	t.Helper()
+	number, unit, path, name := match[1], match[2], match[3], match[4]
+	documented, err := strconv.ParseInt(strings.ReplaceAll(number, ",", ""), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared, found := c.scope(t, path).Lookup(name).(*types.Const)
+	if !found {
+		t.Errorf("%s names %s.%s, which is not a constant", page, path, name)
+	} else if value, _ := constant.Int64Val(constant.ToInt(declared.Val())); value != documented*limitUnits[unit] || value == 0 {
+		t.Errorf("%s.%s is %s, but %s says %s %s", path, name, declared.Val(), page, number, unit)
+	}
 }
 
 // Import implements types.Importer.

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
+)
+
+const fakeReserveParts = 4
+
+// fakeReserve is a Reserve on a disk that is either full or empty.
+type fakeReserve struct {
+	parts    int
+	diskFull bool
+}
+
+func (r *fakeReserve) Fill() (bool, error) {
+	if !r.diskFull {
+		r.parts = fakeReserveParts
+	}
+	return r.parts == fakeReserveParts, nil
+}
+
+func (r *fakeReserve) Release(force bool) (bool, error) {
+	if r.parts == 0 || !force && !r.diskFull {
+		return false, nil
+	}
+	r.parts--
+	return true, nil
+}
+
+func TestReserveIsReleasedAndRefilled(t *testing.T) {
+	noSpace := fmt.Errorf("write raft.db: %w", syscall.ENOSPC)
+	steps := []struct {
+		name             string
+		diskFull, wanted bool
+		fault            error
+		after            time.Duration
+		parts            int // left after one heartbeat
+	}{
+		{name: "a volume moves off a disk with room", wanted: true, parts: 4},
+		{name: "the disk fills up, but no write fails", diskFull: true, after: time.Hour, parts: 4},
+		{name: "a write fails for another reason", diskFull: true, fault: syscall.EROFS, parts: 4},
+		{name: "a write needs space", diskFull: true, fault: noSpace, parts: 3},
+		{name: "the write needs more than is free", fault: noSpace, parts: 2},
+		{name: "the write has succeeded", diskFull: true, parts: 2},
+		{name: "the disk stays full", diskFull: true, after: time.Hour, parts: 2},
+		{name: "a volume moves off the full disk", diskFull: true, wanted: true, parts: 1},
+		{name: "the released space is still free", after: refillInterval / 2, parts: 1},
+		{name: "the disk has room again", after: refillInterval / 2, parts: 4},
+	}
+	bubble.Test(t, func(t *testing.T) {
+		reserve, current := &fakeReserve{}, steps[0]
+		current.wanted = false
+		k := &reserveKeeper{
+			reserve: reserve, fault: func() error { return current.fault }, wanted: func() bool { return current.wanted },
+			logger: slog.New(slog.DiscardHandler), tick: make(chan struct{}, 1),
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- k.run(ctx) }()
+		synctest.Wait()
+		for _, current = range steps {
+			reserve.diskFull = current.diskFull
+			time.Sleep(current.after)
+			k.check()
+			synctest.Wait()
+			if reserve.parts != current.parts || k.inUse.Load() != (current.parts < fakeReserveParts) {
+				t.Errorf("%s: %d parts are left, want %d; reported as full: %t", current.name, reserve.parts, current.parts, k.inUse.Load())
+			}
+		}
+		cancel()
+		check(t, <-ended)
+	})
+}
