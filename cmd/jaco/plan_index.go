@@ -58,7 +58,32 @@ func (t *treeReader) readStaged(ctx context.Context, tops []string) (found bool,
 	if err != nil {
 		return false, err
 	}
+	if err := index.refuseHidingAttributes(ctx, tops); err != nil {
+		return false, err
+	}
 	return true, t.readEntries(ctx, index, entries)
+}
+
+// refuseHidingAttributes returns an error if git shows a file differently from what a commit contains. Anyone who can
+// push can add a .gitattributes file, because it needs no approval.
+func (s *scratchIndex) refuseHidingAttributes(ctx context.Context, tops []string) error {
+	paths, err := s.run(ctx, append([]string{"ls-files", "-z", "--"}, tops...)...)
+	if err != nil {
+		return err
+	}
+	cmd := s.command(ctx, "check-attr", "-z", "--stdin", "ident", "working-tree-encoding")
+	cmd.Stdin = strings.NewReader(paths)
+	out, err := cmd.Output()
+	if err != nil {
+		return fmt.Errorf("git check-attr: %w", err)
+	}
+	for fields := range slices.Chunk(strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"), 3) { // path, attribute, value
+		if len(fields) == 3 && fields[2] != "unspecified" && fields[2] != "unset" && preview.Relevant(fields[0]) {
+			return fmt.Errorf("%q has the git attribute %s, which can hide parts of the file from you and from the plan: "+
+				"remove the attribute from .gitattributes, and check the file with `git show HEAD:FILE`", fields[0], fields[1])
+		}
+	}
+	return nil
 }
 
 // readEntries reads the files in the output of "git ls-files -z --stage".
