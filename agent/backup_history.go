@@ -34,6 +34,8 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 	snapshot := k.State.Read()
 	view, records := k.Views.View().InForce(snapshot.DeploymentStatuses()), snapshot.Backups()
 	all, err := listBackups(ctx, k.Archive, r.target, view, records, r.name)
+	// The name may have belonged to a volume that another deployment has taken over, together with its backups.
+	all = slices.DeleteFunc(all, func(b BackupInfo) bool { return b.Engine != "" && view.LostTo(r.name.Deployment, b.Engine) != "" })
 	if err != nil && !errors.Is(err, ErrListIncomplete) {
 		return nil, err
 	}

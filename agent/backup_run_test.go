@@ -132,6 +132,17 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	})
 }
 
+func TestRetentionSparesBackupsOfLostVolume(t *testing.T) {
+	view := backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 1 })
+	view.CurrentHolders = map[string]string{"jaco_shop_old": "vault"}
+	withBackupDetails(t, view, func(w *world) {
+		w.store("expired", 3*time.Hour, BackupInfo{Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
+		w.store("handed over", 2*time.Hour, BackupInfo{Engine: "jaco_shop_old", Verification: cluster.VerifiedReadBack})
+		w.advance(time.Hour)
+		w.expectStored("handed over:read-back", "3 orders:read-back")
+	})
+}
+
 func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
 	view := backedUp(nil)
 	view.Deployments["shop"].Desired.Volumes[0].Engine = "jaco_pilot_data"

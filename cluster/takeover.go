@@ -32,6 +32,9 @@ type TakeOver struct {
 	// Adds applies AddsTakeOver to a deployment's running revision and its new revision. It is required
 	// from signing.RulesChanges on.
 	Adds func(deployment string, need desired.Need, restoresSource bool) bool
+	// ComposePaths applies signing.Trust.ComposePaths to the running revision of a deployment in Before. It is
+	// required from signing.RulesChanges on.
+	ComposePaths func(deployment string) []string
 
 	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
 	// by their restore. Each list is sorted.
@@ -65,30 +68,56 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 	case need.Cluster != "":
 		return impossible, "the backups of cluster " + need.Cluster + " may belong to another environment"
 	}
-	folder, environment := t.Position.Locate(owner)
-	if _, own := t.Position.Locate(deployment); own != environment {
-		return impossible, "the volume belongs to the environment " + environment + ", and no approval moves data between environments"
+	_, environment := t.Position.Locate(deployment)
+	for _, name := range []string{owner, t.holderOf(need)} {
+		if _, other := t.Position.Locate(name); name != "" && other != environment {
+			return impossible, "the volume belongs to the environment " + other + ", and no approval moves data between environments"
+		}
 	}
+	folder, _ := t.Position.Locate(owner)
+	// The signers of the holder decide too. So do those of the folder that the volume is named after, unless
+	// the holder uses the volume now. A past holder may only have claimed the name.
 	trust, file := t.Trust.In(environment), "deployments/"+folder+"/compose.yaml"
+	var others []string
+	if t.Rules >= signing.RulesChanges {
+		others = slices.Concat(t.guardsOf(owner), t.guardsOf(t.holderOf(need)))
+		if !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
+			others = append(others, t.guardsOf(need.From)...)
+		}
+	}
 	require := func(file string) *signing.Requirement {
 		needed := trust.AlsoApproves(file, need.File, unit, t.Now)
+		if isReclaim(need) {
+			needed.Have = needed.Eligible // no single file has the request, so Consent alone decides
+		}
 		needed.Have = t.Consenting(deployment, need, needed.Have)
 		return &needed
 	}
-	// The signers of the holder decide too. So do those of the folder that the volume is named after, unless
-	// the holder uses the volume now. A past holder may only have claimed the name.
-	others := []string{t.holderOf(need)}
-	if t.Rules >= signing.RulesChanges && !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
-		others = append(others, need.From)
-	}
 	for _, other := range others {
-		if folder, _ := t.Position.Locate(other); other != "" && !trust.Implies(file, "deployments/"+folder+"/compose.yaml") {
-			if r := require("deployments/" + folder + "/compose.yaml"); !r.Met() {
+		if !trust.Implies(file, other) {
+			if r := require(other); !r.Met() {
 				return r, ""
 			}
 		}
 	}
 	return require(file), ""
+}
+
+// guardsOf returns the files whose rules guard a deployment's data. As for request tags, these are its compose
+// files. If it no longer runs, they are the compose files that it may have had.
+func (t TakeOver) guardsOf(deployment string) []string {
+	if deployment == "" {
+		return nil
+	}
+	folder, environment := t.Position.Locate(deployment)
+	files := []string{"deployments/" + folder + "/compose.yaml"}
+	switch {
+	case t.Before[deployment] != nil:
+		return append(files, t.ComposePaths(deployment)...)
+	case environment != "":
+		return append(files, "deployments/"+folder+"/"+desired.EnvironmentPath(environment, "compose.yaml"))
+	}
+	return files
 }
 
 // holderOf returns the deployment that has taken over the volume of a need, or "".
@@ -111,7 +140,7 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 	if slices.Contains(consent.Renamed, t.Owner(deployment, need)) || slices.ContainsFunc(consent.Renamed, func(name string) bool { return restores(name, true) }) {
 		consenting = consent.Renamers
 	}
-	if len(signers) > 0 && len(consent.Signers) > 0 && t.Adds(deployment, need, restores(deployment, false)) {
+	if len(signers) > 0 && len(consent.Signers) > 0 && (isReclaim(need) || t.Adds(deployment, need, restores(deployment, false))) {
 		consenting = slices.Concat(consenting, consent.Signers)
 	}
 	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool { return !slices.Contains(consenting, name) })
@@ -176,39 +205,44 @@ func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
 	return t
 }
 
-// CheckReclaims returns an error if a deployment declares a volume under its original name, although
-// a deployment with other signers has taken that volume over since.
-func (t TakeOver) CheckReclaims(d *desired.Deployment, privileges []string) error {
+// maxHolders limits how many volumes can have been taken over, because the nodes remember each of them for good.
+const maxHolders = 10_000
+
+// CheckHolders returns an error if a deployment takes a volume back without consent. It does so by declaring a
+// volume that is named after it, and that another deployment has taken over since. The function missing is like
+// TakeOver.Missing. CheckHolders also enforces maxHolders.
+func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missing func(desired.Need) string) error {
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := desired.BaseVolume(v.EngineName(d.Name))
-		takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/") // Missing checks x-jaco-from
-		if !takesOver && !t.mayReclaim(d.Name, engine, privileges) {
-			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + ReclaimProblem(engine, t.Holders[engine]+", which has other signers", "rename the volume")}}
+		holder, problem := t.Holders[engine], ""
+		switch takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/"); {
+		case holder == d.Name || slices.Contains(privileges, "volume:"+engine):
+		case takesOver && holder == "" && len(t.Holders) >= maxHolders:
+			problem = fmt.Sprintf("%d volumes have been taken over, which is the limit; let a root signer grant the privilege volume:%s", len(t.Holders), engine)
+		case !takesOver && holder != "":
+			if why := missing(desired.Need{Privilege: "volume:" + engine, From: d.Name, File: d.Path() + "/compose.yaml", Field: reclaimField}); why != "" {
+				problem = ReclaimProblem(engine, holder, why+". Alternatively, rename the volume")
+			}
+		}
+		if problem != "" {
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + problem}}
 		}
 	}
 	return nil
 }
 
-// mayReclaim reports whether a deployment may use a volume under the volume's original name.
-func (t TakeOver) mayReclaim(deployment, engine string, privileges []string) bool {
-	holder := t.Holders[engine]
-	if holder == "" || holder == deployment || slices.Contains(privileges, "volume:"+engine) {
-		return true
-	}
-	own, environment := t.Position.Locate(deployment)
-	folder, _ := t.Position.Locate(holder)
-	return t.Trust.In(environment).Implies("deployments/"+own+"/compose.yaml", "deployments/"+folder+"/compose.yaml")
-}
+// reclaimField is the Field of the needs that CheckHolders creates. A compiled need names a line's field instead.
+const reclaimField = "volumes"
+
+func isReclaim(need desired.Need) bool { return need.Field == reclaimField }
 
 // Withheld returns the value of View.Withheld.
 func (t TakeOver) Withheld() map[string]string {
 	withheld := maps.Clone(t.Holders)
 	maps.DeleteFunc(withheld, func(engine, holder string) bool {
 		origin, _, _ := strings.Cut(desired.VolumeFrom(engine), "/")
-		privileges := t.Trust.UnitPrivileges(t.Position, origin)
-		inUse := holder != origin && t.holds(holder, engine) && !slices.Contains(privileges, "volume:"+engine)
-		return !inUse && t.mayReclaim(origin, engine, privileges)
+		return holder == origin || slices.Contains(t.Trust.UnitPrivileges(t.Position, origin), "volume:"+engine)
 	})
 	return withheld
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -105,4 +107,18 @@ func (s sharers) rival(deployment, base, engine string) (rival string) {
 		}
 	}
 	return rival
+}
+
+// unnamedVolume matches the part of an unnamed volume's name that follows the deployment. The group is the
+// service.
+var unnamedVolume = regexp.MustCompile(`^(.+)\.\d+_[0-9a-f]{8}$`)
+
+// unnamedVolumeOf returns the deployment that a volume is named after, or "". If the volume is unnamed, it also
+// returns the service.
+func unnamedVolumeOf(base string) (origin, service string) {
+	origin, name, _ := strings.Cut(desired.VolumeFrom(base), "/")
+	if match := unnamedVolume.FindStringSubmatch(name); match != nil {
+		return origin, match[1]
+	}
+	return origin, ""
 }

@@ -58,8 +58,8 @@ type View struct {
 	Holders map[string]string
 	// CurrentHolders is like Holders, but also considers the running revisions.
 	CurrentHolders map[string]string
-	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment must not use
-	// again. The verifier enforces that for named volumes, and the agent for unnamed volumes.
+	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
+	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
 	Withheld map[string]string
 	// Skipped lists the latest deployments that were added and removed again within one claim. After a
 	// recovery they may have run, and made backups of a volume that another deployment has now.

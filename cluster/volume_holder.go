@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,7 +23,7 @@ func NextHolders(holders map[string]string, revisions ...*desired.Deployment) ma
 				continue
 			}
 			base := desired.BaseVolume(v.EngineName(d.Name))
-			if holder := holders[base]; holder != d.Name && (holder != "" || v.FromEngine() != "") {
+			if holder := holders[base]; holder != d.Name && (holder != "" || v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/")) {
 				if !copied {
 					holders, copied = maps.Collect(maps.All(holders)), true
 				}
@@ -55,29 +54,9 @@ func (v *View) LostTo(deployment, engine string) string {
 	if len(v.CurrentHolders) == 0 {
 		return ""
 	}
-	base := desired.BaseVolume(engine)
-	holder := v.CurrentHolders[base]
-	if origin, service := unnamedVolumeOf(base); holder == deployment && service != "" && v.Withheld[base] == "" {
-		if a := v.Deployments[origin]; a != nil && a.Desired != nil && a.Desired.Service(service) != nil {
-			holder = origin // it uses the volume without declaring it
-		}
-	}
+	holder := v.CurrentHolders[desired.BaseVolume(engine)]
 	if holder == "" || holder == deployment || v.MayMount(deployment, engine) {
 		return ""
 	}
 	return holder
-}
-
-// unnamedVolume matches the part of an unnamed volume's name that follows the deployment. The group is the
-// service.
-var unnamedVolume = regexp.MustCompile(`^(.+)\.\d+_[0-9a-f]{8}$`)
-
-// unnamedVolumeOf returns the deployment that a volume is named after, or "". If the volume is unnamed, it also
-// returns the service.
-func unnamedVolumeOf(base string) (origin, service string) {
-	origin, name, _ := strings.Cut(desired.VolumeFrom(base), "/")
-	if match := unnamedVolume.FindStringSubmatch(name); match != nil {
-		return origin, match[1]
-	}
-	return origin, ""
 }

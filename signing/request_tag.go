@@ -154,7 +154,7 @@ func (t *Trust) SignedRequest(a *RequestTag, src Source, folder string, tree Has
 	if err != nil {
 		return Requirement{}, err
 	}
-	paths, err := t.composePaths(src, folder, tree)
+	paths, err := t.ComposePaths(src, folder, tree)
 	if err != nil {
 		return Requirement{}, err
 	}
@@ -172,10 +172,10 @@ func (t *Trust) SignedRequest(a *RequestTag, src Source, folder string, tree Has
 	return r, nil
 }
 
-// composePaths returns the paths of a deployment's compose files, including those of the policy's
+// ComposePaths returns the paths of a deployment's compose files, including those of the policy's
 // environment. These are the files that jaco.yaml lists, or else the files with a standard name. The
 // result is never empty.
-func (t *Trust) composePaths(src Source, folder string, tree Hash) ([]string, error) {
+func (t *Trust) ComposePaths(src Source, folder string, tree Hash) ([]string, error) {
 	dir, names := path.Join(deployDir, folder), composeNames()
 	if tree.IsZero() {
 		return []string{path.Join(dir, names[0])}, nil

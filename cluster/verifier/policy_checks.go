@@ -88,7 +88,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 		return err
 	}
 	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders)
-	if err := e.refuseTakeOvers(src, results, takeOvers); err != nil {
+	if err := e.refuseTakeOvers(src, record.Units, results, takeOvers); err != nil {
 		return err
 	}
 	next, active, gone := map[string]*desired.Deployment{}, make(map[string]*desired.Deployment, len(before)), map[string]*desired.Deployment{}

@@ -98,7 +98,7 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
 // over another deployment's volume without permission. A takeover is permitted if its approvers
 // could also have approved the deployment that loses the volume.
-func (e *Evaluation) refuseTakeOvers(src signing.Source, results map[string]*compiled, terms cluster.TakeOver) error {
+func (e *Evaluation) refuseTakeOvers(src signing.Source, running map[string]UnitRecord, results map[string]*compiled, terms cluster.TakeOver) error {
 	watched := &errorRecordingSource{Source: src}
 	terms.Adds = func(name string, need desired.Need, restoresSource bool) bool {
 		var running signing.Hash
@@ -107,13 +107,21 @@ func (e *Evaluation) refuseTakeOvers(src signing.Source, results map[string]*com
 		}
 		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
 	}
+	paths := map[string][]string{}
+	terms.ComposePaths = func(name string) []string {
+		if pin := running[name].Active; paths[name] == nil && pin != nil {
+			// A revision that runs has readable files, and watched records a missing object.
+			paths[name], _ = e.Trust.In(pin.Environment).ComposePaths(watched, cmp.Or(pin.Folder, name), pin.Tree)
+		}
+		return paths[name]
+	}
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckReclaims(result.deployment, gate.Privileges)); err != nil {
+		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckHolders(result.deployment, gate.Privileges, gate.TakeOver)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}

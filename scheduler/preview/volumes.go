@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -16,6 +17,11 @@ import (
 // It returns the terms that it applied.
 func (p *planner) checkTakeOvers() cluster.TakeOver {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
+	terms.ComposePaths = func(name string) []string {
+		unit := p.Units[name]
+		paths, _ := p.policy.In(unit.Environment).ComposePaths(p.source, cmp.Or(unit.Folder, name), unit.Tree) // p.old was compiled from these files
+		return paths
+	}
 	var replaced map[string]string
 	if p.State != nil && p.State.View != nil {
 		replaced = p.State.View.Holders
@@ -27,7 +33,7 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
 		if err == nil {
-			err = terms.CheckReclaims(p.next[name], p.privileges(p.policy, name))
+			err = terms.CheckHolders(p.next[name], p.privileges(p.policy, name), func(n desired.Need) string { return p.checkTakeOver(terms, name, n) })
 		}
 		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)

@@ -80,7 +80,7 @@ func (m *member) checkAddress() (*liveness.AddressChange, error) {
 func (m *member) hasLocalAddress(snapshot *cluster.Snapshot) bool {
 	node, _ := snapshot.Node(m.info.Node)
 	saved, change := m.saved.Load(), m.addressChange.Load()
-	return saved.LocalAddress && saved.Address == node.Address && (change == nil || !change.Left)
+	return saved != nil && saved.LocalAddress && saved.Address == node.Address && (change == nil || !change.Left)
 }
 
 func hasAddress(here []host.Address, address netip.Addr) bool {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,20 @@ func (f *signedFleet) pushAsPlanned(deployment, text string) {
 			f.t.Fatalf("%s refuses %s with %q, want %q", by, deployment, got, text)
 		}
 	}
+}
+
+// wantOnlyAlice checks that the plan for HEAD asks for alice's approval, and that the cluster refuses the deployment
+// without it.
+func (f *signedFleet) wantOnlyAlice(deployment, refusal string) {
+	f.t.Helper()
+	units := f.plan().Units
+	if !slices.ContainsFunc(units, func(u preview.Unit) bool {
+		return u.Unit == deployment && slices.ContainsFunc(u.Needs, func(n preview.Need) bool { return slices.Equal(n.Eligible, []string{"alice"}) })
+	}) {
+		f.t.Errorf("the plan does not ask for alice: %+v", units)
+	}
+	f.push()
+	f.wantRefusal(deployment, refusal)
 }
 
 func (f *signedFleet) addBackupTarget() {
@@ -195,7 +210,7 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 	f.commit("bob", nil)
 	f.push()
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "data", "")})
-	f.pushAsPlanned("pilot", "holds the data of deployment shop")
+	f.wantOnlyAlice("pilot", "holds the data of deployment shop")
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "other", "")})
 	f.pushAsPlanned("pilot", "")
 	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-from: pilot/data")})
@@ -367,6 +382,45 @@ func TestTwoRenamesInOneCommit(t *testing.T) {
 			f.wantImage("shop2", "web:1")
 			f.wantImage("blog2", "web:1")
 		}
+	}
+}
+
+func TestEnvironmentGuardsItsData(t *testing.T) {
+	const blogStaging = "deployments/blog/env/staging/compose.yaml"
+	t.Run("with a rule for its own compose file", func(t *testing.T) {
+		f := newSignedFleet(t, "# environments\nrules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/shop/env/prod/**\"], signers: [alice]}\n", "prod")
+		f.addBackupTarget()
+		f.commit("alice", files{shopProd + "compose.yaml": volumeCompose("web:1", "data", withBackup)})
+		f.push()
+		f.wantImage("shop", "web:1")
+		f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", restoreOfShop)})
+		f.wantOnlyAlice("blog", "ask alice")
+	})
+	t.Run("from a signer of one environment of the original folder", func(t *testing.T) {
+		f := newSignedFleet(t, "# environments\nrules:\n  - {paths: [\"deployments/**\"], signers: [alice]}\n  - {paths: [\"deployments/blog/env/staging/**\"]}\n", "staging")
+		f.commit("alice", files{blogStaging: volumeCompose("web:1", "data", "")})
+		f.push()
+		f.commit("alice", files{blogStaging: webCompose("web:2"), shopFile: volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
+		f.pushAsPlanned("shop", "")
+		f.commit("alice", files{shopFile: webCompose("web:2")})
+		f.push()
+		f.commit("bob", files{blogStaging: volumeCompose("evil:1", "data", "")})
+		f.wantOnlyAlice("blog", "holds the data of deployment shop")
+		f.commit("alice", files{blogStaging: webCompose("web:3")})
+		f.push()
+		f.commit("alice", files{blogStaging: volumeCompose("web:4", "data", "")})
+		f.pushAsPlanned("blog", "")
+		f.wantImage("blog", "web:4")
+	})
+}
+
+func TestRevertOfRenameTakesTheVolumeBack(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	for _, step := range [][3]string{{"blog", "journal", "x-jaco-from: blog/data"}, {"journal", "blog", ""}} {
+		f.git("mv", "deployments/"+step[0], "deployments/"+step[1])
+		f.commit("bob", files{"deployments/" + step[1] + "/compose.yaml": volumeCompose("web:1", "data", step[2])})
+		f.pushAsPlanned(step[1], "")
+		f.wantImage(step[1], "web:1")
 	}
 }
 
