@@ -87,7 +87,7 @@ func TestJobDueDuringElectionRunsOnce(t *testing.T) {
 	playOnce(t, newFleet(t, extras{compose: tick}), fewMachines, func(p *player) {
 		due := time.Now().Truncate(tickEvery).Add(2 * tickEvery)
 		p.pass(time.Until(due) - 2*time.Second)
-		time.Sleep(time.Until(due) - 100*time.Millisecond)
+		<-time.After(time.Until(due) - 100*time.Millisecond)
 		p.killLeader()
 		p.pass(30 * time.Second)
 		p.repair()
@@ -214,9 +214,10 @@ func TestCopyReplacesOriginal(t *testing.T) {
 		c.engine.watch, p.copy = original.engine.watch, nil
 		p.machines[slices.Index(p.machines, original)] = c
 		c.start()
-		p.settle()
+		p.pass(time.Minute)
 		p.wantState(c, cluster.NodeReady, "")
 		p.wantInStatus(c, "", "two machines")
+		p.settle()
 	})
 }
 
@@ -352,30 +353,50 @@ func TestRejoinKeepsVolumes(t *testing.T) {
 	})
 }
 
-// TestOldDataDirectoryOfSingleNode restores a data directory that lacks the commit of the running containers. At
-// first the repository lacks that commit too.
+// restoreOldDirectory gives the only node a data directory that lacks the commit of its running containers, and
+// removes that commit from the branch. The node must keep the containers, and name one in its status.
+func (p *player) restoreOldDirectory() {
+	m := p.machines[0]
+	saved := m.dir + ".saved"
+	m.stop()
+	if err := errors.Join(os.CopyFS(saved, os.DirFS(m.dir)), copyModes(saved, m.dir)); err != nil {
+		p.t.Fatal(err)
+	}
+	p.at += 4
+	p.settle()
+	m.stop()
+	if err := errors.Join(os.RemoveAll(m.dir), os.Rename(saved, m.dir)); err != nil {
+		p.t.Fatal(err)
+	}
+	before := m.addresses()
+	p.push(stallStep)
+	m.start()
+	if p.pass(2 * time.Minute); !maps.Equal(m.addresses(), before) {
+		p.fail("the replicas changed from %v to %v", before, m.addresses())
+	}
+	p.wantState(m, cluster.NodeNotReady, "container "+m.engine.running()[0].name)
+}
+
 func TestOldDataDirectoryOfSingleNode(t *testing.T) {
-	playOnce(t, newFleet(t, extras{}), 1, func(p *player) {
-		m := p.machines[0]
-		saved := m.dir + ".saved"
-		m.stop()
-		if err := errors.Join(os.CopyFS(saved, os.DirFS(m.dir)), copyModes(saved, m.dir)); err != nil {
-			p.t.Fatal(err)
-		}
-		p.at += 4
-		p.settle()
-		m.stop()
-		if err := errors.Join(os.RemoveAll(m.dir), os.Rename(saved, m.dir)); err != nil {
-			p.t.Fatal(err)
-		}
-		before := m.addresses()
-		p.push(stallStep)
-		m.start()
-		if p.pass(2 * time.Minute); !maps.Equal(m.addresses(), before) {
-			p.fail("the replicas changed from %v to %v", before, m.addresses())
-		}
-		p.wantState(m, cluster.NodeNotReady, "container "+m.engine.running()[0].name)
-		p.settle()
+	f := newFleet(t, extras{})
+	t.Run("the commit returns", func(t *testing.T) {
+		playOnce(t, f, 1, func(p *player) {
+			p.restoreOldDirectory()
+			p.settle()
+		})
+	})
+	t.Run("the containers are removed", func(t *testing.T) {
+		playOnce(t, f, 1, func(p *player) {
+			p.restoreOldDirectory()
+			docker := &client{simEngine: p.machines[0].engine, process: p.t.Context()}
+			for _, c := range docker.running() {
+				if err := docker.Destroy(p.t.Context(), c.name); err != nil {
+					p.t.Fatal(err)
+				}
+			}
+			p.at = stallStep
+			p.settle()
+		})
 	})
 }
 

@@ -68,7 +68,7 @@ func TestReserveIsReleasedAndRefilled(t *testing.T) {
 		synctest.Wait()
 		for _, current = range steps {
 			reserve.diskFull = current.diskFull
-			time.Sleep(current.after)
+			<-time.After(current.after)
 			k.check()
 			synctest.Wait()
 			if reserve.parts != current.parts || k.inUse.Load() != (current.parts < fakeReserveParts) {
