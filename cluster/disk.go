@@ -104,6 +104,8 @@ func DiskAdvice(dir string, err error) string {
 		return "free space on the file system of " + dir
 	case errors.Is(err, syscall.EROFS):
 		return "mount the file system of " + dir + " writable"
+	case errors.Is(err, berrors.ErrInvalidMapping): // bbolt could not map the file after it had grown
+		return "the file system of " + dir + " may be read-only or failing: repair it, and restart jacod"
 	case errors.Is(err, fs.ErrPermission):
 		return "jacod must own " + dir + ": run it as root, or chown -R the directory to its user"
 	case errors.Is(err, berrors.ErrTimeout):

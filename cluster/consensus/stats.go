@@ -63,6 +63,20 @@ func (c *Consensus) Fault() error {
 	return err
 }
 
+// ProbeDisk starts a small write to the log's file, unless one is in progress. Fault reports if it fails or hangs.
+func (c *Consensus) ProbeDisk() {
+	c.mu.Lock()
+	guard := c.guard
+	c.mu.Unlock()
+	if guard == nil {
+		return
+	}
+	select {
+	case guard.testWrites <- make(chan error, 1):
+	default:
+	}
+}
+
 // LastIndex is a cheaper way to get Stats().LastIndex.
 func (c *Consensus) LastIndex() uint64 {
 	r, err := c.currentRaft()

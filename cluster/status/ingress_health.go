@@ -82,6 +82,10 @@ func changesOf(in Input, r *edgestate.Route) [2]routeChange {
 // missedChange returns why a node lacks one of the changes, or "". Such a node still sends requests to the
 // old replicas.
 func missedChange(in Input, node string, changes [2]routeChange) string {
+	// The answering node cannot know which routes the entries that it lacks have changed.
+	if leader := in.Soft.FromLeader; node == in.Soft.Node && in.Soft.Fault != "" && (leader == nil || leader.Index > in.Snapshot.Index()) {
+		return fmt.Sprintf("ingress node %s may have missed a change, so take it out of the load balancer or DNS until it is repaired: %s", node, in.Soft.Fault)
+	}
 	if in.Soft.FromLeader == nil {
 		return ""
 	}

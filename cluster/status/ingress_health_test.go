@@ -78,6 +78,17 @@ func TestCutOffNodeUsesItsOwnProbes(t *testing.T) {
 	}
 }
 
+func TestStalledNodeDoubtsItsOwnRoutes(t *testing.T) {
+	r := clustertest.Initialized(t)
+	view := routedShop(r)
+	for behind, want := range map[uint64]HealthAxis{0: HealthHealthy, 1: HealthDegraded} {
+		soft := Soft{Node: "node-2", Quorum: true, Fault: "read-only file system", FromLeader: &liveness.LeaderStatus{Index: r.State.Read().Index() + behind}}
+		if d := Build(Input{Snapshot: r.State.Read(), View: view, Health: map[string]DeploymentHealth{"shop": {Health: HealthHealthy}}, Soft: soft}).Deployments[0]; d.Health != want {
+			t.Errorf("%d entries behind: shop is %s: %s", behind, d.Health, d.Reason)
+		}
+	}
+}
+
 // probed returns the status of a node whose probes of node-1 fail.
 func probed(unreachable bool) *edgestate.MeshStatus {
 	return &edgestate.MeshStatus{PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", Reason: "UDP is blocked", Unreachable: unreachable}}}

@@ -52,6 +52,8 @@ type heartbeatSender struct {
 	sentRound  int64
 	sentLeader string
 	sentTerm   uint64
+	// probeAt is when the disk is tested if the current fetch of the repository lasts that long, or zero.
+	probeAt time.Time
 }
 
 // noRound means that no round of mesh probes has been sent.
@@ -68,6 +70,7 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 		p.member.beatAt.Store(&now)
 		latest.Reset(maxHeartbeatInterval)
 		p.send(ctx)
+		p.probeDiskIfStuck(now)
 		p.member.contact.wakeIfOverdue()
 		p.member.trackContinuity()
 		select {
@@ -77,6 +80,23 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 		case <-p.member.beatNow:
 		case <-views:
 		}
+	}
+}
+
+// slowFetch is how long a fetch of the repository may take before the disk is tested.
+const slowFetch = 5 * time.Second
+
+// probeDiskIfStuck tests the disk during a slow fetch. A fetch that hangs on the disk proposes nothing, so no write
+// to the raft log would reveal the fault.
+func (p *heartbeatSender) probeDiskIfStuck(now time.Time) {
+	switch syncer := p.member.syncer.Load(); {
+	case syncer == nil || !syncer.Status().Fetching:
+		p.probeAt = time.Time{}
+	case p.probeAt.IsZero():
+		p.probeAt = now.Add(slowFetch)
+	case now.After(p.probeAt):
+		p.probeAt = now.Add(slowFetch)
+		p.member.consensus.ProbeDisk()
 	}
 }
 
