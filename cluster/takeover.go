@@ -137,7 +137,7 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 		})
 	}
 	var consenting []string
-	if slices.Contains(consent.Renamed, t.Owner(deployment, need)) || slices.ContainsFunc(consent.Renamed, func(name string) bool { return restores(name, true) }) {
+	if consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true) {
 		consenting = consent.Renamers
 	}
 	if len(signers) > 0 && len(consent.Signers) > 0 && (isReclaim(need) || t.Adds(deployment, need, restores(deployment, false))) {

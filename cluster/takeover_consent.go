@@ -19,9 +19,9 @@ import (
 type Consent struct {
 	// Signers saw every line that the changes added.
 	Signers []string `json:"signers,omitempty"`
-	// Renamed lists the names that the deployment may have had, because one commit removed them and added it.
-	// Renamers includes the signers of that commit. They consent to the takeover of the data of those names.
-	Renamed  []string `json:"renamed,omitempty"`
+	// Renamed is the deployment's previous name, and Renamers includes the signers of that rename. They
+	// consent to the takeover of any data that the deployment had under that name.
+	Renamed  string   `json:"renamed,omitempty"`
 	Renamers []string `json:"renamers,omitempty"`
 }
 

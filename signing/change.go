@@ -43,9 +43,8 @@ type ChangePart struct {
 	Forge Approval `json:"forge,omitzero"`
 	// Moves is set if the commit may have moved a file into the unit.
 	Moves bool `json:"moves,omitempty"`
-	// Renames lists the units that the files may have come from, if the commit removed those units and no
-	// other files.
-	Renames []string `json:"renames,omitempty"`
+	// Renames is the unit that the files came from, if the commit removed that unit and no other files.
+	Renames string `json:"renames,omitempty"`
 	// Ignored is set if the commit has no signature that counts for another reason.
 	Ignored Ignored `json:"ignored,omitempty"`
 }
@@ -226,7 +225,7 @@ func (l *changeList) review() *ChangeReview {
 	switch {
 	case len(moves) == 0:
 		return &ChangeReview{Signers: signers}
-	case slices.ContainsFunc(moves, func(p ChangePart) bool { return p.Renames == nil || !slices.Equal(p.Renames, moves[0].Renames) }):
+	case slices.ContainsFunc(moves, func(p ChangePart) bool { return p.Renames == "" || p.Renames != moves[0].Renames }):
 		return &ChangeReview{}
 	}
 	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers}

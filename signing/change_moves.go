@@ -44,27 +44,20 @@ func (s *step) movesUnapproved(e *edit, to site) (bool, error) {
 }
 
 // movesFiles reports whether a commit that adds files to a unit also removes any files. If those are
-// all files of other units, the function returns these units, sorted.
-func (s *step) movesFiles(e *edit, to site) (moves bool, renamed []string, err error) {
+// all files of one other unit, the function returns that unit.
+func (s *step) movesFiles(e *edit, to site) (moves bool, renamed string, err error) {
 	sources, err := s.sourcesOf(e, to.environment)
-	if err != nil {
-		return len(sources.folders) > 0, nil, err
+	if err != nil || len(sources.folders) != 1 {
+		return len(sources.folders) > 1, "", err
 	}
+	source := s.reader(s.layout.unitIn(affectedUnit(sources.folders[0]), to.environment))
 	commit, _ := s.endsOf(e)
-	for _, folder := range sources.folders {
-		source := s.reader(s.layout.unitIn(affectedUnit(folder), to.environment))
-		if left, err := source.contentAt(commit); err != nil || !left.tree.IsZero() || len(sources.folders) > maxRenames {
-			return true, nil, err
-		}
-		renamed = append(renamed, source.site.unit)
+	left, err := source.contentAt(commit)
+	if err != nil || !left.tree.IsZero() {
+		return true, "", err
 	}
-	slices.Sort(renamed)
-	return len(renamed) > 0, renamed, nil
+	return true, source.site.unit, nil
 }
-
-// maxRenames is the most folders that one commit can rename and keep their volumes. Each new unit stores
-// all their names.
-const maxRenames = 64
 
 // followsRename reports whether a merge edits a file of the unit that one of its parents lacks. git
 // does that if it takes the file for a renamed copy of any other file, which that parent has edited.

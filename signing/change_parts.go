@@ -243,7 +243,7 @@ func groupParts(shares []*share) []ChangePart {
 		p := made.part
 		at := slices.IndexFunc(parts, func(other ChangePart) bool {
 			return p.Ignored == "" && other.Ignored == "" && len(p.Paths) > 0 && len(other.Paths) > 0 &&
-				p.Moves == other.Moves && slices.Equal(p.Renames, other.Renames) && p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
+				p.Moves == other.Moves && p.Renames == other.Renames && p.Forge.sameKey(other.Forge) && slices.EqualFunc(p.Signers, other.Signers, Approval.sameKey)
 		})
 		if at < 0 {
 			parts = append(parts, p)

@@ -23,7 +23,7 @@ type statement struct {
 	from, to unitContent
 	// moves and renames describe the diff that the signer has compared; see ChangePart.
 	moves   bool
-	renames []string
+	renames string
 }
 
 // tagMatcher finds the changes that approval tags and Approves trailers cover, in one changeList.

@@ -238,9 +238,9 @@ type Passed struct {
 type ChangeReview struct {
 	// Signers is empty if a change may have moved files into the unit, because a diff hides their lines.
 	Signers []string
-	// Renamed is set if all moved files came from these units, whose folders were removed. Renamers then
+	// Renamed is set if all moved files came from that unit, whose folder was removed. Renamers then
 	// lists the signers.
-	Renamed  []string
+	Renamed  string
 	Renamers []string
 }
 

@@ -183,7 +183,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.compiled[key] = result
 		}
 	}
-	e.consent = e.collectConsent(results, record.Units)
+	e.consent = e.collectConsent(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // collectConsent returns the consent of each newly compiled deployment.
-func (e *Evaluation) collectConsent(results map[string]*compiled, before map[string]UnitRecord) map[string]cluster.Consent {
+func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]cluster.Consent {
 	all := map[string]cluster.Consent{}
 	for name := range results {
 		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit {
@@ -20,10 +20,8 @@ func (e *Evaluation) collectConsent(results map[string]*compiled, before map[str
 		record, passed := e.Units[name], e.Verdict.Passed[name]
 		review, changed := e.Verdict.Reviews[name]
 		fresh := cluster.Consent(review)
-		// An invalid revision may have a line that names the data of another removed folder, and the diff hides it.
-		hidden := len(fresh.Renamed) > 1 && slices.ContainsFunc(fresh.Renamed, func(old string) bool { return before[old].Invalid != nil })
-		if record.Active != nil || hidden {
-			fresh.Renamed, fresh.Renamers = nil, nil
+		if record.Active != nil {
+			fresh.Renamed, fresh.Renamers = "", nil
 		}
 		switch {
 		case len(passed) > 0:
@@ -45,7 +43,7 @@ func (e *Evaluation) collectConsent(results map[string]*compiled, before map[str
 
 // restoreLimits returns the value of Pin.RestoreLimits for a new revision. A restore keeps the limit that it has
 // in any running revision. A renamed deployment also inherits the limits of its previous name.
-func restoreLimits(d *desired.Deployment, renamed []string, record *Record, options signing.Options) (limits map[string]time.Time) {
+func restoreLimits(d *desired.Deployment, renamed string, record *Record, options signing.Options) (limits map[string]time.Time) {
 	for _, n := range d.Needs {
 		if n.Into == "" || options.Rules < signing.RulesChanges {
 			continue
@@ -56,7 +54,7 @@ func restoreLimits(d *desired.Deployment, renamed []string, record *Record, opti
 				continue
 			}
 			for engine, earlier := range unit.Active.RestoreLimits {
-				if (engine == n.Into || slices.Contains(renamed, name)) && earlier.Before(limit) {
+				if (engine == n.Into || name == renamed) && earlier.Before(limit) {
 					limit = earlier
 				}
 			}

@@ -44,7 +44,7 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 
 // consent returns the consent to a takeover before the change, and after the given signers have approved
 // the change.
-func (p *planner) consent(name string, signers []string) (before, after cluster.Consent) {
+func (p *planner) consent(name, owner string, signers []string) (before, after cluster.Consent) {
 	invalid := false
 	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
 		before, invalid = p.State.View.Deployments[name].Consent, p.State.View.Deployments[name].Invalid != nil
@@ -57,14 +57,9 @@ func (p *planner) consent(name string, signers []string) (before, after cluster.
 	}
 	after.Signers = signers
 	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
-		if p.removed(other) && p.Units[name].Tree.IsZero() {
-			after.Renamed, after.Renamers = append(after.Renamed, other), signers
+		if p.removed(other) && p.Units[name].Tree.IsZero() && after.Renamed != owner {
+			after.Renamed, after.Renamers = other, signers
 		}
-	}
-	if len(after.Renamed) > 1 && p.State != nil && p.State.View != nil && slices.ContainsFunc(after.Renamed, func(old string) bool {
-		return p.State.View.Deployments[old] != nil && p.State.View.Deployments[old].Invalid != nil
-	}) {
-		after.Renamed, after.Renamers = nil, nil
 	}
 	return before, after
 }
@@ -103,7 +98,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	if r == nil {
 		return ""
 	}
-	before, after := p.consent(name, r.Eligible)
+	before, after := p.consent(name, owner, r.Eligible)
 	terms.Consent = map[string]cluster.Consent{name: before}
 	if terms.Requirement(name, unit, n).Met() {
 		return ""
@@ -116,7 +111,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	if len(signers) < r.Need {
 		return terms.Missing(name, unit, n)
 	}
-	if !slices.Contains(after.Renamed, owner) && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() && p.addsTakeOver(name, n, true) {
+	if after.Renamed != owner && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() && p.addsTakeOver(name, n, true) {
 		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
 	}
