@@ -212,7 +212,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, targe
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
 			b.completeFrom(&known)
-			own = append(own, cluster.CopyBackup{At: b.At, Engine: b.Engine, Generation: b.Generation})
+			own = append(own, cluster.CopyBackup{At: b.At, Engine: b.Engine, Generation: b.Generation, Branch: b.Branch})
 		}
 		e := b.entry(name, l.cluster)
 		e.Engine = b.Engine

@@ -37,6 +37,7 @@ type copyChecker struct {
 
 	mu        sync.Mutex             // guards the fields below
 	confirmed map[string]time.Time   // nil until it is loaded
+	locked    map[string]bool        // see wasLocked
 	unchecked map[string]bool        // see isUnchecked
 	targets   map[string]targetCheck // by Docker volume name
 }
@@ -47,7 +48,7 @@ func newCopyChecker(a *Agent) *copyChecker {
 		return nil
 	}
 	return &copyChecker{lister: a.lister, data: a.Data, store: a.ConfirmedCopies, marks: a.SyncMarks, log: a.Log, fetch: a.Fetch, started: time.Now(),
-		targets: map[string]targetCheck{}, unchecked: map[string]bool{}}
+		targets: map[string]targetCheck{}, unchecked: map[string]bool{}, locked: map[string]bool{}}
 }
 
 // checkCopy returns an error if this node's copy of a volume must not be mounted, backed up or moved.

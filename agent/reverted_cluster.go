@@ -98,8 +98,9 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	why := c.revertedObjection(ctx, w, deployment, v, held, listed.own)
 	for _, r := range listed.locked {
 		// Another cluster that shares the target keeps changing its repository.
-		if why == "" && isRotating(snapshot, view) && r.Changed.After(c.syncedAt(ctx, held)) && r.Changed.Before(c.started) {
+		if why == "" && (isRotating(snapshot, view) || c.wasLocked(held.Engine, false)) && r.Changed.After(c.syncedAt(ctx, held)) && r.Changed.Before(c.started) {
 			why = w.LockedObjection(deployment, v, held, target.Name, cluster.BackupListing{Locked: r.Folder, LockedAt: r.Changed})
+			c.wasLocked(held.Engine, true)
 		}
 	}
 	if why != "" {
@@ -116,6 +117,17 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	return ctx.Err()
 }
 
+// wasLocked reports whether this process has found a locked repository of a volume during a rotation. The end of the
+// rotation does not explain that repository. If found is true, wasLocked records such a finding.
+func (c *copyChecker) wasLocked(engineName string, found bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if found {
+		c.locked[engineName] = true
+	}
+	return c.locked[engineName]
+}
+
 // isRotating reports whether the cluster secret is being rotated. A cluster that repeats a rotation after a revert
 // gets another secret, so it cannot open the backups that it made in between. At other times, a repository that no
 // password opens may belong to another cluster. So may one in a cluster with environments.
@@ -127,8 +139,14 @@ func isRotating(snapshot Snapshot, view *cluster.View) bool {
 // revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
 func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
 	synced := c.syncedAt(ctx, held)
+	onDisk, _ := c.readMark(ctx, held.Engine) // x-jaco-home gives a copy a new generation, which the disk gets at its start
+	// Each replica of a service has its own copy, and only one of them is backed up.
+	hasPeer := slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
+		return o.Engine == held.Engine && o.Node != held.Node && o.State == cluster.VolumeHeld && o.Generation == held.Generation
+	})
 	for _, b := range slices.Backward(own) {
-		if b.Engine == held.Engine && b.Generation >= held.Generation && !synced.IsZero() && b.At.After(synced) {
+		ofThisCopy := b.Generation > held.Generation || (b.Generation == held.Generation || b.Generation == onDisk.Generation) && (!hasPeer || b.Branch == held.Branch)
+		if b.Engine == held.Engine && ofThisCopy && !synced.IsZero() && b.At.After(synced) {
 			return w.RevertedObjection(deployment, v, held, synced, b.At)
 		}
 	}

@@ -66,16 +66,17 @@ func (c *copyChecker) setMark(ctx context.Context, engineName string, at time.Ti
 	}
 }
 
-// checkArrived returns an error if the disk predates the move or failover that brought a copy to this node.
+// checkArrived returns an error if the disk predates the end of the move or restore that brought a copy to this node.
 func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
-	if held.State != cluster.VolumeHeld || held.Generation == 0 || held.AsOf.IsZero() {
+	if held.State != cluster.VolumeHeld || held.AsOf.IsZero() || !held.Begun {
 		return nil
 	}
 	mark, err := c.readMark(ctx, held.Engine)
-	if synced := c.syncedAt(ctx, held); err != nil || mark.Generation >= held.Generation || synced.IsZero() || !synced.Before(held.AsOf) {
+	incomplete := mark.Partial && (!mark.Copied || mark.Generation != held.Generation)
+	if synced := c.syncedAt(ctx, held); err != nil || !incomplete && (mark.Generation >= held.Generation || synced.IsZero() || !synced.Before(held.AsOf)) {
 		return err
 	}
-	if why := snapshot.Witness(c.lister.views.View(), time.Now()).ArrivalObjection(held); why != "" {
+	if why := snapshot.Witness(c.lister.views.View(), time.Now()).ArrivalObjection(held, incomplete); why != "" {
 		return errors.New(why)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -154,6 +155,10 @@ func TestRevertBeforeKeyRotation(t *testing.T) {
 			w.replaceReplica("b", "c")
 			if rotating {
 				w.wantBlocked("c", "from before a key rotation", "previous_passwords")
+				view = backedUp(nil) // the rotation has ended
+				w.state.accept(view)
+				w.advance(2 * time.Minute)
+				w.wantBlocked("c", "from before a key rotation")
 				w.applyIgnoreLine(view, w.reason("c"))
 			}
 			w.expect("a=Stopped b=Stopped c=Running")
@@ -166,7 +171,7 @@ func TestRevertBeforeMoveBack(t *testing.T) {
 	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 		w.changeState(func(s *fakeState) {
 			v := s.volumes[movedVolume]
-			v.Generation, v.Origin, v.AsOf = v.Generation+2, cluster.OriginMove, time.Now()
+			v.Generation, v.Origin, v.AsOf, v.Begun = v.Generation+2, cluster.OriginMove, time.Now(), true
 			s.volumes[movedVolume] = v
 		})
 		w.replaceReplica("b", "c")
@@ -174,6 +179,51 @@ func TestRevertBeforeMoveBack(t *testing.T) {
 		w.applyIgnoreLine(backedUp(nil), w.reason("c"))
 		w.expect("a=Stopped b=Stopped c=Running")
 	})
+}
+
+func TestRevertDuringMoveLeavesNoSource(t *testing.T) {
+	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
+		w.changeState(func(s *fakeState) {
+			v := s.volumes[movedVolume]
+			v.Origin, v.AsOf, v.Begun = cluster.OriginMove, time.Now(), true
+			s.volumes[movedVolume] = v
+		})
+		if err := w.agent.Data.MarkVolume(t.Context(), movedVolume, engine.CopyMark{Partial: true}); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.agent.checker.checkCopy(t.Context(), movedVolume); err == nil || !strings.Contains(err.Error(), "is an incomplete copy") {
+			t.Errorf("the check before a move or a backup returned %v", err)
+		}
+	})
+}
+
+func TestBackupsOfOtherCopies(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*fakeState)
+		want   string
+	}{
+		"x-jaco-home selects the reverted copy": {want: "c=Preparing", change: func(s *fakeState) {
+			v := s.volumes[movedVolume]
+			v.Generation, v.Branch = v.Generation+2, v.Branch+1
+			s.volumes[movedVolume] = v
+		}},
+		"another replica's copy was backed up": {want: "c=Running", change: func(s *fakeState) {
+			peer := s.volumes[movedVolume]
+			peer.Node, peer.Branch = "node-2", 99
+			s.volumes["peer"] = peer
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
+				w.kill()
+				w.store("4 orders", 0, BackupInfo{Engine: movedVolume, Branch: 99, Verification: cluster.VerifiedReadBack})
+				w.changeState(test.change)
+				w.start()
+				w.replaceReplica("b", "c")
+				w.expect("a=Stopped b=Stopped " + test.want)
+			})
+		})
+	}
 }
 
 // TestCrashDuringBackupIsNoRevert keeps the mark that the disk had while the last backup was being saved.

@@ -29,6 +29,7 @@ type CopyBackup struct {
 	At         time.Time
 	Engine     string // "" if unknown
 	Generation uint64
+	Branch     uint64 // 0 if unknown
 }
 
 // CopyObjection returns why a copy from before a recovery must not be used, and what to do instead. It
@@ -90,21 +91,30 @@ func (w *Witness) LockedObjection(deployment string, v *desired.Volume, held *Vo
 // revertedCopy is part of every message about a copy that is older than the cluster's record.
 const revertedCopy = "so its disk may have been reverted to a snapshot"
 
-// ArrivalObjection returns the message for a copy whose disk predates the move or failover that created it. It
-// returns "" if the compose file accepts that.
-func (w *Witness) ArrivalObjection(held *Volume) string {
+// ArrivalObjection returns the message for a copy whose disk predates the end of the move or restore that created it.
+// It returns "" if the compose file accepts that, which it cannot for an incomplete copy.
+func (w *Witness) ArrivalObjection(held *Volume, incomplete bool) string {
 	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
 		d := w.View.Deployments[deployment].Desired
 		for i := 0; d != nil && i < len(d.Volumes); i++ {
 			v := &d.Volumes[i]
-			if v.EngineName(deployment) != held.Engine || v.External || !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
+			if v.EngineName(deployment) != held.Engine || v.External || !incomplete && !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
 				continue
 			}
-			problem := fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)
-			if before := Survivor(w.Volumes, held.Engine); before != nil && w.IsMember(before.Node) {
-				problem += "; use the copy from before the arrival with " + homeAdvice(before.Node)
+			parts := []string{fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)}
+			if incomplete {
+				parts[0] = fmt.Sprintf("volume %s is an incomplete copy on node %s, %s", v.Name, held.Node, revertedCopy)
 			}
-			return JoinReasons(problem, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))
+			if before := Survivor(w.Volumes, held.Engine); before != nil && w.IsMember(before.Node) {
+				parts = append(parts, "use the copy from before the arrival with "+homeAdvice(before.Node))
+			}
+			if advice := w.RestoreAdvice(deployment, v.Name); !advice.Backup.At.IsZero() {
+				parts = append(parts, advice.Text)
+			}
+			if !incomplete {
+				parts = append(parts, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))
+			}
+			return JoinReasons(parts...)
 		}
 	}
 	return ""
