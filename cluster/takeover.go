@@ -35,11 +35,14 @@ type TakeOver struct {
 	// ComposePaths applies signing.Trust.ComposePaths to the running revision of a deployment in Before. It is
 	// required from signing.RulesChanges on.
 	ComposePaths func(deployment string) []string
+	// Files applies FolderFiles to the new revision of a deployment. It is required from signing.RulesChanges on.
+	Files func(deployment string) []string
 
 	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
 	// by their restore. Each list is sorted.
 	declarers map[string][]string
 	restorers map[restoreKey][]string
+	harmless  map[string]bool // caches gainsNothing
 }
 
 // restoreKey identifies a restore by its Docker volume and the backup that it selects.
@@ -85,10 +88,13 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 			others = append(others, t.guardsOf(need.From)...)
 		}
 	}
+	if isReclaim(need) && t.gainsNothing(deployment, trust, append(t.guardsOf(owner), file)) {
+		return nil, ""
+	}
 	require := func(file string) *signing.Requirement {
 		needed := trust.AlsoApproves(file, need.File, unit, t.Now)
 		if isReclaim(need) {
-			needed.Have = needed.Eligible // no single file has the request, so Consent alone decides
+			needed.Have = needed.Eligible // no single file has the request, so only a rename consents
 		}
 		needed.Have = t.Consenting(deployment, need, needed.Have)
 		return &needed
@@ -101,6 +107,21 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 		}
 	}
 	return require(file), ""
+}
+
+// gainsNothing reports whether everyone who may approve any file of a new revision may also approve the guards.
+func (t TakeOver) gainsNothing(deployment string, trust *signing.Trust, guards []string) bool {
+	key := deployment + " " + strings.Join(guards, " ")
+	if _, known := t.harmless[key]; !known {
+		t.harmless[key] = impliesAll(t.Files(deployment), trust, guards)
+	}
+	return t.harmless[key]
+}
+
+func impliesAll(files []string, trust *signing.Trust, guards []string) bool {
+	return len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool {
+		return slices.ContainsFunc(guards, func(guard string) bool { return !trust.Implies(file, guard) })
+	})
 }
 
 // guardsOf returns the files whose rules guard a deployment's data. As for request tags, these are its compose
@@ -140,7 +161,7 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 	if consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true) {
 		consenting = consent.Renamers
 	}
-	if len(signers) > 0 && len(consent.Signers) > 0 && (isReclaim(need) || t.Adds(deployment, need, restores(deployment, false))) {
+	if len(signers) > 0 && len(consent.Signers) > 0 && !isReclaim(need) && t.Adds(deployment, need, restores(deployment, false)) {
 		consenting = slices.Concat(consenting, consent.Signers)
 	}
 	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool { return !slices.Contains(consenting, name) })
@@ -179,6 +200,7 @@ func (t TakeOver) holds(deployment, engine string) bool {
 // WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.
 func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
 	t.declarers, t.restorers, t.Holders = map[string][]string{}, map[restoreKey][]string{}, nil
+	t.harmless = map[string]bool{}
 	var running []*desired.Deployment
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
 		d := t.Before[name]
@@ -209,7 +231,8 @@ func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
 const maxHolders = 10_000
 
 // CheckHolders returns an error if a deployment takes a volume back without consent. It does so by declaring a
-// volume that is named after it, and that another deployment has taken over since. The function missing is like
+// volume that is named after it, and that another deployment has taken over since. No line shows whose data that is,
+// so only a rename of the holder's folder is consent. None is needed if no signer gains access. The function missing is like
 // TakeOver.Missing. CheckHolders also enforces maxHolders.
 func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missing func(desired.Need) string) error {
 	for i := range d.Volumes {
@@ -221,8 +244,8 @@ func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missi
 		case takesOver && holder == "" && len(t.Holders) >= maxHolders:
 			problem = fmt.Sprintf("%d volumes have been taken over, which is the limit; let a root signer grant the privilege volume:%s", len(t.Holders), engine)
 		case !takesOver && holder != "":
-			if why := missing(desired.Need{Privilege: "volume:" + engine, From: d.Name, File: d.Path() + "/compose.yaml", Field: reclaimField}); why != "" {
-				problem = ReclaimProblem(engine, holder, why+". Alternatively, rename the volume")
+			if missing(desired.Need{Privilege: "volume:" + engine, From: d.Name, File: d.Path() + "/compose.yaml", Field: reclaimField}) != "" {
+				problem = ReclaimProblem(engine, holder+", which has other signers", "rename the volume")
 			}
 		}
 		if problem != "" {

@@ -58,6 +58,20 @@ func AddsTakeOver(before, after fs.FS, need desired.Need, restoresSource bool) b
 	return isNew(need.Written.Source) || restoresSource && (isNew(need.Written.Backup) || isNew(need.Written.From))
 }
 
+// FolderFiles returns the paths in the repository of the files in a deployment's folder, or nil if they cannot be read.
+func FolderFiles(files fs.FS, folder string) (paths []string) {
+	err := fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			paths = append(paths, "deployments/"+folder+"/"+name)
+		}
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	return paths
+}
+
 // restoreLimitSlack allows for the difference between the clocks of the leader and of a backup's node.
 const restoreLimitSlack = 5 * time.Second
 

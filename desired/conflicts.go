@@ -150,6 +150,9 @@ func (d *Deployment) ClaimsNames() bool {
 type Terms struct {
 	// Rank orders the new revisions. The lower rank wins a conflict, and ties are broken by name.
 	Rank map[string]int
+	// Renamed maps a new deployment to the deployment in Gone that it replaces. It ranks before all others,
+	// unless it wants a resource of another deployment in Gone.
+	Renamed map[string]string
 	// Privileges returns the privileges that the trust policy grants to a deployment. If it is nil,
 	// none are granted.
 	Privileges func(deployment string) []string
@@ -216,6 +219,7 @@ type conflictResolver struct {
 	active, next map[string]map[resource]declaration // by deployment; see rivals
 	contenders   map[resource][]string               // deployments that own or want the resource, sorted
 	refused      map[string]Problems
+	heirs        map[string]bool // the deployments in terms.Renamed that rank first
 }
 
 func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {
@@ -241,7 +245,27 @@ func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conf
 		slices.Sort(names)
 		c.contenders[what] = slices.Compact(names)
 	}
+	c.findHeirs()
 	return c
+}
+
+func (c *conflictResolver) findHeirs() {
+	c.heirs = map[string]bool{}
+	for name := range c.terms.Renamed {
+		c.heirs[name] = true
+	}
+	for old, d := range c.terms.Gone {
+		if len(c.heirs) == 0 {
+			return
+		}
+		for what := range d.exclusiveResources() {
+			for _, name := range c.contenders[what] {
+				if what.kind != resourceIngressPort && what.kind != resourceDomain && c.terms.Renamed[name] != old {
+					delete(c.heirs, name)
+				}
+			}
+		}
+	}
 }
 
 // rivals returns the active revisions that can affect a new revision: its predecessor, and the
@@ -286,8 +310,14 @@ func wildcardOver(domain resource) resource {
 	return resource{resourceDomain, "*." + parent}
 }
 
-// compare orders new revisions by rank, then by name.
+// compare orders new revisions: renamed deployments first, then by rank, then by name.
 func (c *conflictResolver) compare(a, b string) int {
+	switch {
+	case c.heirs[a] && !c.heirs[b]:
+		return -1
+	case c.heirs[b] && !c.heirs[a]:
+		return 1
+	}
 	return cmp.Or(cmp.Compare(c.terms.Rank[a], c.terms.Rank[b]), cmp.Compare(a, b))
 }
 

@@ -105,6 +105,12 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 		}
 	}
 	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
+	terms.Renamed = map[string]string{}
+	for name := range next {
+		if old := e.consent[name].Renamed; gone[old] != nil {
+			terms.Renamed[name] = old
+		}
+	}
 	if limited {
 		terms.MaxSize = cluster.MaxFleetSize(e.Rules)
 	}
@@ -157,15 +163,21 @@ func runningOf(src signing.Source, record *Record, known func(string, *Pin) *des
 
 // ranks orders new revisions by the time of their approval, and revisions with the same time by
 // commit order. Two revisions in one claim (one raft entry) therefore rank as they would in
-// separate claims. Revisions that tie share a rank.
+// separate claims. Revisions that were refused before rank last. Revisions that tie share a rank.
 func (e *Evaluation) ranks(next map[string]*desired.Deployment) map[string]int {
 	order := make(map[signing.Hash]int, len(e.Verdict.Commits))
 	for i := range e.Verdict.Commits {
 		order[e.Verdict.Commits[i].Commit] = i + 1
 	}
 	units := e.Verdict.Position.Units
+	waited := func(name string) int { // a refused revision must not take what one commit hands to another deployment
+		if invalid := e.Units[name].Invalid; e.Rules >= signing.RulesChanges && invalid != nil && invalid.Tree == units[name].Tree {
+			return 1
+		}
+		return 0
+	}
 	compare := func(a, b string) int {
-		return cmp.Or(units[a].At.Compare(units[b].At), cmp.Compare(order[units[a].Revision], order[units[b].Revision]))
+		return cmp.Or(cmp.Compare(waited(a), waited(b)), units[a].At.Compare(units[b].At), cmp.Compare(order[units[a].Revision], order[units[b].Revision]))
 	}
 	names := slices.SortedFunc(maps.Keys(next), compare)
 	ranks := make(map[string]int, len(names))

@@ -105,6 +105,10 @@ func (e *Evaluation) refuseTakeOvers(src signing.Source, running map[string]Unit
 		}
 		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
 	}
+	terms.Files = func(name string) []string {
+		unit := e.Verdict.Position.Units[name]
+		return cluster.FolderFiles(signing.NewTreeFS(watched, unit.Tree), cmp.Or(unit.Folder, name))
+	}
 	paths := map[string][]string{}
 	terms.ComposePaths = func(name string) []string {
 		if pin := running[name].Active; paths[name] == nil && pin != nil {

@@ -440,6 +440,9 @@ func (p *planner) checkConflicts() {
 	privileges := func(name string) []string { return p.privileges(p.policy, name) }
 	rules := p.verifyOptions().Rules
 	terms := desired.Terms{Privileges: privileges, Gone: gone, Cluster: p.clusterSettings(), SeparateEnvironments: rules >= signing.RulesChanges}
+	if rules >= signing.RulesChanges {
+		terms.Rank, terms.Renamed = p.ranks(gone)
+	}
 	if rules >= signing.RulesFleetSize {
 		terms.MaxSize = cluster.MaxFleetSize(rules)
 	}

@@ -22,6 +22,10 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 		paths, _ := p.policy.In(unit.Environment).ComposePaths(p.source, cmp.Or(unit.Folder, name), unit.Tree) // p.old was compiled from these files
 		return paths
 	}
+	terms.Files = func(name string) []string {
+		unit := p.after.Units[name]
+		return cluster.FolderFiles(signing.NewTreeFS(p.source, unit.Tree), cmp.Or(unit.Folder, name))
+	}
 	var replaced map[string]string
 	if p.State != nil && p.State.View != nil {
 		replaced = p.State.View.Holders
@@ -57,7 +61,7 @@ func (p *planner) consent(name, owner string, signers []string) (before, after c
 	}
 	after.Signers = signers
 	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
-		if p.removed(other) && p.Units[name].Tree.IsZero() && after.Renamed != owner {
+		if p.removed(other) && p.Units[other].Removed.IsZero() && p.Units[name].Tree.IsZero() && after.Renamed != owner {
 			after.Renamed, after.Renamers = other, signers
 		}
 	}
@@ -115,6 +119,10 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
 	}
+	if after.Renamed == owner && terms.Rules >= signing.RulesChanges && len(p.removedFolders()) > 1 {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"%s: rename %s in a commit that removes no other folder, or the cluster will stop it and refuse %[1]s", name, owner))
+	}
 	need := Need{Need: r.Need, Eligible: signers, Have: []string{}, Files: r.Paths}
 	for i := range p.plan.Units {
 		u := &p.plan.Units[i]
@@ -123,6 +131,34 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 		}
 	}
 	return ""
+}
+
+// removedFolders returns the folders of the deployments that the change removes.
+func (p *planner) removedFolders() map[string]bool {
+	folders := map[string]bool{}
+	for name := range p.old {
+		if p.removed(name) {
+			folders[cmp.Or(p.Units[name].Folder, name)] = true
+		}
+	}
+	return folders
+}
+
+// ranks returns desired.Terms.Rank and desired.Terms.Renamed, as the verifier computes them.
+func (p *planner) ranks(gone map[string]*desired.Deployment) (ranks map[string]int, renamed map[string]string) {
+	ranks, renamed = map[string]int{}, map[string]string{}
+	single := len(p.removedFolders()) == 1
+	for name, d := range p.next {
+		if _, changed := p.changed[name]; !changed {
+			ranks[name] = 1
+		}
+		for old, was := range gone {
+			if single && p.Units[name].Tree.IsZero() && was.Environment == d.Environment {
+				renamed[name] = old
+			}
+		}
+	}
+	return ranks, renamed
 }
 
 // mayMoveFiles reports whether the change removes a file of any deployment.

@@ -40,9 +40,17 @@ func (w *world) clone(m *machine, follow bool) {
 	}
 	m.engine.mu.Unlock()
 	m.start()
-	time.Sleep(time.Second)
+	<-time.After(time.Second)
 	c.start()
 	w.copy = c
+}
+
+// voters returns the number of voters that a machine knows.
+func (m *machine) voters() int {
+	if st := m.node.Load().Status(); st != nil {
+		return st.Cluster.Voters
+	}
+	return 0
 }
 
 // copyModes gives the files in a directory the permissions of their originals.

@@ -406,7 +406,10 @@ func (c *client) Logs(context.Context, string, engine.LogOptions, func(engine.Lo
 }
 func (c *client) Images(context.Context) ([]engine.StoredImage, error) { return nil, nil }
 func (c *client) RemoveImage(context.Context, string) error            { return nil }
-func (c *client) Disk(context.Context) (engine.Disk, error)            { return engine.Disk{}, engine.ErrNotFound }
+
+func (c *client) Disk(ctx context.Context) (engine.Disk, error) {
+	return engine.Disk{}, c.call(ctx, 0, func() error { return engine.ErrNotFound })
+}
 
 // power turns the machine's power on or off. Containers do not restart automatically; the agent has
 // to start them.

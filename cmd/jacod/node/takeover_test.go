@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,20 +75,6 @@ func (f *signedFleet) pushAsPlanned(deployment, text string) {
 			f.t.Fatalf("%s refuses %s with %q, want %q", by, deployment, got, text)
 		}
 	}
-}
-
-// wantOnlyAlice checks that the plan for HEAD asks for alice's approval, and that the cluster refuses the deployment
-// without it.
-func (f *signedFleet) wantOnlyAlice(deployment, refusal string) {
-	f.t.Helper()
-	units := f.plan().Units
-	if !slices.ContainsFunc(units, func(u preview.Unit) bool {
-		return u.Unit == deployment && slices.ContainsFunc(u.Needs, func(n preview.Need) bool { return slices.Equal(n.Eligible, []string{"alice"}) })
-	}) {
-		f.t.Errorf("the plan does not ask for alice: %+v", units)
-	}
-	f.push()
-	f.wantRefusal(deployment, refusal)
 }
 
 func (f *signedFleet) addBackupTarget() {
@@ -210,7 +195,7 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 	f.commit("bob", nil)
 	f.push()
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "data", "")})
-	f.wantOnlyAlice("pilot", "holds the data of deployment shop")
+	f.pushAsPlanned("pilot", "holds the data of deployment shop")
 	f.commit("bob", files{pilotFile: volumeCompose("evil:1", "other", "")})
 	f.pushAsPlanned("pilot", "")
 	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-from: pilot/data")})
@@ -358,30 +343,52 @@ func TestPlanAnnouncesTagForStricterRename(t *testing.T) {
 	f.wantImage("vault", "web:1")
 }
 
-func TestTwoRenamesInOneCommit(t *testing.T) {
-	for _, hidden := range []bool{false, true} {
-		f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n")
-		for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
-			f.commit("alice", files{"deployments/" + name + "/compose.yaml": webCompose("web:1")})
-		}
-		f.push()
-		want := ""
-		if hidden {
-			f.changeBlog("bob", "INVALID", "x-jaco-from: shop/data")
+func TestPlanWarnsOfTwoRenames(t *testing.T) {
+	f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n")
+	for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
+		f.commit("alice", files{"deployments/" + name + "/compose.yaml": webCompose("web:1")})
+	}
+	f.push()
+	for _, name := range []string{"blog", "shop"} {
+		f.git("mv", "deployments/"+name, "deployments/"+name+"2")
+		f.commit("alice", files{"deployments/" + name + "2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: "+name+"/data")})
+	}
+	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "rename shop in a commit that removes no other folder") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+	f.push() // the commits follow that advice
+	f.wantImage("shop2", "web:1")
+	f.wantImage("blog2", "web:1")
+}
+
+func TestRevertOfMoveBetweenEqualFolders(t *testing.T) {
+	f := newShopAndBlog(t, aliceOwnsShop)
+	f.commit("bob", files{blogFile: webCompose("web:2"), "deployments/wiki/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
+	f.pushAsPlanned("wiki", "")
+	f.commit("bob", files{blogFile: volumeCompose("web:3", "data", ""), "deployments/wiki/compose.yaml": webCompose("web:2")})
+	f.pushAsPlanned("blog", "")
+	f.wantImage("blog", "web:3")
+}
+
+func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
+	const route = "routes: [{domain: shop.example.com, service: web, port: 80}]\n"
+	for name, samePoll := range map[string]bool{"waiting": false, "in the same poll": true} {
+		t.Run(name, func(t *testing.T) {
+			f := newSignedFleet(t, aliceOwnsShop)
+			f.commit("alice", files{shopFile: webCompose("web:1"), "deployments/shop/jaco.yaml": route, blogFile: webCompose("web:1")})
 			f.push()
-			want = "takes over the volume"
-		}
-		for _, name := range []string{"blog", "shop"} {
-			f.git("mv", "deployments/"+name, "deployments/"+name+"2")
-		}
-		f.commit("alice", files{
-			"deployments/blog2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data"),
-			"deployments/shop2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: shop/data"),
+			if f.commit("bob", files{"deployments/blog/jaco.yaml": route}); !samePoll {
+				f.push()
+			}
+			f.git("mv", "deployments/shop", "deployments/store")
+			f.commit("alice", nil)
+			if refusals := f.planRefusals(); strings.Contains(refusals, "store: ") {
+				t.Errorf("the plan refuses the rename: %s", refusals)
+			}
+			f.push()
+			f.wantImage("store", "web:1")
+			f.wantRefusal("blog", "belongs to deployment store")
 		})
-		if f.pushAsPlanned("shop2", want); !hidden {
-			f.wantImage("shop2", "web:1")
-			f.wantImage("blog2", "web:1")
-		}
 	}
 }
 
@@ -394,7 +401,8 @@ func TestEnvironmentGuardsItsData(t *testing.T) {
 		f.push()
 		f.wantImage("shop", "web:1")
 		f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", restoreOfShop)})
-		f.wantOnlyAlice("blog", "ask alice")
+		f.push()
+		f.wantRefusal("blog", "ask alice")
 	})
 	t.Run("from a signer of one environment of the original folder", func(t *testing.T) {
 		f := newSignedFleet(t, "# environments\nrules:\n  - {paths: [\"deployments/**\"], signers: [alice]}\n  - {paths: [\"deployments/blog/env/staging/**\"]}\n", "staging")
@@ -405,12 +413,11 @@ func TestEnvironmentGuardsItsData(t *testing.T) {
 		f.commit("alice", files{shopFile: webCompose("web:2")})
 		f.push()
 		f.commit("bob", files{blogStaging: volumeCompose("evil:1", "data", "")})
-		f.wantOnlyAlice("blog", "holds the data of deployment shop")
-		f.commit("alice", files{blogStaging: webCompose("web:3")})
+		f.pushAsPlanned("blog", "holds the data of deployment shop")
+		f.commit("bob", files{blogStaging: webCompose("web:3")})
 		f.push()
-		f.commit("alice", files{blogStaging: volumeCompose("web:4", "data", "")})
-		f.pushAsPlanned("blog", "")
-		f.wantImage("blog", "web:4")
+		f.commit("alice", files{blogStaging: volumeCompose("web:4", "data", "")}) // the line does not tell her whose data it is
+		f.pushAsPlanned("blog", "holds the data of deployment shop")
 	})
 }
 
