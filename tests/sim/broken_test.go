@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -119,6 +120,18 @@ func TestClonedMachine(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCopyOfOnlyVoterStartsNothing(t *testing.T) {
+	playSeeds(t, newFleet(t, extras{}), 12, 2, func(*rand.Rand) int { return 1 }, func(p *player) {
+		p.at = 1
+		p.settle()
+		p.clone(p.machines[0], p.dice.IntN(2) == 0)
+		p.pass(2 * time.Minute)
+		for _, on := range []*machine{p.machines[0], p.copy} {
+			p.wantInStatus(on, "two machines run as node n1", "follow_address")
+		}
+	})
 }
 
 func TestFailingDiskIsNamed(t *testing.T) {

@@ -100,7 +100,7 @@ func diskHangs(p *player, m, _ *machine) {
 }
 
 // cloned boots a copy of a machine without follow_address. With that setting, the copy would rightly replace an
-// original that another fault has stopped. The copy of a cluster's only voter would elect itself.
+// original that another fault has stopped. With fewer than three voters, so would any copy.
 func cloned(p *player, m, _ *machine) {
 	if m.up && p.copy == nil && !p.intruded && m.voters() > 2 {
 		p.clone(m, false)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -21,6 +22,7 @@ const addressCheckInterval = 10 * time.Second
 // watchAddress compares this node's address with the address in the cluster state, until ctx ends.
 // It reports a difference in the log, in this node's status, and to the leader.
 func (m *member) watchAddress(ctx context.Context) error {
+	original := sync.OnceFunc(func() { close(m.original) })
 	for {
 		change, err := m.checkAddress()
 		if err != nil {
@@ -28,6 +30,9 @@ func (m *member) watchAddress(ctx context.Context) error {
 		} else {
 			m.checkCloned(ctx, change)
 			m.publishAddressChange(ctx, change)
+		}
+		if change == nil || !change.Cloned {
+			original()
 		}
 		if !wait.Sleep(ctx, addressCheckInterval) {
 			return nil
@@ -39,15 +44,37 @@ func (m *member) watchAddress(ctx context.Context) error {
 // jacod started. This machine is then a copy, and must not replace the original even while that is down. A
 // machine that the leader reaches is no copy; a router may forward the old address to it.
 func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange) {
-	if change == nil || !change.Left || m.consensus.Quorum() || len(m.knownMembers()) < 2 {
+	leader, _ := m.consensus.Leader()
+	if change == nil || !change.Left || m.consensus.Quorum() && leader != m.info.Node {
 		m.consensus.SetPassive(false)
 		return
 	}
 	m.consensus.SetPassive(true)
 	before := m.addressChange.Load()
-	change.Cloned = before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil
+	change.Cloned = (before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil) && !m.leadsAtOwnAddress(ctx)
 	// The original may just be down. A cluster with two voters needs this one as its leader.
 	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
+}
+
+// ifOriginal delays a component until this machine is known not to be a copy of the node. The copy of a cluster's only
+// voter elects itself, and would start the node's replicas a second time.
+func (m *member) ifOriginal(run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.original:
+			return run(ctx)
+		}
+	}
+}
+
+// leadsAtOwnAddress reports whether this very process answers as the leader at the address that the cluster knows.
+func (m *member) leadsAtOwnAddress(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, addressDialTimeout)
+	defer cancel()
+	leader, err := m.peers.Soft(ctx, m.info.Node, liveness.StatusQuery{})
+	return err == nil && leader.Nodes[m.info.Node].Instance == m.instance
 }
 
 // checkAddress returns how this node's address has changed, or nil if it has not. It keeps the
@@ -124,7 +151,7 @@ func (m *member) publishAddressChange(ctx context.Context, change *liveness.Addr
 	if before == nil || *before != *change {
 		m.logger.Warn("this node's address has changed", "reason", status.DescribeAddressChange(m.info.Node, *change))
 	}
-	if t := m.term.Load(); t != nil {
+	if t := m.term.Load(); t != nil && !change.Cloned {
 		t.handleAddressChange(ctx, m.info.Node, *change)
 		return
 	}

@@ -106,6 +106,7 @@ type member struct {
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
 	current      chan struct{}
+	original     chan struct{} // closed by watchAddress unless this machine is a copy of the node
 	alone        chan struct{} // closed by awaitAlone
 	misbehaved   chan struct{}
 	planning     chan struct{} // semaphore that allows one plan preview at a time
@@ -136,6 +137,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m.secrets = newClusterSecrets(m)
 	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
 	m.instance, m.alone = uint32(m.machine.Random()*math.MaxUint32)|1, make(chan struct{})
+	m.original = make(chan struct{})
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -254,7 +256,7 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.awaitCurrent, m.awaitAlone, m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
+		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
 		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
 		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.run,
 	} {
