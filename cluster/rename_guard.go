@@ -249,6 +249,9 @@ func folderOf(u signing.Unit) signing.Hash {
 	return u.Waits
 }
 
+// IsOnBranch reports whether the git branch has a deployment's folder.
+func IsOnBranch(u signing.Unit) bool { return !folderOf(u).IsZero() }
+
 // lastContent returns folderOf, or the approved content of a deployment whose removal waits.
 func lastContent(u signing.Unit) signing.Hash { return cmp.Or(folderOf(u), u.Tree) }
 

@@ -20,7 +20,9 @@ type TakeOver struct {
 	// Before holds the deployments that ran before the change, including those that the change
 	// removes.
 	Before map[string]*desired.Deployment
-	Now    time.Time
+	// Gone holds the deployments in Before that the change removes.
+	Gone map[string]*desired.Deployment
+	Now  time.Time
 	// Position determines the environment of each deployment.
 	Position signing.Position
 	// Rules is the version of the approval rules.
@@ -113,9 +115,21 @@ func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired
 func (t TakeOver) gainsNothing(deployment string, trust *signing.Trust, guards []string) bool {
 	key := deployment + " " + strings.Join(guards, " ")
 	if _, known := t.harmless[key]; !known {
-		t.harmless[key] = impliesAll(t.Files(deployment), trust, guards)
+		t.harmless[key] = impliesAll(t.Files(deployment), trust, guards) && impliesAll(t.entryPoints(deployment), trust, guards)
 	}
 	return t.harmless[key]
+}
+
+// entryPoints returns the files that affect a deployment as soon as they exist, so that a signer could add them later.
+func (t TakeOver) entryPoints(deployment string) (files []string) {
+	folder, environment := t.Position.Locate(deployment)
+	for _, name := range []string{"jaco.yaml", ".env", "compose.yaml", "compose.override.yaml", "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"} {
+		files = append(files, "deployments/"+folder+"/"+name)
+		if environment != "" {
+			files = append(files, "deployments/"+folder+"/"+desired.EnvironmentPath(environment, name))
+		}
+	}
+	return files
 }
 
 func impliesAll(files []string, trust *signing.Trust, guards []string) bool {
@@ -141,6 +155,13 @@ func (t TakeOver) guardsOf(deployment string) []string {
 	return files
 }
 
+// MayApprove reports whether any of the signers may approve a deployment.
+func (t TakeOver) MayApprove(deployment string, signers []string) bool {
+	folder, environment := t.Position.Locate(deployment)
+	file := "deployments/" + folder + "/compose.yaml"
+	return slices.ContainsFunc(t.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, t.Now).Eligible, func(name string) bool { return slices.Contains(signers, name) })
+}
+
 // holderOf returns the deployment that has taken over the volume of a need, or "".
 func (t TakeOver) holderOf(need desired.Need) string {
 	return t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))]
@@ -158,7 +179,10 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 		})
 	}
 	var consenting []string
-	if consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true) {
+	// Anyone can push a commit that looks like a rename, and the signer of a tag sees only the new folder. Unless this
+	// change removes the old deployment, the line must therefore name its source literally.
+	if (consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true)) &&
+		(t.Gone[consent.Renamed] != nil || len(consent.Renamers) > 0 && !isReclaim(need) && t.Adds(deployment, need, false)) {
 		consenting = consent.Renamers
 	}
 	if len(signers) > 0 && len(consent.Signers) > 0 && !isReclaim(need) && t.Adds(deployment, need, restores(deployment, false)) {

@@ -199,6 +199,8 @@ type Outdated struct {
 type Invalid struct {
 	Revision signing.Hash
 	Reason   string // includes file:line
+	// Final is set if only a new revision or a new trust policy can end the refusal.
+	Final bool
 }
 
 // CheckOnDemand returns nil if a tag can start the job. Otherwise the error explains why not, and

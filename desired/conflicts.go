@@ -304,6 +304,20 @@ func rivals(active, next map[string]*Deployment) map[string]*Deployment {
 	return found
 }
 
+// EndpointRivals returns the sorted names of the other deployments that have one of d's routes, domains or published ports.
+func (d *Deployment) EndpointRivals(others map[string]*Deployment) (names []string) {
+	own := d.exclusiveResources()
+	for name, other := range others {
+		other.visitResources(func(what resource, _ declaration, _ bool) {
+			if _, wanted := own[what]; wanted && name != d.Name && (what.kind == resourceRoute || what.kind == resourceDomain || what.kind == resourcePublishedPort) {
+				names = append(names, name)
+			}
+		})
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // wildcardOver returns the wildcard domain that covers a domain.
 func wildcardOver(domain resource) resource {
 	_, parent, _ := strings.Cut(domain.name, ".")

@@ -99,7 +99,8 @@ type compiled struct {
 	deployment *desired.Deployment
 	cluster    *desired.Cluster
 	invalid    error
-	// policy is the result of Evaluation.policyDigest at the time when the content was compiled.
+	// policy is the result of Evaluation.policyDigest at the time when the content was compiled. It is ""
+	// for a refusal that another claim may lift; see InvalidPin.Policy.
 	policy string
 }
 
@@ -160,7 +161,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		e.Units = map[string]UnitRecord{}
 	}
 	e.applyReapprovals()
-	results, refusedUnder := map[string]*compiled{}, map[string]string{}
+	results := map[string]*compiled{}
 	for _, name := range e.candidates() {
 		unit, exists := e.Verdict.Position.Units[name]
 		if !exists || unit.Tree.IsZero() {
@@ -177,9 +178,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			}
 			result.policy = policy
 		}
-		if results[name] = result; result.invalid != nil {
-			refusedUnder[name] = policy
-		} else {
+		if results[name] = result; result.invalid == nil {
 			e.compiled[key] = result
 		}
 	}
@@ -195,7 +194,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.invalid != nil {
 			before.Invalid = &InvalidPin{
 				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
-				Format: cluster.FormatNewest, Policy: refusedUnder[name], Consent: e.consent[name],
+				Format: cluster.FormatNewest, Policy: result.policy, Consent: e.consent[name],
 			}
 			e.Units[name] = before
 			continue

@@ -3,6 +3,7 @@ package verifier
 import (
 	"cmp"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -87,16 +88,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if err != nil {
 		return err
 	}
-	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders)
-	if err := e.refuseTakeOvers(src, record.Units, results, takeOvers); err != nil {
-		return err
-	}
 	next, active, gone := map[string]*desired.Deployment{}, make(map[string]*desired.Deployment, len(before)), map[string]*desired.Deployment{}
-	for name, result := range results {
-		if result.deployment != nil && result.invalid == nil {
-			next[name] = result.deployment
-		}
-	}
 	for name, d := range before {
 		if _, stays := e.Units[name]; stays {
 			active[name] = d
@@ -104,10 +96,19 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 			gone[name] = d
 		}
 	}
+	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Gone: gone, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders)
+	if err := e.refuseTakeOvers(src, record.Units, results, takeOvers); err != nil {
+		return err
+	}
+	for name, result := range results {
+		if result.deployment != nil && result.invalid == nil {
+			next[name] = result.deployment
+		}
+	}
 	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
 	terms.Renamed = map[string]string{}
 	for name := range next {
-		if old := e.consent[name].Renamed; gone[old] != nil {
+		if old := e.consent[name].Renamed; gone[old] != nil && takeOvers.MayApprove(old, e.consent[name].Renamers) {
 			terms.Renamed[name] = old
 		}
 	}
@@ -119,8 +120,31 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	}
 	for name, problems := range takeOvers.Conflicts(active, next, terms) {
 		results[name] = &compiled{invalid: problems}
+		if owner := e.strangerTo(next[name], active, takeOvers); owner != "" {
+			results[name] = &compiled{policy: e.policyDigest(), invalid: fmt.Errorf(
+				"%w\nthe signers may not approve deployment %s, so this revision stays refused until its next commit", problems, owner)}
+		}
 	}
 	return nil
+}
+
+// strangerTo returns a deployment that has a route or port which a refused revision wants, and that the revision's
+// signers may not approve. Such a revision must not lie in wait for the moment when the owner hands the name to another
+// of its own deployments. The result is "" if there is no such deployment.
+func (e *Evaluation) strangerTo(d *desired.Deployment, active map[string]*desired.Deployment, terms cluster.TakeOver) string {
+	if e.Rules < signing.RulesChanges {
+		return ""
+	}
+	var signers []string
+	for _, approval := range e.Verdict.Position.Units[d.Name].Signers {
+		signers = append(signers, approval.Signer)
+	}
+	for _, owner := range d.EndpointRivals(active) {
+		if !terms.MayApprove(owner, signers) {
+			return owner
+		}
+	}
+	return ""
 }
 
 // clusterSettings returns the settings of the cluster.yaml that will be in force.

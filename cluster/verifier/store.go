@@ -220,8 +220,8 @@ type InvalidPin struct {
 	// Format is the newest log format of the version that refused the revision, or 0 if that version
 	// did not record it.
 	Format uint32 `json:"format,omitempty"`
-	// Policy is the digest of the trust policy under which the revision did not compile. It is empty
-	// if the revision has another problem, such as a conflict, and before signing.RulesChanges.
+	// Policy is the digest of the trust policy under which the revision was refused for good. It is empty
+	// if another claim may solve the problem, as with most conflicts, and before signing.RulesChanges.
 	Policy string `json:"policy,omitempty"`
 	// Consent is empty before signing.RulesChanges.
 	Consent cluster.Consent `json:"consent,omitzero"`

@@ -37,6 +37,9 @@ func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]clu
 		case !slices.Contains(e.Verdict.Approved, name):
 			all[name] = record.Invalid.Consent
 		}
+		if consent := all[name]; consent.Renamed != "" && cluster.IsOnBranch(e.Verdict.Position.Units[consent.Renamed]) {
+			all[name] = cluster.Consent{Signers: consent.Signers} // the old folder is back
+		}
 	}
 	return all
 }

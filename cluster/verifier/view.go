@@ -53,7 +53,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			last.Previous, last = previous, previous
 		}
 		if unit.Invalid != nil {
-			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason}
+			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
 			accepted.Consent = unit.Invalid.Consent
 			if key := unitKey(name, record.Position.Units[name]); known[key] == nil {
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled

@@ -248,12 +248,14 @@ func (p *planner) compile() error {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		tree := p.after.Units[name].Tree
-		switch {
+		switch final := p.finalRefusal(name); {
 		case name == signing.TrustUnit:
 		case name == signing.ClusterUnit:
 			if err := p.readCluster(tree); err != nil {
 				return err
 			}
+		case final != nil:
+			p.refuseIfInvalid(name, final)
 		case !tree.IsZero():
 			d, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name))
 			if !p.refuseIfInvalid(name, err) && !p.neverApproved[name] {
@@ -262,6 +264,23 @@ func (p *planner) compile() error {
 		}
 	}
 	return nil
+}
+
+// finalRefusal returns the cluster's refusal of an unchanged deployment, if the cluster will not check it again.
+func (p *planner) finalRefusal(name string) error {
+	_, changed := p.changed[name]
+	_, newPolicy := p.changed[signing.TrustUnit]
+	if changed || newPolicy || p.State == nil || p.State.View == nil {
+		return nil
+	}
+	a := p.State.View.Deployments[name]
+	if a == nil || a.Invalid == nil || !a.Invalid.Final {
+		return nil
+	}
+	if _, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name)); err != nil {
+		return err // it has the position of each problem
+	}
+	return desired.Problems{{Message: a.Invalid.Reason}}
 }
 
 // policyOptions returns the options that a trust policy sets for a deployment. They allow the use of

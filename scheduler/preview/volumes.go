@@ -17,6 +17,8 @@ import (
 // It returns the terms that it applied.
 func (p *planner) checkTakeOvers() cluster.TakeOver {
 	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
+	terms.Gone = maps.Clone(p.old)
+	maps.DeleteFunc(terms.Gone, func(name string, _ *desired.Deployment) bool { return !p.removed(name) })
 	terms.ComposePaths = func(name string) []string {
 		unit := p.Units[name]
 		paths, _ := p.policy.In(unit.Environment).ComposePaths(p.source, cmp.Or(unit.Folder, name), unit.Tree) // p.old was compiled from these files

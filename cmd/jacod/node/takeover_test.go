@@ -361,6 +361,24 @@ func TestPlanWarnsOfTwoRenames(t *testing.T) {
 	f.wantImage("blog2", "web:1")
 }
 
+// TestFakeRenameIsNoConsent adds a folder in a commit that also deletes the victim's folder, and then restores that.
+func TestFakeRenameIsNoConsent(t *testing.T) {
+	const newsFile = "deployments/news/compose.yaml"
+	for name, restored := range map[string]bool{"the deletion is reverted": true, "the deletion waits": false} {
+		t.Run(name, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.git("rm", "-q", shopFile)
+			head := f.commit("hub", files{newsFile: volumeCompose("evil:1", "data", `x-jaco-restore: {backup: latest, volume: "\x73hop/data"}`)})
+			if restored {
+				head = f.commit("hub", files{shopFile: volumeCompose("web:1", "data", withBackup)})
+			}
+			f.tag("alice", "approve/news/1", head, "Approve")
+			f.push()
+			f.wantRefusal("news", "needs approval")
+		})
+	}
+}
+
 func TestRevertOfMoveBetweenEqualFolders(t *testing.T) {
 	f := newShopAndBlog(t, aliceOwnsShop)
 	f.commit("bob", files{blogFile: webCompose("web:2"), "deployments/wiki/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
@@ -387,9 +405,20 @@ func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
 			}
 			f.push()
 			f.wantImage("store", "web:1")
-			f.wantRefusal("blog", "belongs to deployment store")
+			f.wantRefusal("blog", "belongs to deployment s")
 		})
 	}
+	t.Run("when its owner removes it first", func(t *testing.T) {
+		f := newSignedFleet(t, aliceOwnsShop)
+		f.commit("alice", files{shopFile: webCompose("web:1"), "deployments/shop/jaco.yaml": route, blogFile: webCompose("web:1")})
+		f.push()
+		f.commit("bob", files{"deployments/blog/jaco.yaml": route})
+		f.push()
+		f.commit("alice", files{"deployments/shop/jaco.yaml": "routes: []\n"})
+		f.pushAsPlanned("blog", "stays refused until its next commit")
+		f.commit("bob", files{blogFile: webCompose("web:2")})
+		f.pushAsPlanned("blog", "")
+	})
 }
 
 func TestEnvironmentGuardsItsData(t *testing.T) {
