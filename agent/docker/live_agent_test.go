@@ -370,3 +370,5 @@ func TestLiveDrift(t *testing.T) {
 func (liveSnapshot) HostPaths() []cluster.HostPath         { return nil }
 func (liveSnapshot) HostPathsVersion() (v cluster.Version) { return v }
 func (liveSnapshot) Era() cluster.Era                      { return cluster.Era{} }
+
+func (liveSnapshot) Secret() cluster.SecretState { return cluster.SecretState{} }
