@@ -183,7 +183,7 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 		limit = diskRecovered
 	}
 	// The messages omit the actual usage, because every change of the text costs a raft log entry.
-	const advice = "run `docker system df` to see Docker's usage, and `docker image prune --all` to remove unused images"
+	const advice = "run `docker system df` to see Docker's usage; do not prune images, because a waiting replica may need one"
 	var now diskPressure
 	switch {
 	case err != nil:

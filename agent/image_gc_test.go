@@ -177,7 +177,7 @@ func TestDiskFull(t *testing.T) {
 			}
 		}
 		want := []string{
-			"ready=true \"the disk that holds /var/lib/docker is more than 90% full: run `docker system df` to see Docker's usage, and `docker image prune --all` to remove unused images\"",
+			"ready=true \"the disk that holds /var/lib/docker is more than 90% full: run `docker system df` to see Docker's usage; do not prune images, because a waiting replica may need one\"",
 			`ready=true ""`,
 		}
 		if diff := cmp.Diff(want, told); diff != "" {

@@ -103,7 +103,7 @@ func DiskAdvice(dir string, err error) string {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return "free space on the file system of " + dir
 	case errors.Is(err, syscall.EROFS):
-		return "mount the file system of " + dir + " writable"
+		return "mount the file system of " + dir + " writable; if the kernel's log shows errors, check it with fsck and reboot"
 	case errors.Is(err, berrors.ErrInvalidMapping): // bbolt could not map the file after it had grown
 		return "the file system of " + dir + " may be read-only or failing: repair it, and restart jacod"
 	case errors.Is(err, fs.ErrPermission):

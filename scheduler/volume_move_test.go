@@ -294,3 +294,22 @@ func TestMoveOffFullDisk(t *testing.T) {
 		t.Errorf("got %s: %s", got, m.reasonOf("shop/db"))
 	}
 }
+
+func TestFullDiskKeepsTheOldReplica(t *testing.T) {
+	m, d := newDataSim(t, "n1", "n2")
+	m.accept("shop", svc("db", "v1", 1, volume("data")))
+	if err := m.settleData(d); err != nil {
+		t.Fatal(err)
+	}
+	old := m.get(t, "shop", "db", 1)
+	m.nodes[old.Node].Cause = cluster.NodeDiskFull
+	m.accept("shop", svc("db", "v2", 1, volume("data")))
+	m.settle(20)
+	if why := m.reasonOf("shop/db"); old.Stop || !strings.Contains(why, "is full") {
+		t.Fatalf("the old replica is stopped: %t; reason: %s", old.Stop, why)
+	}
+	m.nodes[old.Node].Cause = ""
+	if err := m.settleData(d); err != nil || m.get(t, "shop", "db", 1).ID == old.ID {
+		t.Errorf("the update did not continue: %v", err)
+	}
+}

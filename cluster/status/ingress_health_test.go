@@ -54,6 +54,9 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 		"two probes failed": {
 			beat: liveness.Heartbeat{Index: 1000, Mesh: probed(true)}, reason: "ingress node node-2 reaches no replica: node-2 \u2194 node-1: UDP is blocked",
 		},
+		"a stale node probes old containers": {beat: liveness.Heartbeat{Index: 1000, Fault: "read-only", Mesh: &edgestate.MeshStatus{
+			PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", MTU: 1420, Reason: "another firewall", Unreachable: true}},
+		}}},
 		"a brief lag": {beat: liveness.Heartbeat{Index: 1}},
 		"a long lag":  {beat: liveness.Heartbeat{Index: 1}, after: 2 * lagTolerance, reason: "ingress node node-2 has not caught up"},
 	} {

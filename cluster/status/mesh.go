@@ -32,6 +32,20 @@ func (s *Node) addMesh(m *edgestate.MeshStatus) {
 	sort.Slice(s.Peers, func(i, j int) bool { return s.Peers[i].Node < s.Peers[j].Node })
 }
 
+// dropUnfoundedProbes clears the failed probes between containers if either node cannot know which containers run.
+// They would blame a firewall.
+func (s *Node) dropUnfoundedProbes(in Input) {
+	stale := func(name string) bool {
+		n, _ := in.Snapshot.Node(name)
+		return n.Cause == cluster.NodeNoEngine || name == in.Soft.Node && in.Soft.Fault != "" || in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[name].Fault != ""
+	}
+	for i := range s.Peers {
+		if p := &s.Peers[i]; p.Unreachable && p.MTU > 0 && (stale(s.Name) || stale(p.Node)) { // packets reach the node itself
+			p.Unreachable, p.Reason = false, ""
+		}
+	}
+}
+
 // wireGuardMode returns a node's WireGuard implementation as recorded in the log.
 func wireGuardMode(in Input, node string) string {
 	recorded, _ := in.Snapshot.MeshNode(node)

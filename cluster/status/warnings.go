@@ -82,7 +82,7 @@ func diskWarnings(in Input) (out []string) {
 		switch {
 		case n.Name == in.Soft.Node && in.Soft.Fault != "":
 			problem = in.Soft.Fault
-		case n.Cause == cluster.NodeDiskFull:
+		case n.Cause == cluster.NodeDiskFull, n.Cause == cluster.NodeNoEngine && in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[n.Name].DiskFull:
 			problem = n.Reason
 		case n.Name != in.Soft.Node && n.State.Alive() && in.Soft.FromLeader != nil:
 			problem = in.Soft.FromLeader.Nodes[n.Name].Fault

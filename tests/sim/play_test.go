@@ -92,7 +92,7 @@ func (p *player) play(rounds int) {
 		p.pass(time.Duration(1+p.dice.IntN(30)) * time.Second)
 	}
 	p.settle()
-	if all := lastingFaults(); p.failed() == "" && p.fleet.routed && p.dice.IntN(3) == 0 {
+	if all := lastingFaults(); p.failed() == "" && p.fleet.routed && p.dice.IntN(3) == 0 && p.fleet.steps[p.at].wants["shop/web"].replicas > 0 {
 		p.endure(all[p.dice.IntN(len(all))])
 		p.settle()
 	}

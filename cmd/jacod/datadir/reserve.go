@@ -59,6 +59,16 @@ func (r Reserve) Fill() (complete bool, err error) {
 	return true, nil
 }
 
+// Low reports whether less than one part of the reserve is free.
+func (r Reserve) Low() bool {
+	file, _, full, free, err := r.open()
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	return free < full/reserveParts
+}
+
 // Release frees one part of the reserve, and reports whether it did. Unless force is true, it does so only if
 // less than one part is free.
 func (r Reserve) Release(force bool) (released bool, err error) {

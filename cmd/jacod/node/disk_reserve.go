@@ -17,6 +17,7 @@ import (
 type Reserve interface {
 	Fill() (complete bool, err error)
 	Release(force bool) (released bool, err error)
+	Low() bool
 }
 
 // reserveKeeper releases the reserve in parts while jacod needs space on a full disk, and restores it when the
@@ -25,13 +26,14 @@ type reserveKeeper struct {
 	reserve Reserve // nil if the node has none
 	// fault returns the current error of the raft log or the trust store, or nil.
 	fault func() error
-	// wanted reports whether other work waits for space: a volume is moving away from this node, or the
-	// repository cannot be fetched.
+	// wanted reports whether other work waits for space: a volume is moving away from this node, the
+	// repository cannot be fetched, or the engine does not run. Docker cannot start on a full disk.
 	wanted func() bool
 	logger *slog.Logger
 
 	tick  chan struct{} // signalled with each heartbeat
 	inUse atomic.Bool
+	low   atomic.Bool // the disk is full, even if the reserve is complete
 }
 
 // refillInterval is the time between attempts to restore the reserve.
@@ -40,11 +42,11 @@ const refillInterval = 10 * time.Second
 // run maintains the reserve until ctx ends.
 func (k *reserveKeeper) run(ctx context.Context) error {
 	var complete bool
-	var refillAt time.Time
+	var refillAt, measureAt time.Time
 	for k.reserve != nil {
 		var err error
 		// The writers retry twice a second, so a failed write has usually been repeated by the next tick.
-		if failed := errors.Is(k.fault(), syscall.ENOSPC); failed || k.wanted() {
+		if failed := errors.Is(k.fault(), syscall.ENOSPC); failed || k.wanted() && k.reserve.Low() {
 			var released bool
 			if released, err = k.reserve.Release(failed); released {
 				complete, refillAt = false, time.Now().Add(refillInterval)
@@ -56,6 +58,10 @@ func (k *reserveKeeper) run(ctx context.Context) error {
 			complete, err = k.reserve.Fill()
 			refillAt = time.Now().Add(refillInterval)
 			k.inUse.Store(!complete && (err == nil || k.inUse.Load()))
+		}
+		if !time.Now().Before(measureAt) {
+			k.low.Store(k.reserve.Low())
+			measureAt = time.Now().Add(refillInterval)
 		}
 		if err != nil {
 			k.logger.Debug("cannot change the disk reserve", "error", err)
@@ -69,10 +75,10 @@ func (k *reserveKeeper) run(ctx context.Context) error {
 	return nil
 }
 
-// check makes run check the disk, and reports whether the disk is too full for the whole reserve.
+// check makes run check the disk, and reports whether the disk is full, or too full for the whole reserve.
 func (k *reserveKeeper) check() (full bool) {
 	wait.Wake(k.tick)
-	return k.inUse.Load()
+	return k.inUse.Load() || k.low.Load()
 }
 
 // newReserveKeeper returns the keeper of a member's reserve.
@@ -89,8 +95,8 @@ func newReserveKeeper(m *member) *reserveKeeper {
 			seen = snapshot.VolumesVersion()
 			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.Follows() && v.Source == m.info.Node })
 		}
-		syncer := m.syncer.Load()
-		return sending || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
+		syncer, engine := m.syncer.Load(), m.engineStatus.Load()
+		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
 	}
 	return k
 }

@@ -35,6 +35,8 @@ func (r *fakeReserve) Release(force bool) (bool, error) {
 	return true, nil
 }
 
+func (r *fakeReserve) Low() bool { return r.diskFull }
+
 func TestReserveIsReleasedAndRefilled(t *testing.T) {
 	noSpace := fmt.Errorf("write raft.db: %w", syscall.ENOSPC)
 	steps := []struct {
@@ -73,6 +75,9 @@ func TestReserveIsReleasedAndRefilled(t *testing.T) {
 			synctest.Wait()
 			if reserve.parts != current.parts || k.inUse.Load() != (current.parts < fakeReserveParts) {
 				t.Errorf("%s: %d parts are left, want %d; reported as full: %t", current.name, reserve.parts, current.parts, k.inUse.Load())
+			}
+			if current.after >= refillInterval && k.low.Load() != current.diskFull {
+				t.Errorf("%s: the disk is reported as full: %t", current.name, k.low.Load())
 			}
 		}
 		cancel()
