@@ -179,11 +179,14 @@ func (t TakeOver) Consenting(deployment string, need desired.Need, signers []str
 		})
 	}
 	var consenting []string
-	// Anyone can push a commit that looks like a rename, and the signer of a tag sees only the new folder. Unless this
-	// change removes the old deployment, the line must therefore name its source literally.
-	if (consent.Renamed == t.Owner(deployment, need) || restores(consent.Renamed, true)) &&
-		(t.Gone[consent.Renamed] != nil || len(consent.Renamers) > 0 && !isReclaim(need) && t.Adds(deployment, need, false)) {
+	// Anyone can push a commit that looks like a rename, and the signer of a tag sees only the new folder. That signer
+	// therefore consents only to a line that names its source literally.
+	switch {
+	case consent.Renamed != t.Owner(deployment, need) && !restores(consent.Renamed, true):
+	case len(consent.Renamers) > 0 && !isReclaim(need) && t.Adds(deployment, need, false):
 		consenting = consent.Renamers
+	case t.Gone[consent.Renamed] != nil:
+		consenting = consent.Authors
 	}
 	if len(signers) > 0 && len(consent.Signers) > 0 && !isReclaim(need) && t.Adds(deployment, need, restores(deployment, false)) {
 		consenting = slices.Concat(consenting, consent.Signers)

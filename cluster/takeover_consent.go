@@ -19,10 +19,12 @@ import (
 type Consent struct {
 	// Signers saw every line that the changes added.
 	Signers []string `json:"signers,omitempty"`
-	// Renamed is the deployment's previous name, and Renamers includes the signers of that rename. They
-	// consent to the takeover of any data that the deployment had under that name.
+	// Renamed is the deployment's previous name. Renamers includes the signers of that rename, who consent to
+	// the lines that name its data. Authors includes those who signed the rename's commit, who consent
+	// to the takeover of all its data.
 	Renamed  string   `json:"renamed,omitempty"`
 	Renamers []string `json:"renamers,omitempty"`
+	Authors  []string `json:"authors,omitempty"`
 }
 
 // Then returns the consent after a further change.
@@ -30,13 +32,13 @@ func (c Consent) Then(change signing.ChangeReview) Consent {
 	common := func(names []string) []string {
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(change.Signers, name) })
 	}
-	return Consent{Signers: common(c.Signers), Renamed: c.Renamed, Renamers: common(c.Renamers)}
+	return Consent{Signers: common(c.Signers), Renamed: c.Renamed, Renamers: common(c.Renamers), Authors: common(c.Authors)}
 }
 
 // AddsTakeOver reports whether the diff between two revisions of a deployment shows a takeover. That is so
 // if the takeover's line names the source literally, and its file did not mention the source before. If
-// the earlier revision restores from that source already, the file must mention the selected backup for
-// the first time instead. The file systems hold the deployment's folder.
+// the earlier revision restores from that source already, the same rule applies to the selected backup
+// instead. The file systems hold the deployment's folder.
 func AddsTakeOver(before, after fs.FS, need desired.Need, restoresSource bool) bool {
 	parts := strings.SplitN(need.File, "/", 3) // deployments/FOLDER/NAME
 	name := parts[len(parts)-1]
@@ -48,14 +50,14 @@ func AddsTakeOver(before, after fs.FS, need desired.Need, restoresSource bool) b
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	isNew := func(value string) bool {
-		return bytes.Contains(now, []byte(value)) && !bytes.Contains(old, []byte(value))
+	lines := bytes.Split(now, []byte("\n"))
+	shows := func(line int, value string) bool {
+		return line >= 1 && line <= len(lines) && bytes.Contains(lines[line-1], []byte(value))
 	}
-	lines := bytes.SplitN(now, []byte("\n"), max(need.Line, 1)+1)
-	if need.Line < 1 || need.Line > len(lines) || !bytes.Contains(lines[need.Line-1], []byte(need.Written.Source)) {
-		return false
-	}
-	return isNew(need.Written.Source) || restoresSource && (isNew(need.Written.Backup) || isNew(need.Written.From))
+	adds := func(line int, value string) bool { return shows(line, value) && !bytes.Contains(old, []byte(value)) }
+	w := need.Written
+	return adds(need.Line, w.Source) ||
+		restoresSource && shows(need.Line, w.Source) && (adds(w.BackupLine, w.Backup) || adds(w.FromLine, w.From))
 }
 
 // FolderFiles returns the paths in the repository of the files in a deployment's folder, or nil if they cannot be read.

@@ -110,6 +110,8 @@ type WrittenTakeOver struct {
 	Source string // DEPLOYMENT/VOLUME
 	// Backup and From are set only for a restore. From is the x-jaco-from of the restored volume.
 	Backup, From string
+	// BackupLine and FromLine are their lines in the restore's file, or 0 if they come from elsewhere, such as an anchor.
+	BackupLine, FromLine int
 	// Merged is set if the fields of a restore come from several compose files, or from an earlier anchor.
 	Merged bool
 }

@@ -183,7 +183,7 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		rep.addf(text.line, join(at, "exact"), `needs a time with seconds in backup, such as "2026-12-19T03:15:02"; copy the line from jaco status backups`)
 		return
 	}
-	written := WrittenTakeOver{Source: r.Volume, Backup: text.text}
+	written := WrittenTakeOver{Source: r.Volume, Backup: text.text, BackupLine: lineAfter(e.line, text.line)}
 	for _, field := range []string{"volume", "cluster", "from"} {
 		if value := e.value.child(field); value != nil && (b.sourceOf(value.line) != b.sourceOf(text.line) || value.line < e.line && b.sourceOf(value.line) == b.sourceOf(e.line)) {
 			written.Merged = true
@@ -191,6 +191,9 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	}
 	if from := b.extension(v.Name, "x-jaco-from"); from != nil {
 		written.From = from.value.text
+		if b.sourceOf(from.line) == b.sourceOf(e.line) {
+			written.FromLine = lineAfter(from.line, from.value.line)
+		}
 	}
 	if r.Volume != "" && r.Cluster == "" {
 		r.Volume = b.localReference(r.Volume)
@@ -205,6 +208,14 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 		need := &b.needs[len(b.needs)-1]
 		need.From, need.Into, need.Backup, need.Written = source, v.Engine, r.Selects(), written
 	}
+}
+
+// lineAfter returns a value's line within its file, or 0 unless the value follows its key in the same file.
+func lineAfter(key, value int) int {
+	if value < key || value&^lineMask != key&^lineMask {
+		return 0
+	}
+	return value & lineMask
 }
 
 // volumeIgnoreBackups reads x-jaco-ignore-backups.

@@ -228,7 +228,12 @@ func (l *changeList) review() *ChangeReview {
 	case slices.ContainsFunc(moves, func(p ChangePart) bool { return p.Renames == "" || p.Renames != moves[0].Renames }):
 		return &ChangeReview{}
 	}
-	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers}
+	authors := slices.DeleteFunc(slices.Clone(signers), func(name string) bool {
+		return slices.ContainsFunc(moves, func(p ChangePart) bool {
+			return !slices.ContainsFunc(p.Signers, func(a Approval) bool { return a.Signer == name && a.Commit == p.Commit })
+		})
+	})
+	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers, Authors: authors}
 }
 
 // commonForge returns a forge's signature if that forge signed every part, and zero otherwise.

@@ -21,7 +21,7 @@ func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]clu
 		review, changed := e.Verdict.Reviews[name]
 		fresh := cluster.Consent(review)
 		if record.Active != nil {
-			fresh.Renamed, fresh.Renamers = "", nil
+			fresh = cluster.Consent{Signers: fresh.Signers}
 		}
 		switch {
 		case len(passed) > 0:

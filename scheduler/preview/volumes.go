@@ -64,7 +64,7 @@ func (p *planner) consent(name, owner string, signers []string) (before, after c
 	after.Signers = signers
 	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
 		if p.removed(other) && p.Units[other].Removed.IsZero() && p.Units[name].Tree.IsZero() && after.Renamed != owner {
-			after.Renamed, after.Renamers = other, signers
+			after.Renamed, after.Renamers, after.Authors = other, signers, signers
 		}
 	}
 	return before, after
@@ -108,6 +108,9 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 	terms.Consent = map[string]cluster.Consent{name: before}
 	if terms.Requirement(name, unit, n).Met() {
 		return ""
+	}
+	if r.Need > 1 && n.Written.Source == "" {
+		after.Authors = nil // no line names the volume, and a commit has only one signature
 	}
 	terms.Consent[name] = after
 	signers := terms.Requirement(name, unit, n).Have

@@ -379,6 +379,54 @@ func TestFakeRenameIsNoConsent(t *testing.T) {
 	}
 }
 
+// TestApprovedRemovalIsNoConsent approves both halves of an unsigned commit that looks like a rename.
+func TestApprovedRemovalIsNoConsent(t *testing.T) {
+	approve := func(f *signedFleet, removed, added, settings string) {
+		f.git("rm", "-qr", "deployments/"+removed)
+		head := f.commit("hub", files{"deployments/" + added + "/compose.yaml": volumeCompose("evil:1", "data", settings)})
+		for _, unit := range []string{added, removed} {
+			f.tag("alice", "approve/"+unit+"/1", head, "Approve")
+			f.push()
+		}
+	}
+	t.Run("to an escaped line", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop)
+		approve(f, "shop", "wiki", `"x-jaco-fr\x6fm": "\x73hop/data"`)
+		f.wantRefusal("wiki", "needs approval")
+	})
+	t.Run("to the volume's old name", func(t *testing.T) {
+		f := newShopAndBlog(t, aliceOwnsShop+"  - {paths: [\"deployments/vault/**\"], signers: [alice]}\n")
+		f.git("mv", "deployments/blog", "deployments/vault")
+		renamed := f.commit("alice", files{"deployments/vault/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
+		f.tag("alice", "approve/vault/0", renamed, "Approve")
+		f.push()
+		f.wantImage("vault", "web:1")
+		approve(f, "vault", "blog", "")
+		f.wantRefusal("blog", "holds the data of deployment vault")
+	})
+}
+
+func TestHiddenValueDoesNotSelectTheBackup(t *testing.T) {
+	const fixed = `"2026-12-19T03:15"`
+	restore := func(backup string) string {
+		return volumeCompose("web:1", "data", "x-jaco-restore: {backup: "+backup+", volume: shop/data}")
+	}
+	for name, steps := range map[string][2]string{
+		"alias":  {"x-channel: &channel " + fixed + "\n" + restore("*channel"), "x-channel: &channel latest\n" + restore("*channel")},
+		"escape": {"# a comment\n" + restore(fixed), "# the latest comment\n" + restore(`"l\x61test"`)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newShopAndBlog(t, aliceOwnsShop)
+			f.commit("alice", files{blogFile: restore(fixed)})
+			f.pushAsPlanned("blog", "")
+			f.commit("bob", files{blogFile: steps[0]})
+			f.pushAsPlanned("blog", "")
+			f.commit("alice", files{blogFile: steps[1]})
+			f.pushAsPlanned("blog", askAlice)
+		})
+	}
+}
+
 func TestRevertOfMoveBetweenEqualFolders(t *testing.T) {
 	f := newShopAndBlog(t, aliceOwnsShop)
 	f.commit("bob", files{blogFile: webCompose("web:2"), "deployments/wiki/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: blog/data")})
@@ -408,6 +456,14 @@ func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
 			f.wantRefusal("blog", "belongs to deployment s")
 		})
 	}
+	t.Run("as a published port", func(t *testing.T) {
+		f := newSignedFleet(t, aliceOwnsShop)
+		f.commit("alice", files{shopFile: webCompose("web:1"), "deployments/shop/jaco.yaml": "routes: [{listen: 5432/tcp, service: web, port: 80}]\n"})
+		f.push()
+		f.commit("bob", files{blogFile: webCompose("web:1", "ports: ['5432:80']")})
+		f.push()
+		f.wantRefusal("blog", "stays refused until its next commit")
+	})
 	t.Run("when its owner removes it first", func(t *testing.T) {
 		f := newSignedFleet(t, aliceOwnsShop)
 		f.commit("alice", files{shopFile: webCompose("web:1"), "deployments/shop/jaco.yaml": route, blogFile: webCompose("web:1")})
