@@ -304,18 +304,36 @@ func rivals(active, next map[string]*Deployment) map[string]*Deployment {
 	return found
 }
 
-// EndpointRivals returns the sorted names of the other deployments that have one of d's routes, domains or published ports.
-func (d *Deployment) EndpointRivals(others map[string]*Deployment) (names []string) {
-	own := d.exclusiveResources()
-	for name, other := range others {
-		other.visitResources(func(what resource, _ declaration, _ bool) {
-			if _, wanted := own[what]; wanted && name != d.Name && (what.kind == resourceRoute || what.kind == resourceDomain || what.kind == resourcePublishedPort) {
-				names = append(names, name)
-			}
-		})
+// EndpointRivals returns a function that lists, sorted, the other deployments in active that have one of d's routes,
+// domains or host ports. That function's cost depends only on the size of d and of its result.
+func EndpointRivals(active map[string]*Deployment) func(d *Deployment) []string {
+	owners := map[resource][]string{}
+	for name, other := range active {
+		for what := range other.exclusiveResources() {
+			owners[what] = append(owners[what], name)
+		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return func(d *Deployment) []string {
+		names := map[string]bool{}
+		add := func(kind, key string) {
+			for _, name := range owners[resource{kind, key}] {
+				names[name] = true
+			}
+		}
+		for what := range d.exclusiveResources() {
+			switch what.kind {
+			case resourceRoute, resourceDomain:
+				add(what.kind, what.name)
+			case resourcePublishedPort:
+				add(resourcePublishedPort, what.name)
+				add(resourceIngressPort, what.name)
+			case resourceIngressPort: // shared by all routes, so only a published port conflicts
+				add(resourcePublishedPort, what.name)
+			}
+		}
+		delete(names, d.Name)
+		return slices.Sorted(maps.Keys(names))
+	}
 }
 
 // wildcardOver returns the wildcard domain that covers a domain.

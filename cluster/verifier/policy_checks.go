@@ -118,9 +118,14 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err
 	}
-	for name, problems := range takeOvers.Conflicts(active, next, terms) {
+	conflicts := takeOvers.Conflicts(active, next, terms)
+	if len(conflicts) == 0 {
+		return nil
+	}
+	rivals := desired.EndpointRivals(active)
+	for name, problems := range conflicts {
 		results[name] = &compiled{invalid: problems}
-		if owner := e.strangerTo(next[name], active, takeOvers); owner != "" {
+		if owner := e.strangerTo(name, rivals(next[name]), takeOvers); owner != "" {
 			results[name] = &compiled{policy: e.policyDigest(), invalid: fmt.Errorf(
 				"%w\nthe signers may not approve deployment %s, so this revision stays refused until its next commit", problems, owner)}
 		}
@@ -128,18 +133,18 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	return nil
 }
 
-// strangerTo returns a deployment that has a route or port which a refused revision wants, and that the revision's
-// signers may not approve. Such a revision must not lie in wait for the moment when the owner hands the name to another
+// strangerTo returns one of a refused revision's rivals that the revision's signers may not approve.
+// Such a revision must not get the route or port while the owner hands it to another
 // of its own deployments. The result is "" if there is no such deployment.
-func (e *Evaluation) strangerTo(d *desired.Deployment, active map[string]*desired.Deployment, terms cluster.TakeOver) string {
+func (e *Evaluation) strangerTo(name string, rivals []string, terms cluster.TakeOver) string {
 	if e.Rules < signing.RulesChanges {
 		return ""
 	}
 	var signers []string
-	for _, approval := range e.Verdict.Position.Units[d.Name].Signers {
+	for _, approval := range e.Verdict.Position.Units[name].Signers {
 		signers = append(signers, approval.Signer)
 	}
-	for _, owner := range d.EndpointRivals(active) {
+	for _, owner := range rivals {
 		if !terms.MayApprove(owner, signers) {
 			return owner
 		}
