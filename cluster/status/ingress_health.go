@@ -50,7 +50,7 @@ func addIngressFailures(in Input, status *Status) {
 		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
 		changes := changesOf(in, &r)
 		for i := 0; i < len(ingress) && reasons[key] == ""; i++ {
-			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r))
+			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r), unconfirmedReplicas(in, ingress[i], &r))
 		}
 	}
 	failRoutes(status, func(r *Route) string {
@@ -116,4 +116,15 @@ func unreachedReplicas(n *Node, r *edgestate.Route) (reason string) {
 		reason = fmt.Sprintf("ingress node %s reaches no replica: %s", n.Name, connectionText(n.Name, n.Peers[i]))
 	}
 	return reason
+}
+
+// unconfirmedReplicas returns why the answering node cannot know that a route works, or "". If a network fault
+// separates it from the leader, the other nodes may have replaced the replicas that it sends requests to.
+func unconfirmedReplicas(in Input, n *Node, r *edgestate.Route) string {
+	if n.Name != in.Soft.Node || in.Soft.Leader != "" || in.Soft.FromLeader != nil ||
+		!slices.ContainsFunc(n.Peers, func(p edgestate.PeerStatus) bool { return p.Unreachable }) ||
+		slices.ContainsFunc(r.Backends, func(b edgestate.Backend) bool { return b.Ready && b.Node == n.Name }) {
+		return ""
+	}
+	return fmt.Sprintf("ingress node %s has no leader and no replica of its own, so it may send requests to replicas that have been replaced", n.Name)
 }

@@ -81,6 +81,27 @@ func TestCutOffNodeUsesItsOwnProbes(t *testing.T) {
 	}
 }
 
+func TestCutOffNodeDoubtsRemoteReplicas(t *testing.T) {
+	r := clustertest.Initialized(t)
+	view := routedShop(r) // the replica is on node-1
+	for _, test := range []struct {
+		node, leader string
+		unreachable  bool
+		want         HealthAxis
+	}{
+		{"node-2", "", true, HealthDegraded},
+		{"node-2", "", false, HealthHealthy}, // an election
+		{"node-2", "node-1", true, HealthHealthy},
+		{"node-1", "", true, HealthHealthy},
+	} {
+		mesh := &edgestate.MeshStatus{PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-3", Reason: "UDP is blocked", Unreachable: test.unreachable}}}
+		in := Input{Snapshot: r.State.Read(), View: view, Health: map[string]DeploymentHealth{"shop": {Health: HealthHealthy}}, Soft: Soft{Node: test.node, Leader: test.leader, Mesh: mesh}}
+		if d := Build(in).Deployments[0]; d.Health != test.want {
+			t.Errorf("%+v: shop is %s: %s", test, d.Health, d.Reason)
+		}
+	}
+}
+
 func TestStalledNodeDoubtsItsOwnRoutes(t *testing.T) {
 	r := clustertest.Initialized(t)
 	view := routedShop(r)
