@@ -316,10 +316,20 @@ func (p *player) prove() {
 			p.fail("verify the bundle from %s: %v", m.name, err)
 		} else if got := report.Accepted.String(); got != p.fleet.steps[p.at].commit {
 			p.fail("accepted commit in the bundle from %s = %s, want %s; warnings: %v", m.name, got, p.fleet.steps[p.at].commit, report.Warnings)
-		} else if files, _ := filepath.Glob(filepath.Join(m.dir, datadir.AuditDirectory, "*.evidence*")); p.retention == shortRetention && len(report.Claims) > 2 && len(files) == 0 {
+		} else if files, _ := filepath.Glob(filepath.Join(m.dir, datadir.AuditDirectory, "*.evidence*")); p.retention == shortRetention && acceptedClaims(report.Claims) > 2 && len(files) == 0 {
 			p.fail("%s has no evidence segment after %d claims", m.name, len(report.Claims))
 		}
 	}
+}
+
+// acceptedClaims counts the claims that were not refused. A leader retires evidence only after it has accepted a claim.
+func acceptedClaims(claims []cluster.BundleClaim) (n int) {
+	for _, c := range claims {
+		if c.Refused == "" {
+			n++
+		}
+	}
+	return n
 }
 
 // differs describes how the running containers differ from the last step, or returns "".
