@@ -105,13 +105,14 @@ func (f *trial) reachedUnlessLost(node *stage.Member) {
 	f.t.Helper()
 	start := time.Now()
 	rig.Eventually(f.t, reachTime, "every pair to reach each other", func(ctx context.Context) (bool, string) {
-		if node != nil && f.lost(ctx, *node) {
-			f.t.Logf("%s was declared lost before all pairs were connected", node.Name())
-			return true, ""
-		}
 		endpoints, err := f.TryEndpoints(ctx)
 		if err == nil {
 			err = reach.All(ctx, endpoints)
+		}
+		// Failing probes can use up ctx, and the node may have been declared lost meanwhile.
+		if err != nil && node != nil && f.lost(f.t.Context(), *node) {
+			f.t.Logf("%s was declared lost before all pairs were connected", node.Name())
+			return true, ""
 		}
 		return err == nil, fmt.Sprint(err)
 	}, f)
