@@ -8,14 +8,25 @@ import (
 
 // Chain compares the head of another node's audit chain with the own chain. cluster.Snapshot implements it.
 type Chain interface {
+	AuditHead() cluster.AuditHead
 	CompareAudit(head cluster.AuditHead) cluster.ChainMatch
 }
 
-// Diverged returns the sorted names of the nodes whose audit chain differs from that of a majority of the
+// Divergence holds, by node, the head of an audit chain that differs from the majority's.
+type Divergence map[string]AuditHead
+
+// Concerns reports whether the node still has the chain that was found to differ. The leader judges by
+// heartbeats, so it lists a node for a moment after that node has repaired itself.
+func (d Divergence) Concerns(node string, own Chain) bool {
+	head, listed := d[node]
+	return listed && own.CompareAudit(head.Head()) == cluster.ChainSame
+}
+
+// Diverged returns the nodes whose audit chain differs from that of a majority of the
 // voters. Every command extends the chain with its outcome, so such a node has a different cluster state. The
 // parameter own is the leader's chain. Without such a majority, nobody knows which node is right, and the
 // result is empty.
-func Diverged(leader string, own Chain, voters []string, heard map[string]LastHeartbeat) (names []string) {
+func Diverged(leader string, own Chain, voters []string, heard map[string]LastHeartbeat) Divergence {
 	quorum := len(voters)/2 + 1
 	var confirmed []uint64                 // how far each other voter has the leader's chain
 	against := map[cluster.AuditHead]int{} // the number of voters with each other head
@@ -30,11 +41,13 @@ func Diverged(leader string, own Chain, voters []string, heard map[string]LastHe
 			differing = append(differing, name)
 			if votes {
 				if against[head]++; against[head] >= quorum {
-					return []string{leader}
+					at := own.AuditHead()
+					return Divergence{leader: {Number: at.Number, Hash: at.Hash[:]}}
 				}
 			}
 		}
 	}
+	diverged := Divergence{}
 	for _, name := range differing {
 		witnesses := 1 // the leader
 		for _, number := range confirmed {
@@ -43,11 +56,10 @@ func Diverged(leader string, own Chain, voters []string, heard map[string]LastHe
 			}
 		}
 		if witnesses >= quorum {
-			names = append(names, name)
+			diverged[name] = heard[name].Audit
 		}
 	}
-	slices.Sort(names)
-	return names
+	return diverged
 }
 
 // AuditHead is a cluster.AuditHead in a heartbeat.

@@ -2,6 +2,8 @@ package liveness
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,10 @@ import (
 
 // chainA has ten entries, whose hashes consist of the letter a.
 type chainA struct{}
+
+func (chainA) AuditHead() cluster.AuditHead {
+	return cluster.AuditHead{Number: 10, Hash: [32]byte{'a'}}
+}
 
 func (chainA) CompareAudit(head cluster.AuditHead) cluster.ChainMatch {
 	switch {
@@ -41,8 +47,20 @@ func TestDiverged(t *testing.T) {
 		"the third voter has not reached": {heard{"n2": head('b', 10), "n3": head('a', 9)}, ""},
 		"workers lie":                     {heard{"w1": head('b', 10), "w2": head('b', 10), "n2": head('b', 10)}, ""},
 	} {
-		if got := strings.Join(Diverged("n1", chainA{}, []string{"n1", "n2", "n3"}, test.heard), " "); got != test.want {
+		if got := strings.Join(slices.Sorted(maps.Keys(Diverged("n1", chainA{}, []string{"n1", "n2", "n3"}, test.heard))), " "); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestRepairedNodeIgnoresOldDivergence(t *testing.T) {
+	head := func(letter byte, number uint64) AuditHead {
+		return AuditHead{Number: number, Hash: bytes.Repeat([]byte{letter}, 32)}
+	}
+	listed := Divergence{"diverged": head('a', 9), "repaired": head('b', 9), "repairing": head('b', 11)}
+	for _, node := range []string{"diverged", "repaired", "repairing", "unlisted"} {
+		if got, want := listed.Concerns(node, chainA{}), node == "diverged"; got != want {
+			t.Errorf("Concerns(%q) = %v, want %v", node, got, want)
 		}
 	}
 }

@@ -124,7 +124,7 @@ type LeaderStatus struct {
 	// AddressChanges holds, by node, the address changes that are not in the state.
 	AddressChanges map[string]AddressChange `json:"address_changes,omitempty"`
 	// Diverged is the result of the function Diverged.
-	Diverged []string `json:"diverged,omitempty"`
+	Diverged Divergence `json:"diverged,omitempty"`
 	// Head is the newest branch tip that the leader has seen, or zero.
 	Head signing.Hash `json:"head"`
 	// FetchedAt is when the git remote last responded.

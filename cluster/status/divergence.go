@@ -16,7 +16,7 @@ func divergenceWarnings(in Input) (out []string) {
 	if leader == nil {
 		return nil
 	}
-	for _, name := range leader.Diverged {
+	for _, name := range slices.Sorted(maps.Keys(leader.Diverged)) {
 		out = append(out, fmt.Sprintf("the cluster state of node %s differs from that of the other voters\n"+
 			"The node fetches the state again by itself. Check its memory and disk.", name))
 	}

@@ -41,7 +41,7 @@ type term struct {
 
 	images    prefetchReports
 	addresses addressReports
-	diverged  atomic.Pointer[[]string] // see findDiverged
+	diverged  atomic.Pointer[liveness.Divergence] // see findDiverged
 
 	mu            sync.Mutex // guards the fields below
 	liveness      *liveness.Monitor
