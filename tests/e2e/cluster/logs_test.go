@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/logfiles"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
+	"github.com/jaco-sh/jaco/tests/harness/rig/gotest"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
@@ -17,6 +19,9 @@ import (
 // deployment. A client that follows the logs must be warned when a node is lost, and must neither
 // miss nor repeat lines when the node returns.
 func TestPastLogs(t *testing.T) {
+	if full, err := logfiles.DefaultConfig().Full(t.TempDir()); err == nil && full {
+		t.Skip(gotest.OnPurpose + "this machine's disk is more than 90% full, and a node keeps no past logs on such a disk")
+	}
 	c := stage.NewCluster(t, stage.ClusterConfig{})
 	web := func(message string) map[string]string {
 		return map[string]string{stage.Path("shop"): stage.Compose(stage.Service{Name: "web", Tag: "1", Replicas: 3, Env: map[string]string{"MESSAGE": message}})}

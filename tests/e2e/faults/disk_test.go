@@ -61,7 +61,8 @@ func movedOffFullDisk(f *trial) {
 	})
 	f.Check(full.FreeDisk(f.t.Context()))
 	f.Eventually(settleTime, "the warning to end", func(st *status.Status) (bool, string) {
-		return nodeIn(st, full.Name()).Reason == "", nodeIn(st, full.Name()).Reason
+		reason := nodeIn(st, full.Name()).Reason // may still mention the disk of the machine that runs the test
+		return !strings.Contains(reason, "no space left"), reason
 	})
 }
 

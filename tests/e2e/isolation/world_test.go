@@ -136,7 +136,7 @@ func (w *world) see(e *stage.Endpoint) func(packet.Arrival) {
 	}
 	return func(a packet.Arrival) {
 		if a.Number == 0 {
-			if pool.Contains(a.Source) && !known[a.Source] && w.isOther(a.Source) {
+			if pool.Contains(a.Source) && !known[a.Source] && w.isOther(a.Source) && !isLocalReset(a) {
 				w.violate(e.String(), "from an unknown source: "+a.String(), a.At)
 			}
 			return
@@ -146,6 +146,14 @@ func (w *world) see(e *stage.Endpoint) func(packet.Arrival) {
 		}
 		w.take(e.String(), a)
 	}
+}
+
+// isLocalReset reports whether a is a TCP reset that the receiver's own node created. A node refuses
+// connections to a subnet that the cluster has released, and the reset carries the address that was
+// dialed. A packet from another network has been routed, so its TTL is below the initial value.
+func isLocalReset(a packet.Arrival) bool {
+	const ttlAt, initialTTL, flagsAt, reset = 8, 64, 33, 0x04
+	return a.Protocol == packet.TCP && len(a.Data) == 40 && a.Data[flagsAt]&reset != 0 && a.Data[ttlAt] == initialTTL
 }
 
 // toldBack reports whether a is an ICMP error from e's gateway about a probe that e sent, for
