@@ -12,39 +12,37 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TakeOver decides whether a deployment may take over another deployment's volume with x-jaco-from.
-// Signers who may approve the previous owner's folder may hand the volume over, because they could
-// access the data anyway by restoring that folder. Anyone else needs a root signer's permission.
+// TakeOver decides whether a deployment may start to use another deployment's data, with x-jaco-from or
+// x-jaco-restore. Data may go to a folder whose rules are at least as strict as those of its source, because nobody
+// gains access. The source's signers may also give data to a weaker folder, with a line that they saw; see Consent. Any other
+// takeover needs a privilege from a root signer. For the rules before signing.RulesChanges, see LegacyRequirement.
 type TakeOver struct {
 	Trust *signing.Trust
 	// Before holds the deployments that ran before the change, including those that the change
 	// removes.
 	Before map[string]*desired.Deployment
-	// Gone holds the deployments in Before that the change removes.
-	Gone map[string]*desired.Deployment
-	Now  time.Time
+	Now    time.Time
 	// Position determines the environment of each deployment.
 	Position signing.Position
 	// Rules is the version of the approval rules.
 	Rules signing.Rules
 	// Holders is set by WithHolders, which must be called before the other methods.
 	Holders map[string]string
-	// Consent limits the signers whose approvals count from signing.RulesChanges on, by deployment.
-	Consent map[string]Consent
-	// Adds applies AddsTakeOver to a deployment's running revision and its new revision. It is required
-	// from signing.RulesChanges on.
-	Adds func(deployment string, need desired.Need, restoresSource bool) bool
-	// ComposePaths applies signing.Trust.ComposePaths to the running revision of a deployment in Before. It is
-	// required from signing.RulesChanges on.
-	ComposePaths func(deployment string) []string
-	// Files applies FolderFiles to the new revision of a deployment. It is required from signing.RulesChanges on.
-	Files func(deployment string) []string
+	// Source provides the trees of Position, and those in Running, which holds the trees of Before.
+	Source  signing.Source
+	Running map[string]signing.Hash
+	// Authors holds, by deployment, the signers who have approved its changes since the revision that runs.
+	Authors map[string][]string
+	// Reviews holds, by deployment, who saw the changes from the revision that runs to the new revision. It has no
+	// entry if an invalid revision lies in between.
+	Reviews map[string]signing.ChangeReview
 
 	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
 	// by their restore. Each list is sorted.
-	declarers map[string][]string
-	restorers map[restoreKey][]string
-	harmless  map[string]bool // caches gainsNothing
+	declarers    map[string][]string
+	restorers    map[restoreKey][]string
+	refusals     map[string]map[string]string // the results of refusal, by deployment and source
+	composePaths map[string][]string          // of the deployments in Before
 }
 
 // restoreKey identifies a restore by its Docker volume and the backup that it selects.
@@ -53,106 +51,57 @@ type restoreKey struct {
 	backup desired.BackupSelector
 }
 
-// Requirement returns the approvals that a deployment needs in order to take over a volume, and the
-// approvals that it already has. It returns nil if the deployment already holds the volume, so that
-// later changes need no further approval. Restoring a different backup of the source volume counts
-// as a new takeover.
-func (t TakeOver) Requirement(deployment string, unit signing.Unit, need desired.Need) *signing.Requirement {
-	r, _ := t.requirement(deployment, unit, need)
-	return r
+// Missing returns why a deployment may not use the data that a need refers to, or "". It returns "" if the deployment
+// has that data already, so later changes are not checked again. Restoring a different backup counts as a new
+// takeover. Missing implements desired.Options.TakeOver.
+func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Need) string {
+	owner, holds := t.ownerOf(deployment, need)
+	if holds {
+		return ""
+	}
+	if refusal := t.leavesEnvironment(deployment, owner, need); refusal != "" || need.Cluster != "" {
+		return refusal
+	}
+	if t.Rules < signing.RulesChanges {
+		return legacyAdvice(t.LegacyRequirement(deployment, unit, need))
+	}
+	refusal := t.weakerRules(deployment, owner, need)
+	if refusal == "" || need.File == "" {
+		return refusal
+	}
+	consent := t.Consent(deployment, need)
+	if consent.Met() {
+		return ""
+	}
+	return refusal + consentAdvice(consent)
 }
 
-// requirement implements Requirement. If no approvals can allow the takeover because it leaves the
-// deployment's environment, it also returns the reason.
-func (t TakeOver) requirement(deployment string, unit signing.Unit, need desired.Need) (r *signing.Requirement, refusal string) {
-	impossible := &signing.Requirement{Need: 1, Paths: []string{need.File}}
-	owner, holds := t.ownerOf(deployment, need)
+// sourcesOf returns the other deployments whose rules protect the data of a need. Besides the owner, that is the last
+// holder. It is also the folder that the volume is named after, unless the owner uses the volume now: a past holder
+// may only have claimed the name.
+func (t TakeOver) sourcesOf(deployment, owner string, need desired.Need) []string {
+	sources := []string{owner, t.holderOf(need)}
+	if !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
+		sources = append(sources, need.From)
+	}
+	return slices.DeleteFunc(sources, func(source string) bool { return source == "" || source == deployment })
+}
+
+// leavesEnvironment returns why a takeover could move data to another environment, or "".
+func (t TakeOver) leavesEnvironment(deployment, owner string, need desired.Need) string {
 	switch {
-	case holds, need.Cluster != "" && len(t.Position.Environments) == 0:
-		return nil, ""
+	case need.Cluster != "" && len(t.Position.Environments) == 0:
+		return ""
 	case need.Cluster != "":
-		return impossible, "the backups of cluster " + need.Cluster + " may belong to another environment"
+		return "the backups of cluster " + need.Cluster + " may belong to another environment"
 	}
 	_, environment := t.Position.Locate(deployment)
 	for _, name := range []string{owner, t.holderOf(need)} {
 		if _, other := t.Position.Locate(name); name != "" && other != environment {
-			return impossible, "the volume belongs to the environment " + other + ", and no approval moves data between environments"
+			return "the volume belongs to the environment " + other + ", and no approval moves data between environments"
 		}
 	}
-	folder, _ := t.Position.Locate(owner)
-	// The signers of the holder decide too. So do those of the folder that the volume is named after, unless
-	// the holder uses the volume now. A past holder may only have claimed the name.
-	trust, file := t.Trust.In(environment), "deployments/"+folder+"/compose.yaml"
-	var others []string
-	if t.Rules >= signing.RulesChanges {
-		others = slices.Concat(t.guardsOf(owner), t.guardsOf(t.holderOf(need)))
-		if !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
-			others = append(others, t.guardsOf(need.From)...)
-		}
-	}
-	if isReclaim(need) && t.gainsNothing(deployment, trust, append(t.guardsOf(owner), file)) {
-		return nil, ""
-	}
-	require := func(file string) *signing.Requirement {
-		needed := trust.AlsoApproves(file, need.File, unit, t.Now)
-		if isReclaim(need) {
-			needed.Have = needed.Eligible // no single file has the request, so only a rename consents
-		}
-		needed.Have = t.Consenting(deployment, need, needed.Have)
-		return &needed
-	}
-	for _, other := range others {
-		if !trust.Implies(file, other) {
-			if r := require(other); !r.Met() {
-				return r, ""
-			}
-		}
-	}
-	return require(file), ""
-}
-
-// gainsNothing reports whether everyone who may approve any file of a new revision may also approve the guards.
-func (t TakeOver) gainsNothing(deployment string, trust *signing.Trust, guards []string) bool {
-	key := deployment + " " + strings.Join(guards, " ")
-	if _, known := t.harmless[key]; !known {
-		t.harmless[key] = impliesAll(t.Files(deployment), trust, guards) && impliesAll(t.entryPoints(deployment), trust, guards)
-	}
-	return t.harmless[key]
-}
-
-// entryPoints returns the files that affect a deployment as soon as they exist, so that a signer could add them later.
-func (t TakeOver) entryPoints(deployment string) (files []string) {
-	folder, environment := t.Position.Locate(deployment)
-	for _, name := range []string{"jaco.yaml", ".env", "compose.yaml", "compose.override.yaml", "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"} {
-		files = append(files, "deployments/"+folder+"/"+name)
-		if environment != "" {
-			files = append(files, "deployments/"+folder+"/"+desired.EnvironmentPath(environment, name))
-		}
-	}
-	return files
-}
-
-func impliesAll(files []string, trust *signing.Trust, guards []string) bool {
-	return len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool {
-		return slices.ContainsFunc(guards, func(guard string) bool { return !trust.Implies(file, guard) })
-	})
-}
-
-// guardsOf returns the files whose rules guard a deployment's data. As for request tags, these are its compose
-// files. If it no longer runs, they are the compose files that it may have had.
-func (t TakeOver) guardsOf(deployment string) []string {
-	if deployment == "" {
-		return nil
-	}
-	folder, environment := t.Position.Locate(deployment)
-	files := []string{"deployments/" + folder + "/compose.yaml"}
-	switch {
-	case t.Before[deployment] != nil:
-		return append(files, t.ComposePaths(deployment)...)
-	case environment != "":
-		return append(files, "deployments/"+folder+"/"+desired.EnvironmentPath(environment, "compose.yaml"))
-	}
-	return files
+	return ""
 }
 
 // MayApprove reports whether any of the signers may approve a deployment.
@@ -165,33 +114,6 @@ func (t TakeOver) MayApprove(deployment string, signers []string) bool {
 // holderOf returns the deployment that has taken over the volume of a need, or "".
 func (t TakeOver) holderOf(need desired.Need) string {
 	return t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))]
-}
-
-// Consenting returns the signers, among the given ones, whose approval counts for a takeover.
-func (t TakeOver) Consenting(deployment string, need desired.Need, signers []string) []string {
-	if t.Rules < signing.RulesChanges {
-		return signers
-	}
-	consent := t.Consent[deployment]
-	restores := func(name string, sameBackup bool) bool {
-		return t.Before[name] != nil && need.Into != "" && slices.ContainsFunc(t.Before[name].Needs, func(n desired.Need) bool {
-			return n.Into != "" && n.Privilege == need.Privilege && n.Field == need.Field && (!sameBackup || n.Backup == need.Backup)
-		})
-	}
-	var consenting []string
-	// Anyone can push a commit that looks like a rename, and the signer of a tag sees only the new folder. That signer
-	// therefore consents only to a line that names its source literally.
-	switch {
-	case consent.Renamed != t.Owner(deployment, need) && !restores(consent.Renamed, true):
-	case len(consent.Renamers) > 0 && !isReclaim(need) && t.Adds(deployment, need, false):
-		consenting = consent.Renamers
-	case t.Gone[consent.Renamed] != nil:
-		consenting = consent.Authors
-	}
-	if len(signers) > 0 && len(consent.Signers) > 0 && !isReclaim(need) && t.Adds(deployment, need, restores(deployment, false)) {
-		consenting = slices.Concat(consenting, consent.Signers)
-	}
-	return slices.DeleteFunc(slices.Clone(signers), func(name string) bool { return !slices.Contains(consenting, name) })
 }
 
 // Owner returns the deployment whose data a need refers to.
@@ -227,7 +149,7 @@ func (t TakeOver) holds(deployment, engine string) bool {
 // WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.
 func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
 	t.declarers, t.restorers, t.Holders = map[string][]string{}, map[restoreKey][]string{}, nil
-	t.harmless = map[string]bool{}
+	t.refusals, t.composePaths = map[string]map[string]string{}, map[string][]string{}
 	var running []*desired.Deployment
 	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
 		d := t.Before[name]
@@ -257,11 +179,10 @@ func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
 // maxHolders limits how many volumes can have been taken over, because the nodes remember each of them for good.
 const maxHolders = 10_000
 
-// CheckHolders returns an error if a deployment takes a volume back without consent. It does so by declaring a
-// volume that is named after it, and that another deployment has taken over since. No line shows whose data that is,
-// so only a rename of the holder's folder is consent. None is needed if no signer gains access. The function missing is like
-// TakeOver.Missing. CheckHolders also enforces maxHolders.
-func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missing func(desired.Need) string) error {
+// CheckHolders returns an error if a deployment takes a volume back that it could not take over. It does so by
+// declaring a volume that is named after it, and that another deployment has taken over since. CheckHolders also
+// enforces maxHolders.
+func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string) error {
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := desired.BaseVolume(v.EngineName(d.Name))
@@ -271,7 +192,7 @@ func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missi
 		case takesOver && holder == "" && len(t.Holders) >= maxHolders:
 			problem = fmt.Sprintf("%d volumes have been taken over, which is the limit; let a root signer grant the privilege volume:%s", len(t.Holders), engine)
 		case !takesOver && holder != "":
-			if missing(desired.Need{Privilege: "volume:" + engine, From: d.Name, File: d.Path() + "/compose.yaml", Field: reclaimField}) != "" {
+			if t.Missing(d.Name, signing.Unit{}, desired.Need{Privilege: "volume:" + engine, From: d.Name}) != "" {
 				problem = ReclaimProblem(engine, holder+", which has other signers", "rename the volume")
 			}
 		}
@@ -281,11 +202,6 @@ func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string, missi
 	}
 	return nil
 }
-
-// reclaimField is the Field of the needs that CheckHolders creates. A compiled need names a line's field instead.
-const reclaimField = "volumes"
-
-func isReclaim(need desired.Need) bool { return need.Field == reclaimField }
 
 // Withheld returns the value of View.Withheld.
 func (t TakeOver) Withheld() map[string]string {
@@ -302,38 +218,11 @@ func ReclaimProblem(engine, holder, remedy string) string {
 	return fmt.Sprintf("%s holds the data of deployment %s; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
 }
 
-// Missing describes the approvals that a takeover still needs, or returns "" if it needs none. It
-// implements desired.Options.TakeOver.
-func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Need) string {
-	r, refusal := t.requirement(deployment, unit, need)
-	switch {
-	case refusal != "":
-		return refusal
-	case r == nil || r.Met():
-		return ""
-	case len(r.Eligible) < r.Need:
-		return "too few signers may approve both deployments"
-	}
-	return t.advice(r)
-}
+// restoreLimitSlack allows for the difference between the clocks of the leader and of a backup's node.
+const restoreLimitSlack = 5 * time.Second
 
-// advice explains how to get the missing approvals.
-func (t TakeOver) advice(r *signing.Requirement) string {
-	const withdraw = "push a valid revision without this line, such as a revert"
-	switch who := strings.Join(r.Eligible, " or "); {
-	case r.Need == 1 && t.Rules >= signing.RulesChanges:
-		return withdraw + ", and then ask " + who + " to add the line"
-	case r.Need == 1:
-		return "ask " + who + " to sign a change of this file"
-	}
-	change := "change this file again"
-	if t.Rules >= signing.RulesChanges {
-		change = withdraw + ", then add the line again"
-	}
-	have := "none"
-	if len(r.Have) > 0 {
-		have = strings.Join(r.Have, ", ")
-	}
-	return fmt.Sprintf("%d of %s must approve (approvals so far: %s): %s, and push the commit together with all its approvals",
-		r.Need, strings.Join(r.Eligible, ", "), have, change)
+// MayRestore reports whether the revision may restore a backup of the given time into a Docker volume; see
+// Accepted.RestoreLimits. The receiver may be nil.
+func (a *Accepted) MayRestore(engine string, backup time.Time) bool {
+	return a == nil || a.RestoreLimits[engine].IsZero() || !backup.After(a.RestoreLimits[engine].Add(restoreLimitSlack))
 }

@@ -3,50 +3,55 @@ package cluster
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Consent lists the signers who have approved every change of a deployment since its running revision.
-// Only they can consent to a new takeover, which is an x-jaco-from or x-jaco-restore that uses another
-// deployment's data. A signer of a later change has not seen the lines of an earlier, invalid revision.
-// The zero value has no signers.
-type Consent struct {
-	// Signers saw every line that the changes added.
-	Signers []string `json:"signers,omitempty"`
-	// Renamed is the deployment's previous name. Renamers includes the signers of that rename, who consent to
-	// the lines that name its data. Authors includes those who signed the rename's commit, who consent
-	// to the takeover of all its data.
-	Renamed  string   `json:"renamed,omitempty"`
-	Renamers []string `json:"renamers,omitempty"`
-	Authors  []string `json:"authors,omitempty"`
-}
-
-// Then returns the consent after a further change.
-func (c Consent) Then(change signing.ChangeReview) Consent {
-	common := func(names []string) []string {
-		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(change.Signers, name) })
+// Consent returns the approvals that allow a takeover by a folder with weaker rules, such as a restore of production's
+// data into staging. They must come from signers of the source who saw the takeover's line in a diff.
+func (t TakeOver) Consent(deployment string, need desired.Need) signing.Requirement {
+	owner := t.Owner(deployment, need)
+	r := signing.Requirement{Need: 1, Paths: []string{need.File}}
+	for i, source := range t.sourcesOf(deployment, owner, need) {
+		c := t.compare(deployment, source)
+		for j, guard := range c.guards {
+			both := c.trust.AlsoApproves(guard, need.File, signing.Unit{}, t.Now)
+			if r.Need = max(r.Need, both.Need); i+j == 0 {
+				r.Eligible = both.Eligible
+			}
+			r.Eligible = common(r.Eligible, both.Eligible)
+		}
 	}
-	return Consent{Signers: common(c.Signers), Renamed: c.Renamed, Renamers: common(c.Renamers), Authors: common(c.Authors)}
+	review := t.Reviews[deployment]
+	if review.Renamed == owner { // a rename hides its lines, but the owner's own signers wrote those
+		review.Signers = review.Renamers
+	}
+	if r.Have = common(r.Eligible, review.Signers); len(r.Have) > 0 && !t.addsLine(deployment, need) {
+		r.Have = nil
+	}
+	return r
 }
 
-// AddsTakeOver reports whether the diff between two revisions of a deployment shows a takeover. That is so
-// if the takeover's line names the source literally, and its file did not mention the source before. If
-// the earlier revision restores from that source already, the same rule applies to the selected backup
-// instead. The file systems hold the deployment's folder.
-func AddsTakeOver(before, after fs.FS, need desired.Need, restoresSource bool) bool {
+func common(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(others, name) })
+}
+
+// addsLine reports whether the diff from the revision that runs shows a takeover. That is so if its line names the
+// source literally, and its file did not mention the source before. If the running revision restores from that source
+// already, the same rule applies to the selected backup instead.
+func (t TakeOver) addsLine(deployment string, need desired.Need) bool {
 	parts := strings.SplitN(need.File, "/", 3) // deployments/FOLDER/NAME
-	name := parts[len(parts)-1]
-	now, err := fs.ReadFile(after, name)
-	if err != nil || need.Written.Merged {
+	name, w := parts[len(parts)-1], need.Written
+	now, err := fs.ReadFile(signing.NewTreeFS(t.Source, t.Position.Units[deployment].Tree), name)
+	if err != nil || w.Merged {
 		return false
 	}
-	old, err := fs.ReadFile(before, name)
+	old, err := fs.ReadFile(signing.NewTreeFS(t.Source, t.Running[deployment]), name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
@@ -54,31 +59,23 @@ func AddsTakeOver(before, after fs.FS, need desired.Need, restoresSource bool) b
 	shows := func(line int, value string) bool {
 		return line >= 1 && line <= len(lines) && bytes.Contains(lines[line-1], []byte(value))
 	}
-	adds := func(line int, value string) bool { return shows(line, value) && !bytes.Contains(old, []byte(value)) }
-	w := need.Written
-	return adds(need.Line, w.Source) ||
-		restoresSource && shows(need.Line, w.Source) && (adds(w.BackupLine, w.Backup) || adds(w.FromLine, w.From))
-}
-
-// FolderFiles returns the paths in the repository of the files in a deployment's folder, or nil if they cannot be read.
-func FolderFiles(files fs.FS, folder string) (paths []string) {
-	err := fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
-			paths = append(paths, "deployments/"+folder+"/"+name)
-		}
-		return err
-	})
-	if err != nil {
-		return nil
+	if !shows(need.Line, w.Source) || need.Into != "" && !shows(w.BackupLine, w.Backup) {
+		return false
 	}
-	return paths
+	restoresSource := need.Into != "" && t.Before[deployment] != nil && slices.ContainsFunc(t.Before[deployment].Needs, func(n desired.Need) bool {
+		return n.Into != "" && n.Privilege == need.Privilege && n.Field == need.Field
+	})
+	return !bytes.Contains(old, []byte(w.Source)) || restoresSource && !bytes.Contains(old, []byte(w.Backup))
 }
 
-// restoreLimitSlack allows for the difference between the clocks of the leader and of a backup's node.
-const restoreLimitSlack = 5 * time.Second
-
-// MayRestore reports whether the revision may restore a backup of the given time into a Docker volume; see
-// Accepted.RestoreLimits. The receiver may be nil.
-func (a *Accepted) MayRestore(engine string, backup time.Time) bool {
-	return a == nil || a.RestoreLimits[engine].IsZero() || !backup.After(a.RestoreLimits[engine].Add(restoreLimitSlack))
+// consentAdvice explains how to get the consent to a takeover. It returns "" if too few signers could give it.
+func consentAdvice(r signing.Requirement) string {
+	const withdraw = "; you can push a valid revision without this line, such as a revert, and then "
+	switch {
+	case len(r.Eligible) < r.Need:
+		return ""
+	case r.Need == 1:
+		return withdraw + "ask " + strings.Join(r.Eligible, " or ") + " to add the line"
+	}
+	return fmt.Sprintf("%sadd it in a commit that is pushed together with the approvals of %d of %s", withdraw, r.Need, strings.Join(r.Eligible, ", "))
 }

@@ -173,10 +173,10 @@ type Accepted struct {
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
-	// Consent belongs to that newer revision.
-	Consent Consent
+	// Authors is the value of TakeOver.Authors for that newer revision.
+	Authors []string
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
-	// cluster accepted that restore. The consent does not cover later backups. The key is the Docker name.
+	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
 	RestoreLimits map[string]time.Time
 	// PathDates is nil for revisions that were accepted before signing.RulesChanges.
 	PathDates PathDates

@@ -108,11 +108,10 @@ type Need struct {
 // WrittenTakeOver holds the values of an x-jaco-from or x-jaco-restore as the compose file spells them.
 type WrittenTakeOver struct {
 	Source string // DEPLOYMENT/VOLUME
-	// Backup and From are set only for a restore. From is the x-jaco-from of the restored volume.
-	Backup, From string
-	// BackupLine and FromLine are their lines in the restore's file, or 0 if they come from elsewhere, such as an anchor.
-	BackupLine, FromLine int
-	// Merged is set if the fields of a restore come from several compose files, or from an earlier anchor.
+	Backup string // set only for a restore
+	// BackupLine is the line of Backup in the restore's file, or 0 if it comes from elsewhere, such as an anchor.
+	BackupLine int
+	// Merged is set if the fields of the restore come from several compose files, or from an earlier anchor.
 	Merged bool
 }
 
@@ -160,20 +159,17 @@ func (d *Deployment) gate(o Options, rep *report) {
 // gateTakeOver adds a problem unless o.TakeOver allows the deployment to use another deployment's
 // volume.
 func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
-	who := ""
+	missing := "that needs approval from signers who may also approve that deployment"
 	if o.TakeOver != nil {
-		missing := o.TakeOver(n)
-		if missing == "" {
+		if missing = o.TakeOver(n); missing == "" {
 			return
 		}
-		who = ": " + missing
 	}
 	advice := "or " + d.grantAdvice(o.Privileges)
 	if d.isMisplaced(n) {
 		advice = "all environments share this file: move the line to an override file of the environment that needs the data (docs/environments.md)"
 	}
-	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice,
-		"refused: %s, which needs approval from signers who may also approve that deployment%s", n.Why, who)
+	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice, "refused: %s, but %s", n.Why, missing)
 }
 
 // need records that a field of the compose file needs a privilege.

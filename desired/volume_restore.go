@@ -189,12 +189,6 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 			written.Merged = true
 		}
 	}
-	if from := b.extension(v.Name, "x-jaco-from"); from != nil {
-		written.From = from.value.text
-		if b.sourceOf(from.line) == b.sourceOf(e.line) {
-			written.FromLine = lineAfter(from.line, from.value.line)
-		}
-	}
 	if r.Volume != "" && r.Cluster == "" {
 		r.Volume = b.localReference(r.Volume)
 	}

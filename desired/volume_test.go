@@ -162,7 +162,7 @@ func TestTakeOverGate(t *testing.T) {
 	wantProblem(t, err, "deployments/shop/compose.yaml:2: volumes.data.x-jaco-from: refused: this deployment takes over the volume \"old/data\"", `"volume:jaco_old_data"`)
 	var asked []Need
 	_, err = compile(Options{TakeOver: func(n Need) string { asked = append(asked, n); return "ask bob" }})
-	wantProblem(t, err, "signers who may also approve that deployment: ask bob; or a root signer can grant it")
+	wantProblem(t, err, ", but ask bob; or a root signer can grant it")
 	want := []Need{{
 		Privilege: "volume:jaco_old_data", File: "deployments/shop/compose.yaml", Line: 2, Field: "volumes.data.x-jaco-from",
 		Why: `this deployment takes over the volume "old/data"`, From: "old", Written: WrittenTakeOver{Source: "old/data"},

@@ -228,12 +228,7 @@ func (l *changeList) review() *ChangeReview {
 	case slices.ContainsFunc(moves, func(p ChangePart) bool { return p.Renames == "" || p.Renames != moves[0].Renames }):
 		return &ChangeReview{}
 	}
-	authors := slices.DeleteFunc(slices.Clone(signers), func(name string) bool {
-		return slices.ContainsFunc(moves, func(p ChangePart) bool {
-			return !slices.ContainsFunc(p.Signers, func(a Approval) bool { return a.Signer == name && a.Commit == p.Commit })
-		})
-	})
-	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers, Authors: authors}
+	return &ChangeReview{Renamed: moves[0].Renames, Renamers: signers}
 }
 
 // commonForge returns a forge's signature if that forge signed every part, and zero otherwise.

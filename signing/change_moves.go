@@ -81,10 +81,13 @@ func (r unitReader) followsRename(c *Commit) (bool, error) {
 // Implies reports whether every set of approvals that is enough for the path "from" is also
 // enough for the path "to".
 func (t *Trust) Implies(from, to string) bool {
-	return t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, func(s Signer) bool {
+	return t.rule(from) != nil && t.rule(from) == t.rule(to) || t.needed(from) >= t.needed(to) && !slices.ContainsFunc(t.Signers, func(s Signer) bool {
 		return t.mayApprove(from, s.Name) && !t.mayApprove(to, s.Name) || t.setsImageTags(from, s.Name) && !t.setsImageTags(to, s.Name)
 	})
 }
+
+// MayApprove reports whether the rule for a path counts the approvals of the named signer.
+func (t *Trust) MayApprove(path, signer string) bool { return t.mayApprove(path, signer) }
 
 // onePathPerRule returns the first of the paths for each rule that matches one of them.
 func onePathPerRule(t *Trust, paths []string) []string {

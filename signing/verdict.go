@@ -242,9 +242,6 @@ type ChangeReview struct {
 	// lists the signers.
 	Renamed  string
 	Renamers []string
-	// Authors lists the renamers who signed the moving commits themselves, and so have seen the removal too.
-	// The signer of a tag may have seen only the new folder.
-	Authors []string
 }
 
 // SignedCommit is an accepted commit and its signer. For a commit that was vouched for, the signer

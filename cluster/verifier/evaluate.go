@@ -49,7 +49,6 @@ type Evaluation struct {
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
 
-	consent map[string]cluster.Consent // by newly compiled deployment
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -182,7 +181,6 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.compiled[key] = result
 		}
 	}
-	e.consent = e.collectConsent(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
@@ -194,7 +192,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.invalid != nil {
 			before.Invalid = &InvalidPin{
 				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
-				Format: cluster.FormatNewest, Policy: result.policy, Consent: e.consent[name],
+				Format: cluster.FormatNewest, Policy: result.policy,
 			}
 			e.Units[name] = before
 			continue
@@ -207,7 +205,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.deployment != nil {
 			pin.Privileges = append([]string{}, privileges...)
 			pin.HostRoots = result.deployment.HostRoots(pin.Privileges)
-			pin.RestoreLimits = restoreLimits(result.deployment, e.consent[name].Renamed, record, options)
+			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
 		}
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {
 			pin.PathDates = cluster.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)

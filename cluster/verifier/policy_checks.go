@@ -96,7 +96,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 			gone[name] = d
 		}
 	}
-	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Gone: gone, Now: options.Now, Rules: e.Rules, Consent: e.consent}.WithHolders(record.Holders)
+	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules}.WithHolders(record.Holders)
 	if err := e.refuseTakeOvers(src, record.Units, results, takeOvers); err != nil {
 		return err
 	}
@@ -108,8 +108,8 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
 	terms.Renamed = map[string]string{}
 	for name := range next {
-		if old := e.consent[name].Renamed; gone[old] != nil && takeOvers.MayApprove(old, e.consent[name].Renamers) {
-			terms.Renamed[name] = old
+		if review := e.reviewOf(name); gone[review.Renamed] != nil && takeOvers.MayApprove(review.Renamed, review.Renamers) {
+			terms.Renamed[name] = review.Renamed
 		}
 	}
 	if limited {

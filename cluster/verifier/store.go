@@ -223,8 +223,6 @@ type InvalidPin struct {
 	// Policy is the digest of the trust policy under which the revision was refused for good. It is empty
 	// if another claim may solve the problem, as with most conflicts, and before signing.RulesChanges.
 	Policy string `json:"policy,omitempty"`
-	// Consent is empty before signing.RulesChanges.
-	Consent cluster.Consent `json:"consent,omitzero"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

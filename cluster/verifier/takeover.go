@@ -10,56 +10,63 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// collectConsent returns the consent of each newly compiled deployment.
-func (e *Evaluation) collectConsent(results map[string]*compiled) map[string]cluster.Consent {
-	all := map[string]cluster.Consent{}
-	for name := range results {
-		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit {
-			continue
+// authorsSince returns the signers who have approved changes of a unit after the revision that runs, which may be
+// nil. It omits approvals that cover only image tags.
+func authorsSince(running *Pin, unit signing.Unit) []string {
+	approvalsOf := func(approvals []signing.Approval, grounds []signing.Ground) []signing.Approval {
+		approvals = slices.Clone(approvals)
+		for _, g := range grounds {
+			approvals = append(approvals, g.Approvals...)
 		}
-		record, passed := e.Units[name], e.Verdict.Passed[name]
-		review, changed := e.Verdict.Reviews[name]
-		fresh := cluster.Consent(review)
-		if record.Active != nil {
-			fresh = cluster.Consent{Signers: fresh.Signers}
-		}
-		switch {
-		case len(passed) > 0:
-			// A verdict has no signers for a superseded revision. If that makes the deployment invalid, the
-			// leader claims the superseded revision first; see Halfway.
-			if last := passed[len(passed)-1].Tree; last.IsZero() || record.Active != nil && last == record.Active.Tree {
-				all[name] = fresh
-			}
-		case record.Invalid == nil:
-			all[name] = fresh
-		case changed:
-			all[name] = record.Invalid.Consent.Then(review)
-		case !slices.Contains(e.Verdict.Approved, name):
-			all[name] = record.Invalid.Consent
-		}
-		if consent := all[name]; consent.Renamed != "" && cluster.IsOnBranch(e.Verdict.Position.Units[consent.Renamed]) {
-			all[name] = cluster.Consent{Signers: consent.Signers} // the old folder is back
+		return approvals
+	}
+	var earlier []signing.Approval
+	if running != nil {
+		earlier = approvalsOf(running.Signers, running.Grounds)
+	}
+	var authors []string
+	for _, a := range approvalsOf(unit.Signers, unit.Grounds) {
+		if !a.ImageTags && !slices.ContainsFunc(earlier, func(b signing.Approval) bool { return a.Key == b.Key && a.Commit == b.Commit }) {
+			authors = append(authors, a.Signer)
 		}
 	}
-	return all
+	slices.Sort(authors)
+	return slices.Compact(authors)
+}
+
+// reviewOf returns a unit's entry in cluster.TakeOver.Reviews.
+func (e *Evaluation) reviewOf(name string) signing.ChangeReview {
+	record, passed, review := e.Units[name], e.Verdict.Passed[name], e.Verdict.Reviews[name]
+	direct := record.Invalid == nil
+	if len(passed) > 0 {
+		// A verdict has no signers for a superseded revision. If that makes the deployment invalid, the
+		// leader claims the superseded revision first; see Halfway.
+		last := passed[len(passed)-1].Tree
+		direct = last.IsZero() && record.Active == nil || record.Active != nil && last == record.Active.Tree
+	}
+	switch {
+	case !direct:
+		return signing.ChangeReview{}
+	case record.Active != nil || cluster.IsOnBranch(e.Verdict.Position.Units[review.Renamed]): // not a rename
+		return signing.ChangeReview{Signers: review.Signers}
+	}
+	return review
 }
 
 // restoreLimits returns the value of Pin.RestoreLimits for a new revision. A restore keeps the limit that it has
-// in any running revision. A renamed deployment also inherits the limits of its previous name.
-func restoreLimits(d *desired.Deployment, renamed string, record *Record, options signing.Options) (limits map[string]time.Time) {
+// in any running revision.
+func restoreLimits(d *desired.Deployment, record *Record, options signing.Options) (limits map[string]time.Time) {
 	for _, n := range d.Needs {
 		if n.Into == "" || options.Rules < signing.RulesChanges {
 			continue
 		}
 		limit := options.Now.UTC()
-		for name, unit := range record.Units {
+		for _, unit := range record.Units {
 			if unit.Active == nil {
 				continue
 			}
-			for engine, earlier := range unit.Active.RestoreLimits {
-				if (engine == n.Into || name == renamed) && earlier.Before(limit) {
-					limit = earlier
-				}
+			if earlier, found := unit.Active.RestoreLimits[n.Into]; found && earlier.Before(limit) {
+				limit = earlier
 			}
 		}
 		if limits == nil {
@@ -97,36 +104,25 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 }
 
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
-// over another deployment's volume without permission. A takeover is permitted if its approvers
-// could also have approved the deployment that loses the volume.
+// over another deployment's volume without permission.
 func (e *Evaluation) refuseTakeOvers(src signing.Source, running map[string]UnitRecord, results map[string]*compiled, terms cluster.TakeOver) error {
 	watched := &errorRecordingSource{Source: src}
-	terms.Adds = func(name string, need desired.Need, restoresSource bool) bool {
-		var running signing.Hash
-		if active := e.Units[name].Active; active != nil {
-			running = active.Tree
+	terms.Source, terms.Running, terms.Authors = watched, map[string]signing.Hash{}, map[string][]string{}
+	terms.Reviews = map[string]signing.ChangeReview{}
+	for name, unit := range running {
+		if unit.Active != nil {
+			terms.Running[name] = unit.Active.Tree
 		}
-		return cluster.AddsTakeOver(signing.NewTreeFS(watched, running), signing.NewTreeFS(watched, e.Verdict.Position.Units[name].Tree), need, restoresSource)
-	}
-	terms.Files = func(name string) []string {
-		unit := e.Verdict.Position.Units[name]
-		return cluster.FolderFiles(signing.NewTreeFS(watched, unit.Tree), cmp.Or(unit.Folder, name))
-	}
-	paths := map[string][]string{}
-	terms.ComposePaths = func(name string) []string {
-		if pin := running[name].Active; paths[name] == nil && pin != nil {
-			// A revision that runs has readable files, and watched records a missing object.
-			paths[name], _ = e.Trust.In(pin.Environment).ComposePaths(watched, cmp.Or(pin.Folder, name), pin.Tree)
-		}
-		return paths[name]
 	}
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
+		terms.Authors[name] = authorsSince(e.Units[name].Active, e.Verdict.Position.Units[name])
+		terms.Reviews[name] = e.reviewOf(name)
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
-		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckHolders(result.deployment, gate.Privileges, gate.TakeOver)); err != nil {
+		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckHolders(result.deployment, gate.Privileges)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}

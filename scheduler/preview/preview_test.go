@@ -295,7 +295,7 @@ func TestTakeOverApprovals(t *testing.T) {
 		{"both signers", `  - {paths: ["deployments/shop/**"], approvals: 2}`, "1 of alice, bob; 2 of alice, bob", ""},
 		{
 			"nobody", `  - {paths: ["deployments/shop/**"], signers: [bob]}` + "\n" + `  - {paths: ["deployments/blog/**"], signers: [alice]}`, "1 of alice",
-			"too few signers may approve both deployments; or a root signer can grant it",
+			"the rules of deployments/shop/; or a root signer can grant it",
 		},
 		{"no common signer, but root allows it", `  - {paths: ["deployments/shop/**"], signers: [bob]}` + "\n" + `  - {paths: ["deployments/blog/**"], signers: [alice]}` +
 			"\nallow:\n  - {deployment: blog, privileges: [\"volume:jaco_shop_data\"]}", "1 of alice", ""},

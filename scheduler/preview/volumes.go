@@ -16,21 +16,19 @@ import (
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 // It returns the terms that it applied.
 func (p *planner) checkTakeOvers() cluster.TakeOver {
-	terms := cluster.TakeOver{Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules, Adds: p.addsTakeOver}
-	terms.Gone = maps.Clone(p.old)
-	maps.DeleteFunc(terms.Gone, func(name string, _ *desired.Deployment) bool { return !p.removed(name) })
-	terms.ComposePaths = func(name string) []string {
-		unit := p.Units[name]
-		paths, _ := p.policy.In(unit.Environment).ComposePaths(p.source, cmp.Or(unit.Folder, name), unit.Tree) // p.old was compiled from these files
-		return paths
+	terms := cluster.TakeOver{
+		Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules,
+		Source: p.source, Running: map[string]signing.Hash{}, Authors: map[string][]string{},
 	}
-	terms.Files = func(name string) []string {
-		unit := p.after.Units[name]
-		return cluster.FolderFiles(signing.NewTreeFS(p.source, unit.Tree), cmp.Or(unit.Folder, name))
+	for name := range p.old {
+		terms.Running[name] = p.Units[name].Tree
 	}
 	var replaced map[string]string
 	if p.State != nil && p.State.View != nil {
 		replaced = p.State.View.Holders
+		for name, a := range p.State.View.Deployments {
+			terms.Running[name], terms.Authors[name] = a.Tree, a.Authors
+		}
 	}
 	terms = terms.WithHolders(replaced)
 	for _, name := range slices.Sorted(maps.Keys(p.next)) {
@@ -39,7 +37,7 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 			TakeOver: func(n desired.Need) string { return p.checkTakeOver(terms, name, n) },
 		})
 		if err == nil {
-			err = terms.CheckHolders(p.next[name], p.privileges(p.policy, name), func(n desired.Need) string { return p.checkTakeOver(terms, name, n) })
+			err = terms.CheckHolders(p.next[name], p.privileges(p.policy, name))
 		}
 		if p.refuseIfInvalid(name, err) {
 			delete(p.next, name)
@@ -48,87 +46,20 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 	return terms
 }
 
-// consent returns the consent to a takeover before the change, and after the given signers have approved
-// the change.
-func (p *planner) consent(name, owner string, signers []string) (before, after cluster.Consent) {
-	invalid := false
-	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
-		before, invalid = p.State.View.Deployments[name].Consent, p.State.View.Deployments[name].Invalid != nil
-	}
-	if _, changed := p.changed[name]; !changed {
-		return before, before
-	}
-	if invalid {
-		return before, before.Then(signing.ChangeReview{Signers: signers})
-	}
-	after.Signers = signers
-	for _, other := range slices.Sorted(maps.Keys(p.changed)) {
-		if p.removed(other) && p.Units[other].Removed.IsZero() && p.Units[name].Tree.IsZero() && after.Renamed != owner {
-			after.Renamed, after.Renamers, after.Authors = other, signers, signers
-		}
-	}
-	return before, after
-}
-
-// addsTakeOver implements cluster.TakeOver.Adds. A new deployment is compared with each removed deployment,
-// because it may have been renamed.
-func (p *planner) addsTakeOver(name string, n desired.Need, restoresSource bool) bool {
-	tree := p.Units[name].Tree
-	if change, changed := p.changed[name]; changed {
-		tree = change.Tree
-	}
-	bases := []signing.Hash{p.Units[name].Tree}
-	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil {
-		bases[0] = p.State.View.Deployments[name].Tree
-	}
-	for other := range p.changed {
-		if p.removed(other) && p.Units[name].Tree.IsZero() {
-			bases = append(bases, p.Units[other].Tree)
-		}
-	}
-	return !slices.ContainsFunc(bases, func(base signing.Hash) bool {
-		return !cluster.AddsTakeOver(signing.NewTreeFS(p.source, base), signing.NewTreeFS(p.source, tree), n, restoresSource)
-	})
-}
-
-// checkTakeOver returns why taking over one volume of another deployment would be refused, or "".
-// If the compose file is unchanged, it must already have the approvals. If the file has changed,
-// there must be enough signers whose approval would count, and that requirement is added to the plan.
+// checkTakeOver returns why taking over one volume of another deployment would be refused, or "". If the approvals of
+// certain signers would allow it, they are added to the plan.
 func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.Need) string {
-	unit, owner := p.Units[name], terms.Owner(name, n)
-	edited := slices.Contains(p.changed[name].Paths, n.File)
-	if edited {
-		unit = signing.Unit{}
+	if !slices.Contains(p.changed[name].Paths, n.File) {
+		return terms.Missing(name, p.Units[name], n)
 	}
-	r := terms.Requirement(name, unit, n)
-	if r == nil {
-		return ""
+	missing, r := terms.Missing(name, signing.Unit{}, n), terms.LegacyRequirement(name, signing.Unit{}, n)
+	if missing != "" && r == nil && terms.Rules >= signing.RulesChanges {
+		r = p.consent(terms, name, n)
 	}
-	before, after := p.consent(name, owner, r.Eligible)
-	terms.Consent = map[string]cluster.Consent{name: before}
-	if terms.Requirement(name, unit, n).Met() {
-		return ""
+	if missing == "" || r == nil || len(r.Eligible) < r.Need {
+		return missing
 	}
-	if r.Need > 1 && n.Written.Source == "" {
-		after.Authors = nil // no line names the volume, and a commit has only one signature
-	}
-	terms.Consent[name] = after
-	signers := terms.Requirement(name, unit, n).Have
-	if edited {
-		signers = terms.Consenting(name, n, r.Eligible)
-	}
-	if len(signers) < r.Need {
-		return terms.Missing(name, unit, n)
-	}
-	if after.Renamed != owner && terms.Rules >= signing.RulesChanges && p.mayMoveFiles() && p.addsTakeOver(name, n, true) {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
-	}
-	if after.Renamed == owner && terms.Rules >= signing.RulesChanges && len(p.removedFolders()) > 1 {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"%s: rename %s in a commit that removes no other folder, or the cluster will stop it and refuse %[1]s", name, owner))
-	}
-	need := Need{Need: r.Need, Eligible: signers, Have: []string{}, Files: r.Paths}
+	need := Need{Need: r.Need, Eligible: r.Eligible, Have: []string{}, Files: r.Paths}
 	for i := range p.plan.Units {
 		u := &p.plan.Units[i]
 		if u.Unit == name && !slices.ContainsFunc(u.Needs, func(other Need) bool { return other.covers(need) }) {
@@ -136,6 +67,41 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 		}
 	}
 	return ""
+}
+
+// consent returns the approvals that would allow a takeover by a folder with weaker rules, or nil.
+func (p *planner) consent(terms cluster.TakeOver, name string, n desired.Need) *signing.Requirement {
+	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil && p.State.View.Deployments[name].Invalid != nil {
+		return nil
+	}
+	r := terms.Consent(name, n)
+	review := signing.ChangeReview{Signers: r.Eligible}
+	if removed := p.removedFolders(); len(removed) > 0 && p.Units[name].Tree.IsZero() {
+		review = signing.ChangeReview{}
+		if owner := terms.Owner(name, n); len(removed) == 1 && p.removed(owner) {
+			review.Renamed, review.Renamers = owner, r.Eligible
+		}
+	}
+	terms.Reviews = map[string]signing.ChangeReview{name: review}
+	if terms.Missing(name, signing.Unit{}, n) != "" {
+		return nil
+	}
+	if review.Renamed == "" && p.mayMoveFiles() {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
+	}
+	return &r
+}
+
+// mayMoveFiles reports whether the change removes a file of any deployment.
+func (p *planner) mayMoveFiles() bool {
+	files := signing.NewTreeFS(p.source, p.Tree.Root)
+	for _, change := range p.changed {
+		if slices.ContainsFunc(change.Paths, func(path string) bool { _, err := fs.Stat(files, path); return err != nil }) {
+			return true
+		}
+	}
+	return false
 }
 
 // removedFolders returns the folders of the deployments that the change removes.
@@ -164,17 +130,6 @@ func (p *planner) ranks(gone map[string]*desired.Deployment) (ranks map[string]i
 		}
 	}
 	return ranks, renamed
-}
-
-// mayMoveFiles reports whether the change removes a file of any deployment.
-func (p *planner) mayMoveFiles() bool {
-	files := signing.NewTreeFS(p.source, p.Tree.Root)
-	for _, change := range p.changed {
-		if slices.ContainsFunc(change.Paths, func(path string) bool { _, err := fs.Stat(files, path); return err != nil }) {
-			return true
-		}
-	}
-	return false
 }
 
 // covers reports whether any approvals that satisfy n also satisfy the other requirement.

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -16,9 +15,10 @@ import (
 )
 
 const (
-	blogFile = "deployments/blog/compose.yaml"
+	blogFile        = "deployments/blog/compose.yaml"
+	everyoneOwnsAll = "rules:\n  - {paths: [\"deployments/**\"]}\n"
 	// aliceOwnsShop lets every person approve every deployment except shop.
-	aliceOwnsShop = "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/shop/**\"], signers: [alice]}\n"
+	aliceOwnsShop = everyoneOwnsAll + "  - {paths: [\"deployments/shop/**\"], signers: [alice]}\n"
 	withBackup    = "x-jaco-backup: {schedule: '0 3 * * *'}"
 )
 
@@ -106,14 +106,14 @@ func TestVolumeNameDoesNotAllowRestore(t *testing.T) {
 		f := newSignedFleet(t, aliceOwnsShop)
 		f.addBackupTarget()
 		f.commit("alice", files{shopFile: volumeCompose("web:1", "data", withBackup)})
-		try(f, "blog", blogFile, "", "needs approval from signers who may also approve that deployment")
+		try(f, "blog", blogFile, "", weakerRule)
 	})
 }
 
 const (
 	restoreOfShop  = "x-jaco-restore: {backup: latest, volume: shop/data}"
 	takeOverOfShop = "x-jaco-from: shop/old"
-	askAlice       = "push a valid revision without this line, such as a revert, and then ask alice to add the line"
+	weakerRule     = "is weaker than the rule for"
 )
 
 // newShopAndBlog returns a fleet in which shop and blog each run web:1 with the volume data.
@@ -130,47 +130,6 @@ func newShopAndBlog(t *testing.T, policy string) *signedFleet {
 // changeBlog commits a revision of blog whose volume "copy" has the given settings.
 func (f *signedFleet) changeBlog(by, image, settings string) string {
 	return f.commit(by, files{blogFile: volumeCompose(image, "copy", settings)})
-}
-
-func TestRenameDoesNotAllowTakeOver(t *testing.T) {
-	const journalFile = "deployments/journal/compose.yaml"
-	rename := func(f *signedFleet, line string) {
-		f.git("rm", "-q", blogFile)
-		f.commit("alice", files{journalFile: volumeCompose("web:2", "copy", line)})
-	}
-	for name, line := range map[string]string{"restore": restoreOfShop, "takeover": takeOverOfShop} {
-		t.Run(name, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.changeBlog("bob", "web:2", line)
-			f.push()
-			rename(f, line)
-			f.pushAsPlanned("journal", askAlice)
-		})
-	}
-	for by, want := range map[string]string{"bob": askAlice, "alice": ""} {
-		t.Run("in the same push as a change by "+by, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.changeBlog(by, "web:2", restoreOfShop)
-			rename(f, restoreOfShop)
-			f.push()
-			f.waitForHead()
-			if f.wantRefusal("journal", want); want == "" {
-				f.wantImage("journal", "web:2")
-			}
-			f.commit("alice", files{journalFile: volumeCompose("web:2", "copy", restoreOfShop+", x-jaco-from: blog/copy")})
-			f.push()
-			if refusal := f.refusal("journal"); (refusal == "") != (by == "alice") {
-				t.Errorf("with x-jaco-from, journal is refused with %q", refusal)
-			}
-		})
-	}
-	t.Run("unless the restore runs already", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("alice", "web:2", restoreOfShop)
-		f.push()
-		rename(f, restoreOfShop+", x-jaco-from: blog/copy")
-		f.pushAsPlanned("journal", "")
-	})
 }
 
 func TestOldNameDoesNotReclaimVolume(t *testing.T) {
@@ -190,7 +149,7 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 		t.Errorf("the volume is withheld for %q", holder)
 	}
 	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-restore: {backup: latest, volume: pilot/data}")})
-	f.pushAsPlanned("blog", "ask alice")
+	f.pushAsPlanned("blog", weakerRule)
 	f.git("rm", "-q", blogFile)
 	f.commit("bob", nil)
 	f.push()
@@ -200,88 +159,12 @@ func TestOldNameDoesNotReclaimVolume(t *testing.T) {
 	f.pushAsPlanned("pilot", "")
 	f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", "x-jaco-from: pilot/data")})
 	f.push()
-	f.wantRefusal("blog", "ask alice")
+	f.wantRefusal("blog", weakerRule)
 	f.commit("alice", files{shopFile: volumeCompose("db:1", "data", "x-jaco-from: pilot/data")})
 	f.push()
 	if why := f.refusal("shop"); why != "" {
 		t.Errorf("the holder cannot return: %s", why)
 	}
-}
-
-func TestRenamedVolumeDoesNotAllowTakeOver(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.changeBlog("bob", "web:2", restoreOfShop)
-	f.push()
-	f.commit("alice", files{blogFile: volumeCompose("web:2", "scratch", restoreOfShop)})
-	f.pushAsPlanned("blog", askAlice)
-}
-
-func TestMovedFileDoesNotAllowTakeOver(t *testing.T) {
-	f := newSignedFleet(t, aliceOwnsShop)
-	f.commit("bob", files{blogFile: webCompose("blog:1", ""), "deployments/blog/worker/compose.yaml": volumeCompose("evil:1", "data", "x-jaco-from: shop/data")})
-	f.push()
-	f.git("mv", "deployments/blog/worker", "deployments/worker")
-	f.commit("alice", nil)
-	f.push()
-	f.wantRefusal("worker", "ask alice")
-}
-
-// TestActivatedLineDoesNotAllowTakeOver lets bob leave a restore of shop's data in a place where it has
-// no effect. alice's next ordinary change makes it take effect.
-func TestActivatedLineDoesNotAllowTakeOver(t *testing.T) {
-	const dir = "deployments/blog/"
-	for name, line := range map[string]string{"plain": restoreOfShop, "escaped": `x-jaco-restore: {backup: latest, "vol\x75me": "sh\x6fp/data"}`} {
-		hidden := volumeCompose("evil:1", "data", line)
-		t.Run(name+", by removing an override", func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.commit("bob", files{blogFile: hidden, dir + "local.yaml": "volumes: {data: !override {}}\n", dir + "jaco.yaml": "files: [compose.yaml, local.yaml]\n"})
-			f.commit("alice", files{blogFile: hidden + "# unrelated\n"})
-			f.pushAsPlanned("blog", "")
-			f.git("rm", "-q", dir+"jaco.yaml")
-			f.commit("alice", nil)
-			f.pushAsPlanned("blog", askAlice)
-		})
-		t.Run(name+", by renaming the folder", func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.commit("bob", files{blogFile: "include: ['${COMPOSE_PROJECT_NAME}.yaml']\n", dir + "blog.yaml": volumeCompose("web:1", "data", ""), dir + "journal.yaml": hidden})
-			f.pushAsPlanned("blog", "")
-			f.git("mv", dir, "deployments/journal")
-			f.commit("alice", nil)
-			f.pushAsPlanned("journal", askAlice)
-		})
-	}
-}
-
-func TestOverrideDoesNotSelectTheBackup(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.commit("bob", files{"deployments/blog/compose.override.yaml": "volumes: {data: {x-jaco-restore: {backup: latest}}}\n",
-		"deployments/blog/jaco.yaml": "files: [compose.yaml, compose.override.yaml]\n"})
-	f.pushAsPlanned("blog", "")
-	f.commit("alice", files{blogFile: volumeCompose("web:1", "data", `x-jaco-restore: {backup: "2026-01-01T03:15", volume: shop/data}`)})
-	f.pushAsPlanned("blog", askAlice)
-}
-
-func TestTagDoesNotAllowTakeOverInMovedFile(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.commit("bob", files{"deployments/blog/extra.example": "volumes: {data: {" + restoreOfShop + "}}\n"})
-	f.push()
-	f.git("mv", "deployments/blog/extra.example", "deployments/blog/extra.yaml")
-	f.tag("alice", "approve/blog/1", f.commit("hub", files{"deployments/blog/jaco.yaml": "files: [compose.yaml, extra.yaml]\n"}), "Approve")
-	f.push()
-	f.wantRefusal("blog", askAlice)
-}
-
-func TestTagDoesNotAllowTakeOverInSplitMove(t *testing.T) {
-	const extra = "volumes: {data: {" + restoreOfShop + "}}\n"
-	f := newShopAndBlog(t, aliceOwnsShop)
-	base := f.commit("bob", files{"deployments/blog/local.yaml": extra})
-	f.push()
-	f.git("rm", "-q", "deployments/blog/local.yaml")
-	f.commit("hub", nil)
-	head := f.commit("hub", files{"deployments/blog/prod.yaml": extra, "deployments/blog/jaco.yaml": "files: [compose.yaml, prod.yaml]\n"})
-	f.tag("alice", "approve/blog/1", head, "Approve\n\nBase: "+base)
-	f.push()
-	f.wantRefusal("blog", askAlice)
 }
 
 func TestVolumeHasOneHolder(t *testing.T) {
@@ -317,7 +200,7 @@ func TestVolumeHasOneHolder(t *testing.T) {
 		f.wantRefusal("zz", "deployment vault uses a copy")
 	})
 	t.Run("if it is unnamed", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
+		f := newShopAndBlog(t, everyoneOwnsAll)
 		f.changeBlog("alice", "web:2", "x-jaco-from: shop/"+unnamed)
 		f.pushAsPlanned("blog", "which deployment shop still has")
 		f.changeBlog("alice", "web:2", "x-jaco-from: pay/"+unnamed)
@@ -343,44 +226,8 @@ func TestPlanAnnouncesTagForStricterRename(t *testing.T) {
 	f.wantImage("vault", "web:1")
 }
 
-func TestPlanWarnsOfTwoRenames(t *testing.T) {
-	f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n")
-	for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
-		f.commit("alice", files{"deployments/" + name + "/compose.yaml": webCompose("web:1")})
-	}
-	f.push()
-	for _, name := range []string{"blog", "shop"} {
-		f.git("mv", "deployments/"+name, "deployments/"+name+"2")
-		f.commit("alice", files{"deployments/" + name + "2/compose.yaml": volumeCompose("web:1", "data", "x-jaco-from: "+name+"/data")})
-	}
-	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "rename shop in a commit that removes no other folder") {
-		t.Errorf("the warnings are %q", warnings)
-	}
-	f.push() // the commits follow that advice
-	f.wantImage("shop2", "web:1")
-	f.wantImage("blog2", "web:1")
-}
-
-// TestFakeRenameIsNoConsent adds a folder in a commit that also deletes the victim's folder, and then restores that.
-func TestFakeRenameIsNoConsent(t *testing.T) {
-	const newsFile = "deployments/news/compose.yaml"
-	for name, restored := range map[string]bool{"the deletion is reverted": true, "the deletion waits": false} {
-		t.Run(name, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.git("rm", "-q", shopFile)
-			head := f.commit("hub", files{newsFile: volumeCompose("evil:1", "data", `x-jaco-restore: {backup: latest, volume: "\x73hop/data"}`)})
-			if restored {
-				head = f.commit("hub", files{shopFile: volumeCompose("web:1", "data", withBackup)})
-			}
-			f.tag("alice", "approve/news/1", head, "Approve")
-			f.push()
-			f.wantRefusal("news", "needs approval")
-		})
-	}
-}
-
-// TestApprovedRemovalIsNoConsent approves both halves of an unsigned commit that looks like a rename.
-func TestApprovedRemovalIsNoConsent(t *testing.T) {
+// TestFakeRenameDoesNotAllowTakeOver approves both halves of an unsigned commit that looks like a rename.
+func TestFakeRenameDoesNotAllowTakeOver(t *testing.T) {
 	approve := func(f *signedFleet, removed, added, settings string) {
 		f.git("rm", "-qr", "deployments/"+removed)
 		head := f.commit("hub", files{"deployments/" + added + "/compose.yaml": volumeCompose("evil:1", "data", settings)})
@@ -392,7 +239,7 @@ func TestApprovedRemovalIsNoConsent(t *testing.T) {
 	t.Run("to an escaped line", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop)
 		approve(f, "shop", "wiki", `"x-jaco-fr\x6fm": "\x73hop/data"`)
-		f.wantRefusal("wiki", "needs approval")
+		f.wantRefusal("wiki", weakerRule)
 	})
 	t.Run("to the volume's old name", func(t *testing.T) {
 		f := newShopAndBlog(t, aliceOwnsShop+"  - {paths: [\"deployments/vault/**\"], signers: [alice]}\n")
@@ -404,27 +251,6 @@ func TestApprovedRemovalIsNoConsent(t *testing.T) {
 		approve(f, "vault", "blog", "")
 		f.wantRefusal("blog", "holds the data of deployment vault")
 	})
-}
-
-func TestHiddenValueDoesNotSelectTheBackup(t *testing.T) {
-	const fixed = `"2026-12-19T03:15"`
-	restore := func(backup string) string {
-		return volumeCompose("web:1", "data", "x-jaco-restore: {backup: "+backup+", volume: shop/data}")
-	}
-	for name, steps := range map[string][2]string{
-		"alias":  {"x-channel: &channel " + fixed + "\n" + restore("*channel"), "x-channel: &channel latest\n" + restore("*channel")},
-		"escape": {"# a comment\n" + restore(fixed), "# the latest comment\n" + restore(`"l\x61test"`)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.commit("alice", files{blogFile: restore(fixed)})
-			f.pushAsPlanned("blog", "")
-			f.commit("bob", files{blogFile: steps[0]})
-			f.pushAsPlanned("blog", "")
-			f.commit("alice", files{blogFile: steps[1]})
-			f.pushAsPlanned("blog", askAlice)
-		})
-	}
 }
 
 func TestRevertOfMoveBetweenEqualFolders(t *testing.T) {
@@ -487,7 +313,7 @@ func TestEnvironmentGuardsItsData(t *testing.T) {
 		f.wantImage("shop", "web:1")
 		f.commit("bob", files{blogFile: volumeCompose("evil:1", "data", restoreOfShop)})
 		f.push()
-		f.wantRefusal("blog", "ask alice")
+		f.wantRefusal("blog", weakerRule)
 	})
 	t.Run("from a signer of one environment of the original folder", func(t *testing.T) {
 		f := newSignedFleet(t, "# environments\nrules:\n  - {paths: [\"deployments/**\"], signers: [alice]}\n  - {paths: [\"deployments/blog/env/staging/**\"]}\n", "staging")
@@ -552,7 +378,7 @@ func TestEarlyClaimDoesNotReplaceTheOrigin(t *testing.T) {
 	f.wantImage("vault", "db:1")
 	f.changeBlog("bob", "web:3", claim)
 	f.push()
-	f.wantRefusal("blog", askAlice)
+	f.wantRefusal("blog", weakerRule)
 
 	f.changeBlog("bob", "web:4", "x-jaco-from: none")
 	f.git("rm", "-rq", "deployments/vault")
@@ -560,197 +386,5 @@ func TestEarlyClaimDoesNotReplaceTheOrigin(t *testing.T) {
 	f.push()
 	f.changeBlog("bob", "web:5", claim)
 	f.push()
-	f.wantRefusal("blog", askAlice)
-}
-
-func TestAnchorDoesNotAllowTakeOver(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	rest := volumeCompose("web:1", "copy", "x-jaco-restore: {<<: *link, backup: latest}")
-	f.commit("bob", files{blogFile: "x-docs: &link\n  volume: blog/data\n" + rest})
-	f.pushAsPlanned("blog", "")
-	f.commit("alice", files{blogFile: "x-docs: &link\n  volume: shop/data\n" + rest})
-	f.push()
-	f.wantRefusal("blog", askAlice)
-}
-
-func TestRestoreKeepsItsTimeLimit(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	limit := func(deployment string) time.Time {
-		return f.member().verifier.View().Deployments[deployment].RestoreLimits[f.accepted(deployment).EngineVolume("copy")]
-	}
-	f.changeBlog("alice", "web:2", restoreOfShop)
-	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "gets a copy of the data of shop/data") {
-		t.Errorf("the plan warns: %s", warnings)
-	}
-	f.push()
-	first := limit("blog")
-	f.git("rm", "-q", blogFile)
-	f.commit("bob", files{"deployments/journal/compose.yaml": volumeCompose("web:3", "copy", restoreOfShop+", x-jaco-from: blog/copy")})
-	f.push()
-	if later := limit("journal"); first.IsZero() || !later.Equal(first) {
-		t.Errorf("the limit changed from %s to %s", first, later)
-	}
-
-	f.commit("alice", files{"deployments/tool/compose.yaml": volumeCompose("web:1", "copy", restoreOfShop)})
-	f.push()
-	first = limit("tool")
-	f.git("mv", "deployments/tool", "deployments/tools")
-	f.commit("alice", nil)
-	f.pushAsPlanned("tools", "")
-	if later := limit("tools"); !later.Equal(first) {
-		t.Errorf("the rename changed the limit from %s to %s", first, later)
-	}
-}
-
-func TestCommentDoesNotAllowTakeOver(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.changeBlog("bob", "web:2", takeOverOfShop)
-	f.push()
-	f.commit("alice", files{blogFile: volumeCompose("web:2", "copy", takeOverOfShop) + "# bob, please remove " + takeOverOfShop + "\n"})
-	f.pushAsPlanned("blog", askAlice)
-}
-
-func TestOwnerSelectsAnotherBackup(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.changeBlog("alice", "web:2", restoreOfShop)
-	f.push()
-	f.changeBlog("alice", "web:3", `x-jaco-restore: {backup: "2026-12-19T03:15", volume: shop/data}`)
-	f.pushAsPlanned("blog", "")
-	f.wantImage("blog", "web:3")
-}
-
-func TestRenameKeepsEarlierTakeOver(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.changeBlog("alice", "web:2", takeOverOfShop)
-	f.push()
-	f.git("mv", "deployments/blog", "deployments/journal")
-	f.commit("bob", nil)
-	f.pushAsPlanned("journal", "")
-	f.wantImage("journal", "web:2")
-}
-
-func TestRenameWithNewTakeOverIsAnnounced(t *testing.T) {
-	f := newShopAndBlog(t, aliceOwnsShop)
-	f.git("mv", "deployments/blog", "deployments/journal")
-	f.commit("alice", files{"deployments/journal/compose.yaml": volumeCompose("web:1", "data", restoreOfShop)})
-	if warnings := strings.Join(f.plan().Warnings, "\n"); !strings.Contains(warnings, "add the line that names shop/data in a commit that removes or moves no files") {
-		t.Errorf("the plan warns: %s", warnings)
-	}
-	f.push()
-	f.wantRefusal("journal", askAlice)
-}
-
-func TestUnrelatedEditDoesNotAllowTakeOver(t *testing.T) {
-	for name, line := range map[string]string{"restore": restoreOfShop, "takeover": takeOverOfShop} {
-		t.Run(name, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.changeBlog("bob", "web:2", line)
-			f.push()
-			f.changeBlog("alice", "web:3", line)
-			f.pushAsPlanned("blog", askAlice)
-			f.wantImage("blog", "web:1")
-
-			f.commit("bob", files{blogFile: volumeCompose("web:1", "data", "")})
-			f.changeBlog("alice", "web:3", line)
-			f.push()
-			f.wantImage("blog", "web:3")
-		})
-	}
-	t.Run("in the same push", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("bob", "web:2", restoreOfShop)
-		f.changeBlog("alice", "web:3", restoreOfShop)
-		f.push()
-		f.waitForHead()
-		f.wantRefusal("blog", askAlice)
-	})
-	t.Run("approved by a tag", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("bob", "web:2", restoreOfShop)
-		f.push()
-		f.tag("alice", "approve/blog/1", f.changeBlog("hub", "web:3", restoreOfShop), "Approve")
-		f.push()
-		f.wantRefusal("blog", askAlice)
-
-		f.commit("bob", files{blogFile: volumeCompose("web:1", "data", "")})
-		f.push()
-		f.tag("alice", "approve/blog/2", f.changeBlog("hub", "web:3", restoreOfShop), "Approve")
-		f.push()
-		f.wantImage("blog", "web:3")
-	})
-	t.Run("while the takeover waits", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("hub", "web:2", restoreOfShop)
-		f.tag("bob", "approve/blog/1", f.changeBlog("alice", "web:3", restoreOfShop), "Approve")
-		f.push()
-		f.wantRefusal("blog", askAlice)
-	})
-	for name, broken := range map[string]string{
-		"that fills in a value": "x-jaco-restore: {backup: , volume: shop/data}",
-		"that shrinks the file": restoreOfShop + ", labels: {a: " + strings.Repeat("x", 17<<20) + "}",
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newShopAndBlog(t, aliceOwnsShop)
-			f.changeBlog("bob", "web:2", broken)
-			f.push()
-			f.changeBlog("alice", "web:2", restoreOfShop)
-			f.pushAsPlanned("blog", askAlice)
-		})
-	}
-	t.Run("that fixes an error", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("bob", "Not An Image", restoreOfShop)
-		f.push()
-		f.changeBlog("alice", "web:2", restoreOfShop)
-		f.pushAsPlanned("blog", askAlice)
-	})
-}
-
-// waitForHead syncs until HEAD is accepted. A push with an invalid revision can take several claims.
-func (f *signedFleet) waitForHead() {
-	head := f.git("rev-parse", "HEAD")
-	f.node.eventually(f.t, "commit "+head, func() bool { return f.sync().Sync.Accepted == head })
-}
-
-func TestTakeOverKeepsItsApprovalWhileInvalid(t *testing.T) {
-	t.Run("the owner fixes an error", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("alice", "Not An Image", restoreOfShop)
-		f.push()
-		f.changeBlog("alice", "web:2", restoreOfShop)
-		f.pushAsPlanned("blog", "")
-		f.wantImage("blog", "web:2")
-	})
-	t.Run("the volume is released later", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("alice", "web:2", "x-jaco-from: shop/data")
-		f.pushAsPlanned("blog", "deployment shop still has the volume")
-		f.commit("alice", files{"deployments/blog/notes": "unrelated"})
-		f.pushAsPlanned("blog", "deployment shop still has the volume")
-		f.commit("alice", files{shopFile: webCompose("web:1")})
-		f.pushAsPlanned("blog", "")
-		f.wantImage("blog", "web:2")
-	})
-	t.Run("other changes are in the same push", func(t *testing.T) {
-		f := newShopAndBlog(t, aliceOwnsShop)
-		f.changeBlog("bob", "web:2", "")
-		f.changeBlog("alice", "web:3", restoreOfShop)
-		f.changeBlog("bob", "web:4", restoreOfShop)
-		f.push()
-		f.waitForHead()
-		f.wantImage("blog", "web:4")
-	})
-}
-
-func TestTakeOverAdviceForSeveralSigners(t *testing.T) {
-	f := newShopAndBlog(t, "rules:\n  - {paths: [\"deployments/**\"]}\n  - {paths: [\"deployments/shop/**\"], signers: [alice, erin], approvals: 2}\n")
-	f.changeBlog("alice", "web:2", restoreOfShop)
-	f.push()
-	f.wantRefusal("blog", "2 of alice, erin must approve (approvals so far: alice): push a valid revision without this line, such as a revert, "+
-		"then add the line again, and push the commit together with all its approvals")
-	f.commit("alice", files{blogFile: volumeCompose("web:1", "data", "")})
-	f.push()
-	f.tag("erin", "approve/blog/1", f.changeBlog("alice", "web:2", restoreOfShop), "Approve")
-	f.push()
-	f.wantImage("blog", "web:2")
+	f.wantRefusal("blog", weakerRule)
 }
