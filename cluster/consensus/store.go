@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -33,7 +31,7 @@ type disk interface {
 // stores holds raft's open on-disk stores.
 type stores struct {
 	path      string // of the log
-	bolt      *raftboltdb.BoltStore
+	bolt      *boltLog
 	guard     *guard
 	log       raft.LogStore
 	snapshots raft.SnapshotStore
@@ -50,14 +48,7 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 	if err != nil {
 		return nil, err
 	}
-	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path: path,
-		BoltOptions: &bbolt.Options{
-			Timeout:        openTimeout,
-			NoFreelistSync: true,
-			FreelistType:   bbolt.FreelistMapType,
-		},
-	})
+	bolt, err := openBoltLog(path)
 	if err != nil {
 		return nil, withAdvice(cfg.Dir, fmt.Errorf("open %s: %w", path, err))
 	}

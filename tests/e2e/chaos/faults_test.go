@@ -34,7 +34,7 @@ var faults = []*fault{
 	{name: "clone-follow", target: storeNode, inject: bootClone(true), expect: expectCloneIsolated},
 	{name: "full-disk", target: anyNode, inject: fillDisk, expect: expectFullDiskSurvived},
 	{name: "hung-disk", target: anyNode, inject: freezeDisk, expect: expectCause("disk does not respond"), needsLoop: true},
-	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only"), needsLoop: true},
+	{name: "read-only-disk", target: restartableNode, inject: failDisk, expect: expectCause("read-only file system"), needsLoop: true},
 	{name: "hung-dockerd", target: anyNode, inject: pauseEngine, expect: expectCause("Docker Engine")},
 	{name: "paused-jacod", target: storeNode, inject: pauseDaemon, expect: expectStoreKeepsTraffic},
 	{name: "blocked-udp", target: anyNode, inject: blockUDP, network: true, canBeSecond: true},
