@@ -186,6 +186,7 @@ func TestComposeHost(t *testing.T) {
 	node.JacoFails(4, "audit", "verify", "--ca-hash", strings.Repeat("0", len(hash)))
 }
 
+// TestMoveFromAFullDisk checks that the reserve lets a node with a full disk give up its volume.
 func TestMoveFromAFullDisk(t *testing.T) {
 	c := &adviceCluster{t: t, Cluster: stage.NewCluster(t, stage.ClusterConfig{
 		Transport: stage.HTTP, Daemon: func(_ *rig.Node, config *rig.DaemonConfig) { config.DataSize = 48 << 20 },
@@ -197,14 +198,9 @@ func TestMoveFromAFullDisk(t *testing.T) {
 	c.Commit(map[string]string{stage.Path("full"): withVolume(onDemand + ", x-jaco-node: " + target.Name())})
 	c.Push()
 	c.Deliver(target)
-	behind := "node " + full.Name() + " is behind the cluster"
-	c.awaitReason("full", behind+" because its disk is full")
-	c.tag("backup/full/1")
-	c.Eventually(settleTime, "the backup to name the disk", func(st *status.Status) (bool, string) {
-		text := strings.Join(st.Cluster.Warnings, "\n")
-		return regexp.MustCompile("backup/full/1.*" + behind + ".*no space left on device").MatchString(text), text + fmt.Sprintf("\n%+v", st.Backups)
-	}, target)
-	c.Check(full.FreeDisk(t.Context()))
 	target.Converge()
 	c.wantData("full", "rows")
+	if replicas := stage.FindService(target.Status(), "full", "web").Replicas; len(replicas) != 1 || replicas[0].Node != target.Name() {
+		t.Errorf("the replicas are %+v, want one on %s", replicas, target.Name())
+	}
 }
