@@ -31,8 +31,8 @@ type TakeOver struct {
 	// Source provides the trees of Position, and those in Running, which holds the trees of Before.
 	Source  signing.Source
 	Running map[string]signing.Hash
-	// Authors holds, by deployment, the signers who have approved its changes since the revision that runs.
-	Authors map[string][]string
+	// Unstarted holds, by deployment, its changes since the revision that runs.
+	Unstarted map[string]Unstarted
 	// Reviews holds, by deployment, who saw the changes from the revision that runs to the new revision. It has no
 	// entry if an invalid revision lies in between.
 	Reviews map[string]signing.ChangeReview

@@ -41,7 +41,37 @@ func (t TakeOver) weakerRules(deployment, owner string, need desired.Need) strin
 
 // refusal returns why someone would gain access if a deployment got the data of the source deployment, or "".
 func (t TakeOver) refusal(deployment, source string) string {
-	c, unit := t.compare(deployment, source), t.Position.Units[deployment]
+	c := t.compare(deployment, source)
+	var names []string
+	err := fs.WalkDir(signing.NewTreeFS(t.Source, t.Position.Units[deployment].Tree), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil {
+		return err.Error()
+	}
+	if refusal := cmp.Or(t.weakerSettings(deployment, c), c.files(names)); refusal != "" {
+		return refusal
+	}
+	// The rules may have been weaker when the takeover's line was written.
+	for _, approval := range t.Unstarted[deployment].Approvals {
+		if author := approval.Signer; !approval.ImageTags && slices.ContainsFunc(c.guards, func(guard string) bool {
+			return c.trust.Implies(c.folder+"compose.yaml", guard) && !c.trust.MayApprove(guard, author)
+		}) {
+			return fmt.Sprintf("%s has changed this deployment since it last ran, and may not approve deployment %s", author, source)
+		}
+	}
+	if t.Unstarted[deployment].Lapsed {
+		return "the approvals of an earlier change of this deployment have lapsed before it ran"
+	}
+	return ""
+}
+
+// weakerSettings compares the rules for a deployment's compose files, and for the files that could be added to them.
+func (t TakeOver) weakerSettings(deployment string, c comparison) string {
+	unit := t.Position.Units[deployment]
 	composeFiles, err := c.trust.ComposePaths(t.Source, cmp.Or(unit.Folder, deployment), unit.Tree)
 	if err != nil {
 		return err.Error()
@@ -55,29 +85,19 @@ func (t TakeOver) refusal(deployment, source string) string {
 	for _, guard := range c.guards {
 		names = append(names, strings.TrimPrefix(guard, c.sourceFolder))
 	}
-	err = fs.WalkDir(signing.NewTreeFS(t.Source, unit.Tree), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
-			names = append(names, name)
+	return c.files(names)
+}
+
+// trusts returns an implementation of desired.Terms.Trusts, which caches its results.
+func (t TakeOver) trusts() func(owner, deployment string) bool {
+	known := map[[2]string]bool{}
+	return func(owner, deployment string) bool {
+		key := [2]string{owner, deployment}
+		if _, found := known[key]; !found {
+			known[key] = t.Rules < signing.RulesChanges || t.weakerSettings(deployment, t.compare(deployment, owner)) == ""
 		}
-		return err
-	})
-	if err != nil {
-		return err.Error()
+		return known[key]
 	}
-	for _, name := range names {
-		if !c.trust.Implies(c.folder+name, c.sourceFolder+name) && c.guardAbove(c.folder+name) != "" {
-			return c.weaker(c.folder+name, c.sourceFolder+name)
-		}
-	}
-	// The rules may have been weaker when the takeover's line was written.
-	for _, author := range t.Authors[deployment] {
-		if slices.ContainsFunc(c.guards, func(guard string) bool {
-			return c.trust.Implies(c.folder+"compose.yaml", guard) && !c.trust.MayApprove(guard, author)
-		}) {
-			return fmt.Sprintf("%s has changed this deployment since it last ran, and may not approve deployment %s", author, source)
-		}
-	}
-	return ""
 }
 
 // comparison compares the rules for a deployment's folder with those for the folder that its data comes from.
@@ -112,6 +132,17 @@ func (c comparison) composeFile(file string) string {
 	same := c.sourceFolder + strings.TrimPrefix(file, c.folder)
 	if guard := c.guardAbove(file); guard != "" && (!slices.Contains(c.guards, same) || !c.trust.Implies(file, same)) {
 		return c.weaker(file, guard)
+	}
+	return ""
+}
+
+// files returns a refusal unless everyone who may approve one of the named files may also approve the source's file of
+// the same name, or else its compose files.
+func (c comparison) files(names []string) string {
+	for _, name := range names {
+		if !c.trust.Implies(c.folder+name, c.sourceFolder+name) && c.guardAbove(c.folder+name) != "" {
+			return c.weaker(c.folder+name, c.sourceFolder+name)
+		}
 	}
 	return ""
 }

@@ -173,8 +173,8 @@ type Accepted struct {
 	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
 	// describe the last revision that does.
 	Invalid *Invalid
-	// Authors is the value of TakeOver.Authors for that newer revision.
-	Authors []string
+	// Unstarted belongs to that newer revision.
+	Unstarted Unstarted
 	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
 	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
 	RestoreLimits map[string]time.Time

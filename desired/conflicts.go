@@ -166,6 +166,9 @@ type Terms struct {
 	// SeparateEnvironments refuses a published port that the ingress needs for another environment,
 	// and the reverse, even if the ingress is limited to some nodes.
 	SeparateEnvironments bool
+	// Trusts reports whether everyone who may approve a deployment may also approve the owner of a published
+	// port or wildcard domain. Otherwise the deployment needs a privilege to use it too. Nil trusts all deployments.
+	Trusts func(owner, deployment string) bool
 	// MaxSize limits the files of all active revisions together. The zero value means no limit.
 	MaxSize Size
 }

@@ -62,6 +62,7 @@ const (
 	privilegeBind       = "bind:"    // + host path, which may end in /**
 	privilegeVolume     = "volume:"  // + engine name
 	privilegeNetwork    = "network:" // + engine name
+	privilegePort       = "port:"    // + the number of a published port
 	privilegeDomain     = "domain:"  // + domain in the form of Route.Domain
 	privilegeLogging    = "logging:" // + log driver
 	privilegeRestore    = "restore:" // + CLUSTER/DEPLOYMENT/VOLUME

@@ -12,6 +12,9 @@ import (
 // suspended. A suspension ends when a new policy takes effect, or when a root signer's commit lists
 // the key again. A revert by anyone else does not end it.
 
+// Suspended reports whether a waiting change of the policy revokes the key with the given fingerprint.
+func (t *Trust) Suspended(fingerprint string) bool { return t.suspended[fingerprint] }
+
 // suspending returns the policy with exactly the given keys suspended.
 func (t *Trust) suspending(keys []string) *Trust {
 	if len(keys)+len(t.suspended) == 0 {

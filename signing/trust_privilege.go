@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -38,6 +39,7 @@ func PrivilegeTable() []Privilege {
 		{"network_mode:host", "use the node's own network", nil, ""},
 		{"oom_score_adj", "make the kernel kill the node's other processes first when memory runs out", nil, ""},
 		{"pid:host", "see and signal every process of the node", nil, ""},
+		{portPrivilege, "publish this host port although a deployment with other signers does", isPortNumber, "a port number, as in port:5432"},
 		{"privileged", "have every capability and device of the node", nil, ""},
 		{"restore:", "restore these backups of a named cluster, on a cluster with environments", isBackupSource, "CLUSTER/DEPLOYMENT/VOLUME, as in restore:0123456789abcdef/shop/data"},
 		{"runtime:", "use this container runtime instead of Docker's default", isEngineName, "the name of a Docker runtime, as in runtime:nvidia"},
@@ -56,6 +58,14 @@ const (
 	everyDeployment       = "*"
 	deploymentPlaceholder = "{deployment}"
 )
+
+// portPrivilege is the only privilege that needs RulesChanges.
+const portPrivilege = "port:"
+
+func isPortNumber(value string) bool {
+	number, err := strconv.ParseUint(value, 10, 16)
+	return err == nil && number > 0 && strconv.FormatUint(number, 10) == value
+}
 
 // grant is an entry of the "allow" section.
 type grant struct {

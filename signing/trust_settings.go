@@ -2,6 +2,7 @@ package signing
 
 import (
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -221,6 +222,9 @@ func (r *trustReader) allowEntry(n *yaml.Node) error {
 	for i, privilege := range privileges {
 		if err := checkPrivilege(privilege); err != nil {
 			return trustError(f["privileges"].Content[i].Line, "allow: %w", err)
+		}
+		if strings.HasPrefix(privilege, portPrivilege) {
+			r.trust.newField = "allow with the privilege " + privilege
 		}
 	}
 	r.trust.grants[deployment] = append(r.trust.grants[deployment], grant{environments: environments, privileges: privileges})

@@ -49,6 +49,7 @@ type Evaluation struct {
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
 
+	unstarted map[string]cluster.Unstarted // by newly compiled deployment
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -181,6 +182,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.compiled[key] = result
 		}
 	}
+	e.refuseLapsed(results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}
@@ -192,7 +194,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 		if result.invalid != nil {
 			before.Invalid = &InvalidPin{
 				Revision: unit.Revision, Tree: unit.Tree, Reason: result.invalid.Error(),
-				Format: cluster.FormatNewest, Policy: result.policy,
+				Format: cluster.FormatNewest, Policy: result.policy, Lapsed: e.unstarted[name].Lapsed,
 			}
 			e.Units[name] = before
 			continue

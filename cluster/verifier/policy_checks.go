@@ -96,10 +96,9 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 			gone[name] = d
 		}
 	}
-	takeOvers := cluster.TakeOver{Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: options.Now, Rules: e.Rules}.WithHolders(record.Holders)
-	if err := e.refuseTakeOvers(src, record.Units, results, takeOvers); err != nil {
-		return err
-	}
+	watched := &errorRecordingSource{Source: src}
+	takeOvers := e.takeOverTerms(watched, record, before, options.Now)
+	e.refuseTakeOvers(results, takeOvers)
 	for name, result := range results {
 		if result.deployment != nil && result.invalid == nil {
 			next[name] = result.deployment
@@ -119,8 +118,8 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 		return err
 	}
 	conflicts := takeOvers.Conflicts(active, next, terms)
-	if len(conflicts) == 0 {
-		return nil
+	if len(conflicts) == 0 || watched.err != nil {
+		return watched.err
 	}
 	rivals := desired.EndpointRivals(active)
 	for name, problems := range conflicts {

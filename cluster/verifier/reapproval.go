@@ -87,7 +87,7 @@ func outdatedPart(view *cluster.View, position signing.Position) signing.Positio
 	all := position.Units
 	position.Units = map[string]signing.Unit{}
 	for name := range all {
-		if a := view.Deployments[name]; name == signing.ClusterUnit || a != nil && a.Outdated != nil {
+		if a := view.Deployments[name]; name == signing.ClusterUnit || a != nil && (a.Outdated != nil || a.Unstarted.Lapsed) {
 			position.Units[name] = all[name]
 		}
 	}
@@ -132,6 +132,10 @@ func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
 			continue
 		}
 		accepted, pin := view.Deployments[name], record.Units[name].Active
+		if found && accepted != nil && accepted.Unstarted.Lapsed {
+			view.Outdated = append(view.Outdated, r)
+			continue
+		}
 		if accepted == nil || accepted.Outdated == nil {
 			continue
 		}

@@ -223,6 +223,8 @@ type InvalidPin struct {
 	// Policy is the digest of the trust policy under which the revision was refused for good. It is empty
 	// if another claim may solve the problem, as with most conflicts, and before signing.RulesChanges.
 	Policy string `json:"policy,omitempty"`
+	// Lapsed is cluster.Unstarted.Lapsed.
+	Lapsed bool `json:"lapsed,omitempty"`
 }
 
 // Store keeps the Record in trust.json and, for a large fleet, a units file. The Verifier owns it. Only Raise may be called

@@ -10,42 +10,13 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// authorsSince returns the signers who have approved changes of a unit after the revision that runs, which may be
-// nil. It omits approvals that cover only image tags.
-func authorsSince(running *Pin, unit signing.Unit) []string {
-	approvalsOf := func(approvals []signing.Approval, grounds []signing.Ground) []signing.Approval {
-		approvals = slices.Clone(approvals)
-		for _, g := range grounds {
-			approvals = append(approvals, g.Approvals...)
-		}
-		return approvals
-	}
-	var earlier []signing.Approval
-	if running != nil {
-		earlier = approvalsOf(running.Signers, running.Grounds)
-	}
-	var authors []string
-	for _, a := range approvalsOf(unit.Signers, unit.Grounds) {
-		if !a.ImageTags && !slices.ContainsFunc(earlier, func(b signing.Approval) bool { return a.Key == b.Key && a.Commit == b.Commit }) {
-			authors = append(authors, a.Signer)
-		}
-	}
-	slices.Sort(authors)
-	return slices.Compact(authors)
-}
-
 // reviewOf returns a unit's entry in cluster.TakeOver.Reviews.
 func (e *Evaluation) reviewOf(name string) signing.ChangeReview {
-	record, passed, review := e.Units[name], e.Verdict.Passed[name], e.Verdict.Reviews[name]
-	direct := record.Invalid == nil
-	if len(passed) > 0 {
-		// A verdict has no signers for a superseded revision. If that makes the deployment invalid, the
-		// leader claims the superseded revision first; see Halfway.
-		last := passed[len(passed)-1].Tree
-		direct = last.IsZero() && record.Active == nil || record.Active != nil && last == record.Active.Tree
-	}
+	record, review := e.Units[name], e.Verdict.Reviews[name]
 	switch {
-	case !direct:
+	// A verdict has no signers for a superseded revision. If that makes the deployment invalid, the
+	// leader claims the superseded revision first; see Halfway.
+	case !e.startsFromRunning(name):
 		return signing.ChangeReview{}
 	case record.Active != nil || cluster.IsOnBranch(e.Verdict.Position.Units[review.Renamed]): // not a rename
 		return signing.ChangeReview{Signers: review.Signers}
@@ -103,28 +74,33 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 	return passed[len(passed)-1].Revision
 }
 
+// takeOverTerms returns the inputs for checking the new revisions against the deployments in before, which are the
+// running revisions of the record.
+func (e *Evaluation) takeOverTerms(src signing.Source, record *Record, before map[string]*desired.Deployment, now time.Time) cluster.TakeOver {
+	terms := cluster.TakeOver{
+		Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: now, Rules: e.Rules,
+		Source: src, Running: map[string]signing.Hash{}, Unstarted: e.unstarted, Reviews: map[string]signing.ChangeReview{},
+	}
+	for name := range before {
+		terms.Running[name] = record.Units[name].Active.Tree
+	}
+	for name := range e.Verdict.Reviews {
+		terms.Reviews[name] = e.reviewOf(name)
+	}
+	return terms.WithHolders(record.Holders)
+}
+
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
 // over another deployment's volume without permission.
-func (e *Evaluation) refuseTakeOvers(src signing.Source, running map[string]UnitRecord, results map[string]*compiled, terms cluster.TakeOver) error {
-	watched := &errorRecordingSource{Source: src}
-	terms.Source, terms.Running, terms.Authors = watched, map[string]signing.Hash{}, map[string][]string{}
-	terms.Reviews = map[string]signing.ChangeReview{}
-	for name, unit := range running {
-		if unit.Active != nil {
-			terms.Running[name] = unit.Active.Tree
-		}
-	}
+func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster.TakeOver) {
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue
 		}
-		terms.Authors[name] = authorsSince(e.Units[name].Active, e.Verdict.Position.Units[name])
-		terms.Reviews[name] = e.reviewOf(name)
 		gate := e.gate(name)
 		gate.TakeOver = func(n desired.Need) string { return terms.Missing(name, e.Verdict.Position.Units[name], n) }
 		if err := cmp.Or(result.deployment.Gate(gate), terms.CheckHolders(result.deployment, gate.Privileges)); err != nil {
 			results[name] = &compiled{invalid: err}
 		}
 	}
-	return watched.err
 }

@@ -54,7 +54,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		}
 		if unit.Invalid != nil {
 			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
-			accepted.Authors = authorsSince(unit.Active, record.Position.Units[name])
+			accepted.Unstarted = cluster.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
 			if key := unitKey(name, record.Position.Units[name]); known[key] == nil {
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
 			}

@@ -258,10 +258,29 @@ func (p *planner) compile() error {
 			p.refuseIfInvalid(name, final)
 		case !tree.IsZero():
 			d, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name))
+			if err == nil {
+				err = p.lapsed(name)
+			}
 			if !p.refuseIfInvalid(name, err) && !p.neverApproved[name] {
 				p.next[name] = d
 			}
 		}
+	}
+	return nil
+}
+
+// lapsed returns an error if a deployment keeps changes that have never run and whose approvals no longer count.
+func (p *planner) lapsed(name string) error {
+	if p.State == nil || p.State.View == nil || p.verifyOptions().Rules < signing.RulesChanges {
+		return nil
+	}
+	a := p.State.View.Deployments[name]
+	if a == nil || a.Invalid == nil || a.Tree == p.after.Units[name].Tree {
+		return nil
+	}
+	_, edited := p.changed[name]
+	if err := a.Unstarted.CheckApprovals(p.policy.For(p.after, name), name, p.Units[name], edited); err != nil {
+		return desired.Problems{{Message: err.Error()}}
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 func (p *planner) checkTakeOvers() cluster.TakeOver {
 	terms := cluster.TakeOver{
 		Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules,
-		Source: p.source, Running: map[string]signing.Hash{}, Authors: map[string][]string{},
+		Source: p.source, Running: map[string]signing.Hash{}, Unstarted: map[string]cluster.Unstarted{},
 	}
 	for name := range p.old {
 		terms.Running[name] = p.Units[name].Tree
@@ -27,7 +27,7 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 	if p.State != nil && p.State.View != nil {
 		replaced = p.State.View.Holders
 		for name, a := range p.State.View.Deployments {
-			terms.Running[name], terms.Authors[name] = a.Tree, a.Authors
+			terms.Running[name], terms.Unstarted[name] = a.Tree, a.Unstarted
 		}
 	}
 	terms = terms.WithHolders(replaced)

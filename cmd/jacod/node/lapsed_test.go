@@ -1,0 +1,116 @@
+package node
+
+import (
+	"strings"
+	"testing"
+)
+
+const (
+	shopRoutes   = "deployments/shop/jaco.yaml"
+	blogRoutes   = "deployments/blog/jaco.yaml"
+	exampleRoute = "routes: [{domain: example.com, service: web, port: 80}]\n"
+	lapsed       = "its approvals no longer count"
+)
+
+// newRefusedBlog returns a fleet in which bob's revision of blog waits for a route of shop.
+func newRefusedBlog(t *testing.T) *signedFleet {
+	f := newSignedFleet(t, everyoneOwnsAll)
+	f.commit("alice", files{shopFile: webCompose("web:1"), shopRoutes: exampleRoute, blogFile: webCompose("web:1")})
+	f.push()
+	f.commit("bob", files{blogFile: webCompose("evil:1"), blogRoutes: exampleRoute})
+	f.pushAsPlanned("blog", "belongs to deployment shop")
+	return f
+}
+
+// approveAgain runs the command that status prints for a deployment whose approvals no longer count.
+func (f *signedFleet) approveAgain(by, deployment string) {
+	f.t.Helper()
+	for _, r := range f.member().verifier.View().Outdated {
+		if _, name, found := strings.Cut(r.Command, "refs/tags/"); found && r.Unit == deployment {
+			f.tag(by, name, r.Revision.String(), "Approve again")
+			f.push()
+			return
+		}
+	}
+	f.t.Fatalf("no command approves %s again", deployment)
+}
+
+func TestRefusedRevisionOfStolenKeyDoesNotStart(t *testing.T) {
+	revoke := func(f *signedFleet) string {
+		return everyoneOwnsAll + "revoked: [{key: \"" + f.keys["bob"].Fingerprint + "\", compromised: true}]\n"
+	}
+	t.Run("revoked", func(t *testing.T) {
+		f := newRefusedBlog(t)
+		f.setPolicy(2, revoke(f))
+		f.push()
+		f.commit("alice", files{shopRoutes: "routes: []\n"})
+		f.pushAsPlanned("blog", lapsed)
+		f.commit("alice", files{"deployments/blog/notes": "unrelated"})
+		f.pushAsPlanned("blog", lapsed)
+		f.wantImage("blog", "web:1")
+
+		f.git("restore", "--source="+f.member().verifier.View().Deployments["blog"].Revision.String(), "--staged", "--worktree", "--", "deployments/blog")
+		f.commit("alice", nil)
+		f.pushAsPlanned("blog", "")
+		f.commit("alice", files{blogFile: webCompose("web:2")})
+		f.pushAsPlanned("blog", "")
+		f.wantImage("blog", "web:2")
+	})
+	t.Run("suspended", func(t *testing.T) {
+		f := newRefusedBlog(t)
+		f.setPolicy(2, revoke(f)+"typo: true\n")
+		f.push()
+		f.commit("alice", files{shopRoutes: "routes: []\n"})
+		f.push()
+		f.wantRefusal("blog", "a waiting change of trust.yaml revokes that key")
+		f.wantImage("blog", "web:1")
+	})
+}
+
+func TestRefusedRevisionNeedsTheCurrentApprovals(t *testing.T) {
+	f := newRefusedBlog(t)
+	f.setPolicy(2, everyoneOwnsAll+rule("blog/**", signedByAlice))
+	f.pushAsPlanned("blog", lapsed)
+	f.commit("alice", files{shopRoutes: "routes: []\n"})
+	f.pushAsPlanned("blog", lapsed)
+	f.approveAgain("alice", "blog")
+	f.wantImage("blog", "evil:1")
+}
+
+// TestStricterRuleDoesNotAddApprovals applies a refusal's remedy to a takeover that only one of two signers approved.
+func TestStricterRuleDoesNotAddApprovals(t *testing.T) {
+	twoForShop := everyoneOwnsAll + rule("shop/**", "approvals: 2")
+	f := newShopAndBlog(t, everyoneOwnsAll)
+	f.setPolicy(2, twoForShop)
+	f.push()
+	f.changeBlog("bob", "evil:1", restoreOfShop)
+	f.push()
+	f.wantRefusal("blog", "give deployments/blog/ the rules of deployments/shop/")
+	f.setPolicy(3, twoForShop+rule("blog/**", "approvals: 2"))
+	f.pushAsPlanned("blog", lapsed)
+	f.tag("erin", "approve/blog/1", f.commit("alice", files{"deployments/blog/notes": "unrelated"}), "Approve")
+	f.pushAsPlanned("blog", "have lapsed before it ran")
+	f.wantImage("blog", "web:1")
+}
+
+func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
+	publishes := webCompose("web:1", "ports: ['9001:80']")
+	for privilege, test := range map[string]struct{ shop, blog files }{
+		"port:9001": {files{shopFile: publishes}, files{blogFile: publishes}},
+		"domain:acme.example.com": {
+			files{shopFile: webCompose("web:1"), shopRoutes: "routes: [{domain: '*.example.com', service: web, port: 80, tls: internal}]\n"},
+			files{blogFile: webCompose("web:1"), blogRoutes: "routes: [{domain: acme.example.com, service: web, port: 80}]\n"},
+		},
+	} {
+		entry := `{deployment: blog, privileges: ["` + privilege + `"]}`
+		for policy, refusal := range map[string]string{everyoneOwnsAll: "", aliceOwnsShop: entry} {
+			f := newSignedFleet(t, policy)
+			f.commit("alice", test.shop)
+			f.pushAsPlanned("shop", "")
+			f.commit("bob", test.blog)
+			f.pushAsPlanned("blog", refusal)
+			f.setPolicy(2, aliceOwnsShop+"allow: ["+entry+"]\n")
+			f.pushAsPlanned("blog", "")
+		}
+	}
+}
