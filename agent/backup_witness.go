@@ -297,7 +297,7 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 			next := before[engine]
 			if !next.at.After(time.Now()) {
 				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
-				if l.report(ctx, l.read(ctx, withSkipped(w, v.Name, engine), target, DataName{Deployment: deployment, Volume: v.Name}, engine).complete(), w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engine).complete(), w.Cluster) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)
@@ -306,17 +306,4 @@ func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before 
 		}
 	}
 	return after, wake
-}
-
-// withSkipped returns a copy of w in which the volume may also have had the names of View.Skipped. Only
-// backups of the same Docker volume count under such a name.
-func withSkipped(w *cluster.Witness, volume, engine string) *cluster.Witness {
-	more := *w
-	more.Records = slices.Clip(w.Records)
-	for _, deployment := range w.View.Skipped {
-		if w.Cluster.Recovered {
-			more.Records = append(more.Records, cluster.Backup{Deployment: deployment, Volume: volume, Engine: engine})
-		}
-	}
-	return &more
 }

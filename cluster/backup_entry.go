@@ -118,6 +118,11 @@ func (v *View) backupNames(records []Backup, deployment, volume string, unsigned
 	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
 		add(DataName{holder, volume})
 	}
+	for _, s := range v.Skipped {
+		if unsigned && desired.BaseVolume(s.Engine) == base {
+			add(DataName{s.Deployment, s.Volume})
+		}
+	}
 	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
 		add(DataName{from, name})
 	}

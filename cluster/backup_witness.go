@@ -79,7 +79,7 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 			v.Name, passwordAdvice(&record), ignoreLine(record.Listing.LockedAt), w.View.VolumePlace(deployment, v.Name))
 	}
 	if problem == "" {
-		return ""
+		return w.skippedRename(deployment, v, &record)
 	}
 	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), v.EngineName(deployment), 0)
 	if found := LiveCopy(w.Volumes, v.EngineName(deployment)); found != nil && w.IsMember(found.Node) { // its node has joined since the placement
@@ -89,6 +89,25 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
 	}
 	return "volume " + v.Name + " " + problem + "; " + cmp.Or(JoinReasons(remedies...), "write the time of another backup, or remove the line")
+}
+
+// skippedRename returns an objection if a volume without backups may be the new name of a volume in View.Skipped. Before
+// the recovery, the cluster would have waited for x-jaco-from.
+func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Backup) string {
+	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 || !w.Predates(DataName{deployment, v.Name}) {
+		return ""
+	}
+	_, environment := w.View.Locate(deployment)
+	for _, s := range slices.Backward(w.View.Skipped) {
+		folder, its := w.View.Locate(s.Deployment)
+		own, _ := w.View.Locate(deployment)
+		renamed := s.Volume == v.Name && w.View.Deployments[s.Deployment] == nil && (its == environment || folder == own)
+		if _, taken := w.View.nameOf(s.Engine); !taken && (renamed || s.Deployment == deployment) {
+			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s before the recovery; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+				v.Name, DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.Engine)), desired.FromNothing)
+		}
+	}
+	return ""
 }
 
 // foreignStart returns an objection if a restore would replace the service's data with the backup of
@@ -129,6 +148,9 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *Ba
 	case w.wasRestored(record, v.EngineName(deployment)):
 		return "was already restored with its x-jaco-restore line, and JACO uses each line only once", time.Time{}, w.Now
 	case v.Restore.Volume != "" || v.Restore.Cluster != "" && v.Restore.Cluster != w.Cluster.ID:
+		if w.Predates(DataName{deployment, v.Name}) { // the line may have been used, and the locked repository would show that
+			return "", time.Time{}, covered
+		}
 		return "", time.Time{}, w.Now
 	}
 	all := record.Listed()
@@ -247,7 +269,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		entries, line.Cluster = w.ownEntries(&source), v.Restore.Cluster
 	}
 	if len(entries) == 0 {
-		return lockedAdvice(v, &own, RestoreAdvice{})
+		return lockedAdvice(v, &own, RestoreAdvice{Text: w.skippedRename(deployment, v, &own)})
 	}
 	if since.IsZero() {
 		entries = w.withoutAbandoned(withoutReplaced(entries, v), v.EngineName(deployment))
@@ -418,6 +440,9 @@ func (w *Witness) obstacles(v *desired.Volume) []string {
 func (w *Witness) LostAdvice(lost *Volume) string {
 	var restore RestoreAdvice
 	if name, found := w.View.nameOf(lost.Engine); found {
+		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.Engine && LiveCopy(w.Volumes, engine) != nil {
+			return engine + " has replaced it; to remove it from this list, " + lost.GiveUpAdvice(w.View)
+		}
 		restore = w.RestoreAdvice(name.Deployment, name.Volume)
 	}
 	remedies := w.recoveries(restore, lost.Engine, lost.Branch)

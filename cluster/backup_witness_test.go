@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,6 +39,8 @@ func TestWitnessObjects(t *testing.T) {
 		"locked repository":                {locked: ago(1), want: "previous_passwords"},
 		"locked repository after a backup": {entries: []BackupEntry{good(5)}, restore: line, asked: ago(-1), locked: ago(1), want: "previous_passwords"},
 		"older locked repository":          {entries: []BackupEntry{good(5)}, restore: line, asked: ago(-1), locked: ago(6)},
+		"old line with a source, locked":   {restore: &desired.VolumeRestore{Volume: "src/data"}, asked: ago(3), locked: ago(1), want: "previous_passwords"},
+		"new line with a source, locked":   {restore: &desired.VolumeRestore{Volume: "src/data"}, asked: ago(-1), locked: ago(1)},
 		"ignored locked repository":        {locked: ago(1), known: ago(1)},
 	} {
 		v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: test.restore, IgnoreBackups: test.known}
@@ -130,5 +133,39 @@ func TestOnlyRecoveryStartsRecoveredEra(t *testing.T) {
 	r.must(&RecordEvents{Events: []Event{{Type: EventRecovered}}})
 	if !r.state.Read().Meta().Era().Recovered {
 		t.Error("the recovery is not recorded")
+	}
+}
+
+func TestNoRestoreAdviceForReplacedCopy(t *testing.T) {
+	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{}}
+	v.Engine = v.Restore.EngineAfter("jaco_shop_data")
+	lost := Volume{Engine: "jaco_shop_data", Node: "n1", State: VolumeMissing}
+	w := Witness{
+		View:    &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
+		Volumes: []Volume{lost, {Engine: v.Engine, Node: "n2", State: VolumeHeld}}, IsMember: func(string) bool { return true },
+		Records: []Backup{{Deployment: "shop", Volume: "data", Entries: []BackupEntry{{At: time.Unix(1, 0), Verification: VerifiedReadBack}}}},
+	}
+	if got := w.LostAdvice(&lost); strings.Contains(got, "x-jaco-restore") || !strings.Contains(got, v.Engine+" has replaced it") {
+		t.Errorf("the advice is %q", got)
+	}
+}
+
+func TestVolumeRenamedBeforeRecovery(t *testing.T) {
+	recovery := time.Unix(1000, 0)
+	for from, waits := range map[string]bool{"": true, desired.FromNothing: false, "shop/data": false} {
+		v := desired.Volume{Name: "store", Backup: &desired.VolumeBackup{}, From: from}
+		if from == "shop/data" {
+			v.Engine = "jaco_shop_data"
+		}
+		w := Witness{Cluster: Era{Since: recovery, Recovered: true}, Format: FormatChanges, View: &View{
+			Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}},
+			Skipped:     []SkippedVolume{{Deployment: "shop", Volume: "files", Engine: "jaco_shop_data"}},
+		}}
+		if got := w.Objection("shop", &v); strings.Contains(got, "`x-jaco-from: shop/data`") != waits {
+			t.Errorf("x-jaco-from: %s: the objection is %q", from, got)
+		}
+		if names := w.View.BackupNames(nil, "shop", "store"); slices.Contains(names, DataName{"shop", "files"}) != (v.Engine != "") {
+			t.Errorf("x-jaco-from: %s: the backups have the names %v", from, names)
+		}
 	}
 }

@@ -61,9 +61,9 @@ type View struct {
 	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
 	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
 	Withheld map[string]string
-	// Skipped lists the latest deployments that were added and removed again within one claim. After a
-	// recovery they may have run, and made backups of a volume that another deployment has now.
-	Skipped []string
+	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster has passed over. Those
+	// revisions may have run before the recovery.
+	Skipped []SkippedVolume
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.
@@ -96,6 +96,13 @@ type PrunedVolume struct {
 	Volume     string       `json:"volume"`   // the name in the compose file
 	Engine     string       `json:"engine"`   // the name on the engine
 	Revision   signing.Hash `json:"revision"` // the revision that removed the volume
+}
+
+// SkippedVolume is an entry of View.Skipped.
+type SkippedVolume struct {
+	Deployment string `json:"deployment"`
+	Volume     string `json:"volume"` // the name in the compose file
+	Engine     string `json:"engine"` // the name on the engine
 }
 
 // GiveUp identifies a copy of a volume that a root signer discarded with a Give-Up commit trailer.

@@ -160,17 +160,19 @@ func (d *Deployment) gate(o Options, rep *report) {
 // gateTakeOver adds a problem unless o.TakeOver allows the deployment to use another deployment's
 // volume.
 func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
-	missing := "that needs approval from signers who may also approve that deployment"
+	problem := "which needs approval from signers who may also approve that deployment"
 	if o.TakeOver != nil {
-		if missing = o.TakeOver(n); missing == "" {
+		missing := o.TakeOver(n)
+		if missing == "" {
 			return
 		}
+		problem = "but " + missing
 	}
 	advice := "or " + d.grantAdvice(o.Privileges)
 	if d.isMisplaced(n) {
 		advice = "all environments share this file: move the line to an override file of the environment that needs the data (docs/environments.md)"
 	}
-	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice, "refused: %s, but %s", n.Why, missing)
+	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice, "refused: %s, %s", n.Why, problem)
 }
 
 // need records that a field of the compose file needs a privilege.

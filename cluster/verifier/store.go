@@ -95,7 +95,7 @@ type Record struct {
 	// Holders is cluster.View.Holders.
 	Holders map[string]string `json:"holders,omitempty"`
 	// Skipped is cluster.View.Skipped.
-	Skipped []string `json:"skipped,omitempty"`
+	Skipped []cluster.SkippedVolume `json:"skipped,omitempty"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
 	// renamed.
 	LeftVolumes []cluster.LeftVolume `json:"left_volumes,omitempty"`

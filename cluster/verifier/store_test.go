@@ -60,7 +60,7 @@ func sampleRecord() *Record {
 		Prune:          []cluster.PrunedVolume{{Deployment: "old", Volume: "data", Engine: "jaco_old_data", Revision: signing.Hash{18}}},
 		GiveUps:        []cluster.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
-		Skipped:        []string{"between"},
+		Skipped:        []cluster.SkippedVolume{{Deployment: "between", Volume: "data", Engine: "jaco_shop_data"}},
 		Holders:        map[string]string{"jaco_old_data": "new"},
 		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", Engine: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
 		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},

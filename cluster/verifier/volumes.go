@@ -33,10 +33,9 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.Verdict.Passed)) {
-		if e.Rules >= signing.RulesChanges && !e.lastBeforeRemoval(name).IsZero() && !slices.Contains(record.Skipped, name) {
-			record.Skipped = append(slices.Clone(record.Skipped[max(0, len(record.Skipped)-maxSkipped+1):]), name)
-		}
+	if e.catchesUp(v.config.State.Read().Meta().Era()) {
+		record.Skipped = append(slices.Clone(record.Skipped), e.skippedVolumes(v.config.Objects, renaming.New)...)
+		record.Skipped = record.Skipped[max(0, len(record.Skipped)-maxSkipped):]
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)
 	for i := range record.GiveUps {
@@ -74,9 +73,6 @@ func (e *Evaluation) distance(src signing.Source, removed, added string) int {
 	}
 	return n
 }
-
-// maxSkipped limits the length of Record.Skipped, because each name costs a listing of the target.
-const maxSkipped = 8
 
 // maxGiveUps limits the length of Record.GiveUps. The oldest entries are dropped.
 const maxGiveUps = 1000

@@ -31,7 +31,7 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 		}
 	}
 	for _, a := range after.View.Deployments {
-		for _, text := range uncheckedPaths(a, before, &after.View.Cluster) {
+		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedByPaths(a, before, data)) {
 			warnings[text] = true
 		}
 	}
@@ -118,6 +118,41 @@ func uncheckedPaths(a *cluster.Accepted, before scheduler.Input, settings *desir
 			if !p.ReadOnly && !written && cluster.NamedNode(s) == "" {
 				warnings = append(warnings, fmt.Sprintf("%s/%s: host path %s was not checked on the nodes, so the service's node may differ from this plan; "+
 					"it starts where the path has content, and waits for a node.hostname constraint if several nodes have content", a.Name, s.Name, p.Path))
+			}
+		}
+	}
+	return warnings
+}
+
+// replacedByPaths returns a warning for each host path of a new revision that is mounted in place of other data. The
+// parameter data lists the host paths that services have written to.
+func replacedByPaths(a *cluster.Accepted, before scheduler.Input, data []cluster.HostPath) (warnings []string) {
+	old := before.View.Deployments[a.Name]
+	if a.Desired == nil || a.Claim <= before.View.Claim || old == nil || old.Desired == nil {
+		return nil
+	}
+	holdsData := func(m desired.Mount) string {
+		switch {
+		case m.ReadOnly:
+		case m.Kind == desired.BindMount && slices.ContainsFunc(data, func(h cluster.HostPath) bool { return h.Path == m.Source }):
+			return "host path " + m.Source
+		case m.Kind == desired.VolumeMount && m.Volume == "":
+			return "an unnamed volume"
+		case m.Kind == desired.VolumeMount && cluster.LiveCopy(before.Volumes, old.Desired.EngineVolume(m.Volume)) != nil:
+			return "volume " + old.Desired.EngineVolume(m.Volume)
+		}
+		return ""
+	}
+	for i := range a.Desired.Services {
+		s := &a.Desired.Services[i]
+		was := old.Desired.Service(s.Name)
+		for j := 0; was != nil && j < len(was.Container.Mounts); j++ {
+			from := was.Container.Mounts[j]
+			for _, m := range s.Container.Mounts {
+				if m.Kind == desired.BindMount && m.Target == from.Target && m.Source != from.Source && holdsData(from) != "" {
+					warnings = append(warnings, fmt.Sprintf("%s/%s will mount host path %s at %s, and will no longer see the data in %s; JACO does not copy host paths, so copy any data that it needs first",
+						a.Name, s.Name, m.Source, m.Target, holdsData(from)))
+				}
 			}
 		}
 	}

@@ -62,3 +62,36 @@ func TestPlanOfHostPaths(t *testing.T) {
 		f.check(c.name, "", p)
 	}
 }
+
+// TestSwitchBetweenHostPathAndVolume follows "Replace a host path with a volume" in docs/host-paths.md.
+func TestSwitchBetweenHostPathAndVolume(t *testing.T) {
+	f := newFleet(t)
+	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
+	for _, node := range []string{"node-1", "node-2", "node-3"} {
+		f.apply(&cluster.ReportVolumes{Node: node, Complete: true})
+	}
+	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/**\"]}\n")
+	f.push()
+	const held = "would start empty, but the service's data at /d is in host path /srv/db on node node-1"
+	for _, c := range []struct {
+		mounts, volume, warning string
+		push                    bool
+	}{
+		{mounts: "/srv/db:/d", push: true},
+		{mounts: "/srv/new:/d", warning: "will no longer see the data in host path /srv/db"},
+		{mounts: "data:/d", warning: held},
+		{mounts: "data:/d", volume: "x-jaco-from: none"},
+		{mounts: "/srv/db:/d, data:/new", push: true},
+		{mounts: "data:/d", push: true},
+		{mounts: "/srv/new:/d", warning: "will no longer see the data in volume jaco_blog_data"},
+	} {
+		f.write("deployments/blog/compose.yaml", "services: {db: {image: \"db:1\", volumes: ["+c.mounts+"]}}\nvolumes: {data: {"+c.volume+"}}\n")
+		got := strings.Join(slices.DeleteFunc(f.plan().Warnings, func(w string) bool { return strings.Contains(w, "was not checked") }), "\n")
+		if !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
+			t.Errorf("%s: the warnings are %q, want %q", c.mounts, got, c.warning)
+		}
+		if c.push {
+			f.push()
+		}
+	}
+}

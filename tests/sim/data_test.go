@@ -47,6 +47,37 @@ func TestRecoveryWithOutdatedCopy(t *testing.T) {
 	})
 }
 
+// TestRecoveryAfterSkippedRenames loses all nodes with a state backup that is older than the deployment and its renames.
+func TestRecoveryAfterSkippedRenames(t *testing.T) {
+	for name, from := range map[string]string{"the last rename waits": "", "both renames took effect": folders[0] + "/data"} {
+		t.Run(name, func(t *testing.T) {
+			playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
+				d.git.stateSchedule = "1 * * * *"
+				d.pushFiles(d.git.baseFiles(), "Back up the cluster's state")
+				d.pass(effectTimeout)
+				d.await(backupTimeout, d.stateIsBackedUp)
+				c := composeFile{folder: folders[0], web: "web:0", keep: 3}
+				d.deploy(c)
+				c.folder, c.from = folders[1], folders[0]+"/data"
+				d.submit(c, "Rename")
+				d.await(effectTimeout, d.runs)
+				renamed := time.Now()
+				d.await(2*backupTimeout, func() (verified bool) {
+					d.archive.set(func() { verified = d.archive.saved[d.newestVerified].At.After(renamed) })
+					return verified
+				})
+				c.folder, c.from = folders[2], from
+				d.submit(c, "Rename again")
+				d.pause()
+				d.replaceAllNodes(nil)
+				if d.finish(); !d.restoredInto[d.live.place] {
+					d.fail("the service runs on %s, which was not restored", d.live.place)
+				}
+			})
+		})
+	}
+}
+
 // playData plays one history per seed on three machines.
 func playData(t *testing.T, counts *eventCounts, seeds int, play func(*dataRun)) {
 	t.Helper()
