@@ -237,12 +237,15 @@ func revisionOfReplica(newest *cluster.Accepted, r *cluster.Replica) *cluster.Ac
 
 // changesData reports whether returning a service from the newer revision to the base revision
 // would endanger its data. That is the case if, in the newer revision, the service writes to a
-// different volume, or writes to any volume with a different image. A nil base means that the older
+// different volume or host path, or writes to any volume with a different image. A nil base means that the older
 // revision is unknown. The result is always false for a job.
 func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCopy) bool {
 	spec := newer.Desired.Service(name)
 	if spec == nil || spec.Job {
 		return false
+	}
+	if base != nil && switchesToHostPath(base.Desired.Service(name), spec) {
+		return true
 	}
 	written := writtenVolumes(newer.Desired, spec)
 	hasData := len(written) > 0 || slices.ContainsFunc(unnamed, func(d *volumeCopy) bool { return !d.CoveredBy(spec) }) ||
@@ -259,6 +262,15 @@ func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCo
 	had := cluster.VolumesOf(base.Desired, old)
 	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
 		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.Engine == u.Engine })
+	})
+}
+
+// switchesToHostPath reports whether a service writes to a host path at a place where it had a volume or another host
+// path. The old spec may be nil.
+func switchesToHostPath(old, spec *desired.Service) bool {
+	return old != nil && slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
+		return m.Kind == desired.BindMount && !m.ReadOnly && new(desired.Cluster).MayHoldData(m.Source) &&
+			slices.ContainsFunc(old.Container.Mounts, func(o desired.Mount) bool { return o.Target == m.Target && o.Source != m.Source })
 	})
 }
 

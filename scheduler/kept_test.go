@@ -184,6 +184,17 @@ func TestRollbackKeepsDatabase(t *testing.T) {
 	}
 }
 
+func TestRollbackDoesNotLeaveNewHostPath(t *testing.T) {
+	onPath := dbService("v2", sameImage)
+	onPath.Container.Mounts[0] = desired.Mount{Kind: desired.BindMount, Source: "/srv/db", Target: onPath.Container.Mounts[0].Target}
+	revision := func(s desired.Service) *cluster.Accepted {
+		return &cluster.Accepted{Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{s}}}
+	}
+	if !changesData(revision(dbService("v1")), revision(onPath), "db", nil) || changesData(revision(onPath), revision(onPath), "db", nil) {
+		t.Error("only the switch to the host path must keep db from a rollback")
+	}
+}
+
 func TestRollbackKeepsUnnamedVolume(t *testing.T) {
 	m := newRollbackSim(t, "n1")
 	m.commit("", svc("db", "v1", 1), frontend("v1"))
