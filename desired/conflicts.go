@@ -166,8 +166,8 @@ type Terms struct {
 	// SeparateEnvironments refuses a published port that the ingress needs for another environment,
 	// and the reverse, even if the ingress is limited to some nodes.
 	SeparateEnvironments bool
-	// Trusts reports whether everyone who may approve a deployment may also approve the owner of a published
-	// port or wildcard domain. Otherwise the deployment needs a privilege to use it too. Nil trusts all deployments.
+	// Trusts reports whether everyone who may approve a deployment may also approve the owner of a
+	// port or domain. Otherwise the deployment needs a privilege to use it too. Nil trusts all deployments.
 	Trusts func(owner, deployment string) bool
 	// MaxSize limits the files of all active revisions together. The zero value means no limit.
 	MaxSize Size
@@ -222,13 +222,16 @@ type conflictResolver struct {
 	active, next map[string]map[resource]declaration // by deployment; see rivals
 	contenders   map[resource][]string               // deployments that own or want the resource, sorted
 	refused      map[string]Problems
-	heirs        map[string]bool // the deployments in terms.Renamed that rank first
+	heirs        map[string]bool                          // the deployments in terms.Renamed that rank first
+	running      map[string]*Deployment                   // all current revisions, including those that are no rivals
+	before       map[*Deployment]map[resource]declaration // see resourcesBefore
 }
 
 func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {
 	c := &conflictResolver{
 		terms: terms, revisions: next, active: map[string]map[resource]declaration{}, next: map[string]map[resource]declaration{},
 		contenders: map[resource][]string{}, refused: map[string]Problems{}, environments: map[string]string{},
+		running: active, before: map[*Deployment]map[resource]declaration{},
 	}
 	for _, side := range []struct {
 		from map[string]*Deployment
@@ -318,20 +321,15 @@ func EndpointRivals(active map[string]*Deployment) func(d *Deployment) []string 
 	}
 	return func(d *Deployment) []string {
 		names := map[string]bool{}
-		add := func(kind, key string) {
-			for _, name := range owners[resource{kind, key}] {
-				names[name] = true
-			}
-		}
 		for what := range d.exclusiveResources() {
-			switch what.kind {
-			case resourceRoute, resourceDomain:
-				add(what.kind, what.name)
-			case resourcePublishedPort:
-				add(resourcePublishedPort, what.name)
-				add(resourceIngressPort, what.name)
-			case resourceIngressPort: // shared by all routes, so only a published port conflicts
-				add(resourcePublishedPort, what.name)
+			overlapping, _ := overlapsOf(what)
+			if what.kind == resourceRoute {
+				overlapping = []resource{what}
+			}
+			for _, other := range overlapping {
+				for _, name := range owners[other] {
+					names[name] = true
+				}
 			}
 		}
 		delete(names, d.Name)
@@ -438,6 +436,9 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 		}
 	}
 	c.reportUnshared(name, unshared, rep)
+	if rep.err() == nil { // any other conflict has a more specific message
+		c.checkStricterOwners(name, rep)
+	}
 	var problems Problems
 	_ = errors.As(rep.err(), &problems) // the error is always of this type
 	return problems

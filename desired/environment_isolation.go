@@ -18,8 +18,8 @@ func (d *Deployment) furtherEnvironment() string {
 	return d.Environment
 }
 
-// checkEnvironmentConflicts reports host ports and domains with which a new revision would receive the traffic of
-// another environment, or of a deployment with stricter rules. Other deployments may overlap in these ways. A
+// checkEnvironmentConflicts reports host ports and domains with which a new revision would receive
+// the traffic of another environment. Deployments of one environment may overlap in these ways. A
 // deployment keeps the ports and domains that it already has.
 func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
 	for _, what := range sortedResources(c.next[name]) {
@@ -33,35 +33,12 @@ func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
 				rep.forFile(own.file).addf(own.line, own.field, "refused: host port %s belongs to deployment %s in another environment; "+
 					"write the port as a variable, and set it in each environment's .env", what.name, other)
 			}
-			number, _, _ := strings.Cut(what.name, "/")
-			c.checkStricterHolder(name, what, own, privilegePort+number, "publishes host port "+what.name, rep)
 		case resourceDomain:
 			wildcard, privilege := wildcardOver(what), privilegeDomain+what.name
 			if other := c.holderInOtherEnvironment(name, wildcard); other != "" && what != wildcard && !c.allows(name, privilege) {
 				rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
 					"refused: deployment %s in another environment serves the domain %s as part of %s, and using it needs the privilege %s", other, quoted(what.name), wildcard.name, privilege)
 			}
-			if what != wildcard {
-				c.checkStricterHolder(name, wildcard, own, privilege, "serves the domain "+quoted(what.name)+" as part of "+wildcard.name, rep)
-			}
-		}
-	}
-}
-
-// checkStricterHolder reports a deployment of the same environment that has a resource already, and does not trust the
-// signers of the named deployment. Those could otherwise take its port while it restarts, or a part of its wildcard.
-func (c *conflictResolver) checkStricterHolder(name string, what resource, own declaration, privilege, does string, rep *report) {
-	if c.terms.Trusts == nil || c.allows(name, privilege) {
-		return
-	}
-	for _, other := range c.contenders[what] {
-		_, had := c.active[other][what]
-		held, _ := c.effectiveResources(other)
-		if _, holds := held[what]; holds && (had || c.heirs[other]) && other != name &&
-			c.environments[other] == c.environments[name] && !c.terms.Trusts(other, name) {
-			rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
-				"refused: deployment %s %s and has other signers, so this needs the privilege %s", other, does, privilege)
-			return
 		}
 	}
 }

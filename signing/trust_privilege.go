@@ -39,7 +39,7 @@ func PrivilegeTable() []Privilege {
 		{"network_mode:host", "use the node's own network", nil, ""},
 		{"oom_score_adj", "make the kernel kill the node's other processes first when memory runs out", nil, ""},
 		{"pid:host", "see and signal every process of the node", nil, ""},
-		{portPrivilege, "publish this host port although a deployment with other signers does", isPortNumber, "a port number, as in port:5432"},
+		{portPrivilege, "use this host port although a deployment with other signers does", isPortNumber, "a port number, as in port:5432"},
 		{"privileged", "have every capability and device of the node", nil, ""},
 		{"restore:", "restore these backups of a named cluster, on a cluster with environments", isBackupSource, "CLUSTER/DEPLOYMENT/VOLUME, as in restore:0123456789abcdef/shop/data"},
 		{"runtime:", "use this container runtime instead of Docker's default", isEngineName, "the name of a Docker runtime, as in runtime:nvidia"},

@@ -182,7 +182,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			e.compiled[key] = result
 		}
 	}
-	e.refuseLapsed(results)
+	e.refuseLapsed(record.Units, results)
 	if err := e.refuseUnapprovedSections(src, results); err != nil {
 		return err
 	}

@@ -8,16 +8,21 @@ import (
 )
 
 // refuseLapsed fills in e.unstarted. It marks a newly compiled deployment as invalid, in the map "results", if the
-// deployment contains changes that have never run and whose approvals no longer count.
-func (e *Evaluation) refuseLapsed(results map[string]*compiled) {
+// deployment contains changes that have never run and whose approvals no longer count. The map "before" holds
+// the records before the claim, which a renamed deployment continues.
+func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[string]*compiled) {
 	e.unstarted = map[string]cluster.Unstarted{}
 	for name, result := range results {
 		record, unit := e.Units[name], e.Verdict.Position.Units[name]
 		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit || record.Active != nil && record.Active.Tree == unit.Tree {
 			continue
 		}
+		followsInvalid := record.Invalid != nil && !e.startsFromRunning(name)
+		if old := before[e.Verdict.Reviews[name].Renamed]; old.Invalid != nil && record.Active == nil {
+			record, followsInvalid = old, true
+		}
 		unstarted := cluster.Unstarted{Approvals: approvalsSince(record.Active, unit)}
-		if record.Invalid != nil && !e.startsFromRunning(name) {
+		if followsInvalid {
 			err := unstarted.CheckApprovals(e.Trust.For(e.Verdict.Position, name), name, unit, slices.Contains(e.Verdict.Approved, name))
 			unstarted.Lapsed = err != nil || record.Invalid.Lapsed && !slices.Contains(e.Verdict.Reapproved, name)
 			if err != nil && result.invalid == nil {

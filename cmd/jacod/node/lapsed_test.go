@@ -56,6 +56,16 @@ func TestRefusedRevisionOfStolenKeyDoesNotStart(t *testing.T) {
 		f.pushAsPlanned("blog", "")
 		f.wantImage("blog", "web:2")
 	})
+	t.Run("renamed", func(t *testing.T) {
+		f := newRefusedBlog(t)
+		f.setPolicy(2, revoke(f))
+		f.commit("alice", files{shopRoutes: "routes: []\n"})
+		f.push()
+		f.git("mv", "deployments/blog", "deployments/journal")
+		f.commit("alice", nil)
+		f.push()
+		f.wantRefusal("journal", lapsed)
+	})
 	t.Run("suspended", func(t *testing.T) {
 		f := newRefusedBlog(t)
 		f.setPolicy(2, revoke(f)+"typo: true\n")
@@ -91,26 +101,4 @@ func TestStricterRuleDoesNotAddApprovals(t *testing.T) {
 	f.tag("erin", "approve/blog/1", f.commit("alice", files{"deployments/blog/notes": "unrelated"}), "Approve")
 	f.pushAsPlanned("blog", "have lapsed before it ran")
 	f.wantImage("blog", "web:1")
-}
-
-func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
-	publishes := webCompose("web:1", "ports: ['9001:80']")
-	for privilege, test := range map[string]struct{ shop, blog files }{
-		"port:9001": {files{shopFile: publishes}, files{blogFile: publishes}},
-		"domain:acme.example.com": {
-			files{shopFile: webCompose("web:1"), shopRoutes: "routes: [{domain: '*.example.com', service: web, port: 80, tls: internal}]\n"},
-			files{blogFile: webCompose("web:1"), blogRoutes: "routes: [{domain: acme.example.com, service: web, port: 80}]\n"},
-		},
-	} {
-		entry := `{deployment: blog, privileges: ["` + privilege + `"]}`
-		for policy, refusal := range map[string]string{everyoneOwnsAll: "", aliceOwnsShop: entry} {
-			f := newSignedFleet(t, policy)
-			f.commit("alice", test.shop)
-			f.pushAsPlanned("shop", "")
-			f.commit("bob", test.blog)
-			f.pushAsPlanned("blog", refusal)
-			f.setPolicy(2, aliceOwnsShop+"allow: ["+entry+"]\n")
-			f.pushAsPlanned("blog", "")
-		}
-	}
 }

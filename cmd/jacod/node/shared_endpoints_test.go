@@ -1,0 +1,85 @@
+package node
+
+import (
+	"maps"
+	"testing"
+)
+
+// endpoint is a deployment's published port or route.
+type endpoint struct{ ports, route string }
+
+func (e endpoint) in(folder string) files {
+	content := files{"deployments/" + folder + "/compose.yaml": webCompose("web:1", "ports: ["+e.ports+"]"), "deployments/" + folder + "/jaco.yaml": "routes: []\n"}
+	if e.route != "" {
+		content["deployments/"+folder+"/jaco.yaml"] = "routes: [{service: web, port: 80, " + e.route + "}]\n"
+	}
+	return content
+}
+
+// TestWeakerDeploymentDoesNotShareTraffic lets blog use an endpoint that overlaps one of shop.
+func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
+	published, routed := endpoint{ports: "'9001:80'"}, endpoint{route: "listen: 9001/tcp"}
+	for name, test := range map[string]struct {
+		shop, blog       endpoint
+		privilege, allow string
+	}{
+		"published port":     {shop: published, blog: published, privilege: "port:9001"},
+		"route on that port": {shop: published, blog: routed, privilege: "port:9001"},
+		"port of a route":    {shop: routed, blog: published, privilege: "port:9001"},
+		"name of a wildcard": {shop: endpoint{route: "domain: '*.example.com', tls: internal"}, blog: endpoint{route: "domain: a.example.com"}, privilege: "domain:a.example.com"},
+		"path of that domain": {
+			shop: endpoint{route: "domain: example.com"}, blog: endpoint{route: "domain: example.com, path: /login"},
+			privilege: "domain:example.com", allow: `{deployment: shop, privileges: ["domain:example.com"]}, `,
+		},
+	} {
+		entry := `{deployment: blog, privileges: ["` + test.privilege + `"]}`
+		policy := func(rules, more string) string { return rules + "allow: [" + test.allow + more + "]\n" }
+		start := func(t *testing.T, rules, refusal string) *signedFleet {
+			f := newSignedFleet(t, policy(rules, `{deployment: other, privileges: [metrics]}`))
+			f.commit("root", files{"cluster.yaml": "nodes: {" + f.member().info.Node + ": {ingress: true}}\n"})
+			f.commit("alice", test.shop.in("shop"))
+			f.pushAsPlanned("shop", "")
+			f.commit("bob", test.blog.in("blog"))
+			f.pushAsPlanned("blog", refusal)
+			return f
+		}
+		t.Run(name, func(t *testing.T) {
+			start(t, everyoneOwnsAll, "")
+			f := start(t, aliceOwnsShop, entry)
+
+			// The endpoint stays protected while its owner moves it.
+			strict := aliceOwnsShop + rule("store/**", signedByAlice)
+			f.setPolicy(2, policy(strict, `{deployment: store, privileges: ["domain:example.com"]}`))
+			moved := test.shop.in("store")
+			maps.Copy(moved, endpoint{}.in("shop"))
+			f.commit("alice", moved)
+			f.push()
+			f.wantRefusal("blog", entry)
+			f.wantImage("store", "web:1")
+
+			f.setPolicy(3, policy(strict, entry))
+			f.pushAsPlanned("blog", "")
+		})
+	}
+}
+
+func TestOwnerHandsPortToWeakerDeployment(t *testing.T) {
+	published := endpoint{ports: "'9001:80'"}
+	f := newSignedFleet(t, aliceOwnsShop)
+	f.commit("alice", published.in("shop"))
+	f.push()
+	moved := published.in("blog")
+	maps.Copy(moved, endpoint{}.in("shop"))
+	f.commit("alice", moved)
+	f.pushAsPlanned("blog", "")
+}
+
+func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
+	f := newSignedFleet(t, aliceOwnsShop)
+	f.commit("alice", endpoint{route: "domain: '*.example.com', tls: internal"}.in("shop"))
+	f.push()
+	f.commit("bob", endpoint{route: "domain: a.example.com"}.in("blog"))
+	f.push()
+	f.commit("alice", endpoint{}.in("shop"))
+	f.pushAsPlanned("blog", "stays refused until its next commit")
+}

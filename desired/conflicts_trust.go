@@ -1,0 +1,94 @@
+package desired
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// checkStricterOwners reports the new ports and domains of a revision that overlap those of a deployment with stricter
+// rules. The revision's signers could otherwise take a port while its owner restarts, a name below its wildcard, or a
+// path of its domain. Only the revision's own privilege allows the overlap.
+//
+// Such an owner must exist both before and after the change, although it need not be the same one. So an owner can move
+// an endpoint to another of its deployments, or hand it over, in one commit.
+func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
+	if c.terms.Trusts == nil {
+		return
+	}
+	for _, what := range sortedResources(c.next[name]) {
+		_, had := c.active[name][what]
+		overlapping, privilege := overlapsOf(what)
+		if had || len(overlapping) == 0 || c.allows(name, privilege) {
+			continue
+		}
+		owner := c.stricterOwner(name, overlapping)
+		if owner == "" || what.kind == resourceIngressPort && c.isInUse(what) {
+			continue
+		}
+		own := c.next[name][what]
+		rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
+			"refused: %s belongs to deployment %s, which has other signers, so using it needs the privilege %s", quoted(what.name), owner, privilege)
+	}
+}
+
+// overlapsOf returns the resources from which a port or domain can take traffic, and the privilege that allows it.
+func overlapsOf(what resource) (overlapping []resource, privilege string) {
+	number, _, _ := strings.Cut(what.name, "/")
+	switch what.kind {
+	case resourceDomain:
+		return []resource{what, wildcardOver(what)}, privilegeDomain + what.name
+	case resourcePublishedPort:
+		return []resource{what, {resourceIngressPort, what.name}}, privilegePort + number
+	case resourceIngressPort: // shared by all routes, so only a published port conflicts
+		return []resource{{resourcePublishedPort, what.name}}, privilegePort + number
+	}
+	return nil, ""
+}
+
+// stricterOwner returns a deployment that will have one of the resources and does not trust the named deployment. It
+// returns "" if there is none, or if there was none before the change.
+func (c *conflictResolver) stricterOwner(name string, resources []resource) (owner string) {
+	ownedBefore := false
+	for _, what := range resources {
+		for _, other := range c.contenders[what] {
+			if other == name || c.environments[other] != c.environments[name] || c.terms.Trusts(other, name) {
+				continue
+			}
+			held, _ := c.effectiveResources(other)
+			if _, holds := held[what]; holds && owner == "" {
+				owner = other
+			}
+			_, had := c.active[other][what]
+			ownedBefore = ownedBefore || had
+		}
+	}
+	if owner == "" || ownedBefore {
+		return owner
+	}
+	for _, gone := range slices.Sorted(maps.Keys(c.terms.Gone)) {
+		had := c.resourcesBefore(c.terms.Gone[gone])
+		if slices.ContainsFunc(resources, func(what resource) bool { _, found := had[what]; return found }) && !c.terms.Trusts(gone, name) {
+			return owner
+		}
+	}
+	return ""
+}
+
+// isInUse reports whether any deployment has the resource before the change.
+func (c *conflictResolver) isInUse(what resource) bool {
+	for _, d := range c.running {
+		if _, found := c.resourcesBefore(d)[what]; found {
+			return true
+		}
+	}
+	return false
+}
+
+// resourcesBefore caches the resources of a revision, which may be nil.
+func (c *conflictResolver) resourcesBefore(d *Deployment) map[resource]declaration {
+	if _, known := c.before[d]; !known && d != nil {
+		c.before[d] = d.exclusiveResources()
+	}
+	return c.before[d]
+}
