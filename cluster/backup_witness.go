@@ -91,19 +91,31 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 	return "volume " + v.Name + " " + problem + "; " + cmp.Or(JoinReasons(remedies...), "write the time of another backup, or remove the line")
 }
 
-// skippedRename returns an objection if a volume without backups may be the new name of a volume in View.Skipped. Before
-// the recovery, the cluster would have waited for x-jaco-from.
+// skippedRename returns an objection if a volume without backups may be the new name of a volume that exists only in
+// its backups. With a copy on a node, the scheduler would wait for x-jaco-from in the same way.
 func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Backup) string {
-	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 || !w.Predates(DataName{deployment, v.Name}) {
+	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 {
 		return ""
 	}
+	var candidates []SkippedVolume
+	if w.Predates(DataName{deployment, v.Name}) {
+		candidates = slices.Clone(w.View.Skipped)
+	}
+	for _, l := range w.View.LeftVolumes {
+		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == l.Engine && o.Begun }) {
+			continue
+		}
+		if old := w.record(DataName{l.From, l.Volume}); len(w.ownEntries(&old)) > 0 {
+			candidates = append(candidates, SkippedVolume{Deployment: l.From, Volume: l.Volume, Engine: l.Engine})
+		}
+	}
 	_, environment := w.View.Locate(deployment)
-	for _, s := range slices.Backward(w.View.Skipped) {
+	for _, s := range slices.Backward(candidates) {
 		folder, its := w.View.Locate(s.Deployment)
 		own, _ := w.View.Locate(deployment)
 		renamed := s.Volume == v.Name && w.View.Deployments[s.Deployment] == nil && (its == environment || folder == own)
 		if _, taken := w.View.nameOf(s.Engine); !taken && (renamed || s.Deployment == deployment) {
-			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s before the recovery; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s, whose data is in its backups; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
 				v.Name, DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.Engine)), desired.FromNothing)
 		}
 	}

@@ -169,3 +169,18 @@ func TestVolumeRenamedBeforeRecovery(t *testing.T) {
 		}
 	}
 }
+
+func TestRenameOfVolumeThatExistsOnlyInBackups(t *testing.T) {
+	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}}
+	w := Witness{Format: FormatChanges, View: &View{
+		Deployments: map[string]*Accepted{"store": {Desired: &desired.Deployment{Name: "store", Volumes: []desired.Volume{v}}}},
+		LeftVolumes: []LeftVolume{{Deployment: "store", Volume: "data", From: "shop", Engine: "jaco_shop_data"}},
+	}}
+	if got := w.Objection("store", &v); got != "" {
+		t.Errorf("without backups, the objection is %q", got)
+	}
+	w.Records = []Backup{{Deployment: "shop", Volume: "data", Entries: []BackupEntry{{At: time.Unix(1, 0)}}}}
+	if got := w.Objection("store", &v); !strings.Contains(got, "`x-jaco-from: shop/data`") {
+		t.Errorf("the objection is %q", got)
+	}
+}

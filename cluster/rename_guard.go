@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -236,6 +237,10 @@ func (r Renaming) settled(l LeftVolume) bool {
 	}
 	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
 		return false // x-jaco-restore was carried over with the folder, but the backups have the old name
+	}
+	restoreOf := func(engine string) string { return strings.TrimPrefix(engine, desired.BaseVolume(engine)) }
+	if v != nil && v.From == "" && v.Restores() && restoreOf(v.Engine) == restoreOf(l.Engine) && r.Rules >= signing.RulesChanges {
+		return false // a used x-jaco-restore of another volume's backup was carried over, and would run again
 	}
 	return v == nil || v.From != "" || v.Engine != ""
 }

@@ -61,8 +61,8 @@ type View struct {
 	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
 	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
 	Withheld map[string]string
-	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster has passed over. Those
-	// revisions may have run before the recovery.
+	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster superseded as it
+	// caught up with the branch. Those revisions may have run before the recovery.
 	Skipped []SkippedVolume
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -163,29 +162,6 @@ func (h *hostPaths) written(path string) []*pathRecord {
 		}
 	}
 	return found
-}
-
-// replacedPath returns an explanation if a new, empty volume would replace a host path to which the service has
-// written. Otherwise it returns "".
-func (h *hostPaths) replacedPath(s *service, u volumeUse) string {
-	for a := s.accepted.Previous; a != nil && a.Desired != nil; a = a.Previous {
-		old := a.Desired.Service(s.key.Service)
-		if old == nil {
-			continue
-		}
-		for _, m := range old.Container.Mounts {
-			if m.Kind != desired.BindMount || m.Target != u.Path {
-				continue
-			}
-			for _, r := range h.written(m.Source) {
-				if r.hasWriter(s.key, 0) {
-					return fmt.Sprintf("would start empty, but the service's data at %s is in host path %s on node %s; mount the volume at another path first and copy the data "+
-						"(docs/host-paths.md), or write `x-jaco-from: %s` %s to start empty", u.Path, m.Source, r.Node, desired.FromNothing, h.in.View.VolumePlace(s.key.Deployment, u.Name))
-				}
-			}
-		}
-	}
-	return ""
 }
 
 // hasWriter reports whether a slot of a service writes to r. Slot 0 matches any slot.

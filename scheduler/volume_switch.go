@@ -110,7 +110,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 		}
 	}
 	if old == nil {
-		return p.paths.replacedPath(s, u)
+		return ""
 	}
 	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
 		u.Path, old.Engine, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.Engine), desired.FromNothing)

@@ -32,31 +32,35 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 	return true
 }
 
-// skippedVolumes returns the new entries of cluster.View.Skipped. The function running returns a deployment's revision
-// after the claim, or nil.
-func (e *Evaluation) skippedVolumes(src signing.Source, running func(string) *desired.Deployment) (skipped []cluster.SkippedVolume) {
+// skippedVolumes returns the new entries of cluster.View.Skipped. They come from the revisions that the claim supersedes,
+// including those that ran before it, because the commits may arrive in several claims.
+func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming) (skipped []cluster.SkippedVolume) {
 	src = e.Verdict.Computed.Over(src)
-	for _, name := range slices.Sorted(maps.Keys(e.Verdict.Passed)) {
+	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.Verdict.Passed)))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		if name == signing.ClusterUnit {
 			continue
 		}
-		engines := map[string]string{} // the latest, by the volume's name
+		revisions := []*desired.Deployment{change.Old(name)}
 		for _, passed := range e.Verdict.Passed[name] {
 			if passed.Tree.IsZero() {
 				continue
 			}
 			key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
-			result, err := compileUnit(src, key, desired.Options{Ungated: true, Strict: true})
-			if err != nil || result.invalid != nil {
-				continue
+			if result, err := compileUnit(src, key, desired.Options{Ungated: true, Strict: true}); err == nil && result.invalid == nil {
+				revisions = append(revisions, result.deployment)
 			}
-			for _, v := range result.deployment.Volumes {
-				if v.Backup != nil {
+		}
+		engines := map[string]string{} // the latest, by the volume's name
+		for _, d := range revisions {
+			for i := 0; d != nil && i < len(d.Volumes); i++ {
+				if v := &d.Volumes[i]; v.Backup != nil {
 					engines[v.Name] = v.EngineName(name)
 				}
 			}
 		}
-		if d := running(name); d != nil {
+		if d := change.New(name); d != nil {
 			for _, v := range d.Volumes {
 				delete(engines, v.Name)
 			}

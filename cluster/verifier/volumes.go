@@ -34,7 +34,7 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 		}
 	}
 	if e.catchesUp(v.config.State.Read().Meta().Era()) {
-		record.Skipped = append(slices.Clone(record.Skipped), e.skippedVolumes(v.config.Objects, renaming.New)...)
+		record.Skipped = append(slices.Clone(record.Skipped), e.skippedVolumes(v.config.Objects, renaming)...)
 		record.Skipped = record.Skipped[max(0, len(record.Skipped)-maxSkipped):]
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)

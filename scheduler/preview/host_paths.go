@@ -31,7 +31,7 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 		}
 	}
 	for _, a := range after.View.Deployments {
-		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedByPaths(a, before, data)) {
+		for _, text := range slices.Concat(uncheckedPaths(a, before, &after.View.Cluster), replacedMounts(a, before, after.View, data)) {
 			warnings[text] = true
 		}
 	}
@@ -124,37 +124,44 @@ func uncheckedPaths(a *cluster.Accepted, before scheduler.Input, settings *desir
 	return warnings
 }
 
-// replacedByPaths returns a warning for each host path of a new revision that is mounted in place of other data. The
-// parameter data lists the host paths that services have written to.
-func replacedByPaths(a *cluster.Accepted, before scheduler.Input, data []cluster.HostPath) (warnings []string) {
-	old := before.View.Deployments[a.Name]
-	if a.Desired == nil || a.Claim <= before.View.Claim || old == nil || old.Desired == nil {
+// replacedMounts returns a warning for each mount of a new revision that hides the data in a host path, and for each
+// host path that hides other data. The parameter data lists the host paths that services have written to.
+func replacedMounts(a *cluster.Accepted, before scheduler.Input, after *cluster.View, data []cluster.HostPath) (warnings []string) {
+	if a.Desired == nil || a.Claim <= before.View.Claim {
 		return nil
 	}
-	holdsData := func(m desired.Mount) string {
-		switch {
-		case m.ReadOnly:
-		case m.Kind == desired.BindMount && slices.ContainsFunc(data, func(h cluster.HostPath) bool { return h.Path == m.Source }):
-			return "host path " + m.Source
-		case m.Kind == desired.VolumeMount && m.Volume == "":
-			return "an unnamed volume"
-		case m.Kind == desired.VolumeMount && cluster.LiveCopy(before.Volumes, old.Desired.EngineVolume(m.Volume)) != nil:
-			return "volume " + old.Desired.EngineVolume(m.Volume)
+	for name, old := range before.View.Deployments {
+		renamed := after.Deployments[name] == nil && before.View.Deployments[a.Name] == nil
+		if old.Desired == nil || name != a.Name && !renamed {
+			continue
 		}
-		return ""
-	}
-	for i := range a.Desired.Services {
-		s := &a.Desired.Services[i]
-		was := old.Desired.Service(s.Name)
-		for j := 0; was != nil && j < len(was.Container.Mounts); j++ {
-			from := was.Container.Mounts[j]
-			for _, m := range s.Container.Mounts {
-				if m.Kind == desired.BindMount && m.Target == from.Target && m.Source != from.Source && holdsData(from) != "" {
-					warnings = append(warnings, fmt.Sprintf("%s/%s will mount host path %s at %s, and will no longer see the data in %s; JACO does not copy host paths, so copy any data that it needs first",
-						a.Name, s.Name, m.Source, m.Target, holdsData(from)))
+		for i := range a.Desired.Services {
+			s := &a.Desired.Services[i]
+			was := old.Desired.Service(s.Name)
+			for j := 0; was != nil && j < len(was.Container.Mounts); j++ {
+				from := was.Container.Mounts[j]
+				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
+				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
+				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" {
+					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; JACO does not copy host paths, so copy any data that it needs first (docs/host-paths.md)",
+						a.Name, s.Name, what, from.Target))
 				}
 			}
 		}
 	}
 	return warnings
+}
+
+// dataIn names the host path or volume behind a deployment's mount. It returns "" if that holds no data.
+func dataIn(m desired.Mount, d *desired.Deployment, volumes []cluster.Volume, paths []cluster.HostPath) string {
+	switch {
+	case m.ReadOnly:
+	case m.Kind == desired.BindMount && slices.ContainsFunc(paths, func(h cluster.HostPath) bool { return h.Path == m.Source }):
+		return "host path " + m.Source
+	case m.Kind == desired.VolumeMount && m.Volume == "":
+		return "an unnamed volume"
+	case m.Kind == desired.VolumeMount && cluster.LiveCopy(volumes, d.EngineVolume(m.Volume)) != nil:
+		return "volume " + d.EngineVolume(m.Volume)
+	}
+	return ""
 }

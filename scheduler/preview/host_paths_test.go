@@ -72,20 +72,19 @@ func TestSwitchBetweenHostPathAndVolume(t *testing.T) {
 	}
 	f.write("trust.yaml", fmt.Sprintf(fleetFile, 2)+"  - {deployment: blog, privileges: [\"bind:/srv/**\"]}\n")
 	f.push()
-	const held = "would start empty, but the service's data at /d is in host path /srv/db on node node-1"
+	const hidesPath = "will no longer see the data in host path /srv/db at /d"
 	for _, c := range []struct {
-		mounts, volume, warning string
-		push                    bool
+		mounts, warning string
+		push            bool
 	}{
 		{mounts: "/srv/db:/d", push: true},
-		{mounts: "/srv/new:/d", warning: "will no longer see the data in host path /srv/db"},
-		{mounts: "data:/d", warning: held},
-		{mounts: "data:/d", volume: "x-jaco-from: none"},
+		{mounts: "/srv/new:/d", warning: hidesPath},
+		{mounts: "data:/d", warning: hidesPath},
 		{mounts: "/srv/db:/d, data:/new", push: true},
-		{mounts: "data:/d", push: true},
+		{mounts: "data:/d", warning: hidesPath, push: true},
 		{mounts: "/srv/new:/d", warning: "will no longer see the data in volume jaco_blog_data"},
 	} {
-		f.write("deployments/blog/compose.yaml", "services: {db: {image: \"db:1\", volumes: ["+c.mounts+"]}}\nvolumes: {data: {"+c.volume+"}}\n")
+		f.write("deployments/blog/compose.yaml", "services: {db: {image: \"db:1\", volumes: ["+c.mounts+"]}}\nvolumes: {data: {}}\n")
 		got := strings.Join(slices.DeleteFunc(f.plan().Warnings, func(w string) bool { return strings.Contains(w, "was not checked") }), "\n")
 		if !strings.Contains(got, c.warning) || (got == "") != (c.warning == "") {
 			t.Errorf("%s: the warnings are %q, want %q", c.mounts, got, c.warning)

@@ -196,6 +196,18 @@ func TestRenameToWeakerFolderInTwoSteps(t *testing.T) {
 	f.pushAsPlanned("wiki", "")
 }
 
+func TestRenameDoesNotRestoreAgain(t *testing.T) {
+	f := newShopAndBlog(t, everyoneOwnsAll)
+	f.changeBlog("alice", "web:2", restoreOfShop)
+	f.push()
+	f.git("mv", "deployments/blog", "deployments/journal")
+	f.commit("alice", nil)
+	f.push()
+	if left := f.member().verifier.View().LeftVolumes; len(left) != 1 || left[0].Deployment != "journal" {
+		t.Errorf("journal would be restored again: the volumes left behind are %+v", left)
+	}
+}
+
 func TestTwoRenamesInOneCommit(t *testing.T) {
 	f := newShopAndBlog(t, everyoneOwnsAll)
 	for _, name := range strings.Split("abcdefgh", "") { // so that two removals are no mass deletion
