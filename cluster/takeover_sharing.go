@@ -17,7 +17,7 @@ import (
 func (t TakeOver) Conflicts(active, next map[string]*desired.Deployment, terms desired.Terms) map[string]desired.Problems {
 	refused, next := map[string]desired.Problems{}, maps.Clone(next)
 	before := usesOf(t.Before)
-	terms.Trusts = t.trusts()
+	terms.Trusts, terms.Now = t.trusts(), t.Now
 	refuse := func(found map[string]desired.Problems) bool {
 		maps.Copy(refused, found)
 		maps.DeleteFunc(next, func(name string, _ *desired.Deployment) bool { return found[name] != nil })

@@ -61,6 +61,8 @@ type View struct {
 	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
 	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
 	Withheld map[string]string
+	// Released lists the domains and ports that deployments have recently stopped declaring.
+	Released []desired.Released
 	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster superseded as it
 	// caught up with the branch. Those revisions may have run before the recovery.
 	Skipped []SkippedVolume

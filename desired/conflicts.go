@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // enginePrefix starts the engine names that JACO generates for volumes and networks.
@@ -169,6 +170,9 @@ type Terms struct {
 	// Trusts reports whether everyone who may approve a deployment may also approve the owner of a
 	// port or domain. Otherwise the deployment needs a privilege to use it too. Nil trusts all deployments.
 	Trusts func(owner, deployment string) bool
+	// Released is the result of NextReleased before the change. It applies at the time Now, and only with Trusts.
+	Released []Released
+	Now      time.Time
 	// MaxSize limits the files of all active revisions together. The zero value means no limit.
 	MaxSize Size
 }
@@ -225,6 +229,7 @@ type conflictResolver struct {
 	heirs        map[string]bool                          // the deployments in terms.Renamed that rank first
 	running      map[string]*Deployment                   // all current revisions, including those that are no rivals
 	before       map[*Deployment]map[resource]declaration // see resourcesBefore
+	released     map[resource][]Released                  // see formerOwner
 }
 
 func newConflictResolver(active, next map[string]*Deployment, terms Terms) *conflictResolver {

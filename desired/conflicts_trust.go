@@ -22,13 +22,16 @@ func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
 		if had || len(overlapping) == 0 || c.allows(name, privilege) {
 			continue
 		}
-		owner := c.stricterOwner(name, overlapping)
+		owner, belongs := c.stricterOwner(name, overlapping), "belongs"
+		if owner == "" {
+			owner, belongs = c.formerOwner(name, append(overlapping, what)), "recently belonged"
+		}
 		if owner == "" || what.kind == resourceIngressPort && c.isInUse(what) {
 			continue
 		}
 		own := c.next[name][what]
 		rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
-			"refused: %s belongs to deployment %s, which has other signers, so using it needs the privilege %s", quoted(what.name), owner, privilege)
+			"refused: %s %s to deployment %s, which has other signers, so using it needs the privilege %s", quoted(what.name), belongs, owner, privilege)
 	}
 }
 

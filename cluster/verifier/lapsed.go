@@ -1,6 +1,7 @@
 package verifier
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -12,22 +13,31 @@ import (
 // the records before the claim, which a renamed deployment continues.
 func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[string]*compiled) {
 	e.unstarted = map[string]cluster.Unstarted{}
+	var removed []UnitRecord // whose last revision was invalid
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if before[name].Invalid != nil && !cluster.IsOnBranch(e.Verdict.Position.Units[name]) {
+			removed = append(removed, before[name])
+		}
+	}
 	for name, result := range results {
 		record, unit := e.Units[name], e.Verdict.Position.Units[name]
 		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit || record.Active != nil && record.Active.Tree == unit.Tree {
 			continue
 		}
-		followsInvalid := record.Invalid != nil && !e.startsFromRunning(name)
-		if old := before[e.Verdict.Reviews[name].Renamed]; old.Invalid != nil && record.Active == nil {
-			record, followsInvalid = old, true
-		}
 		unstarted := cluster.Unstarted{Approvals: approvalsSince(record.Active, unit)}
-		if followsInvalid {
-			err := unstarted.CheckApprovals(e.Trust.For(e.Verdict.Position, name), name, unit, slices.Contains(e.Verdict.Approved, name))
-			unstarted.Lapsed = err != nil || record.Invalid.Lapsed && !slices.Contains(e.Verdict.Reapproved, name)
-			if err != nil && result.invalid == nil {
-				results[name] = &compiled{invalid: err}
+		trust, edited := e.Trust.For(e.Verdict.Position, name), slices.Contains(e.Verdict.Approved, name)
+		var err error
+		switch {
+		case record.Invalid != nil && !e.startsFromRunning(name):
+			err = unstarted.CheckApprovals(trust, name, unit, edited)
+			unstarted.Lapsed = record.Invalid.Lapsed && !slices.Contains(e.Verdict.Reapproved, name)
+		case record.Active == nil && record.Invalid == nil: // a renamed folder keeps the approvals of its old name
+			for i := 0; i < len(removed) && err == nil; i++ {
+				err = cluster.Unstarted{Approvals: approvalsSince(removed[i].Active, unit)}.CheckApprovals(trust, name, unit, true)
 			}
+		}
+		if unstarted.Lapsed = unstarted.Lapsed || err != nil; err != nil && result.invalid == nil {
+			results[name] = &compiled{invalid: err}
 		}
 		e.unstarted[name] = unstarted
 	}

@@ -105,7 +105,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 		}
 	}
 	terms := desired.Terms{Rank: e.ranks(next), Privileges: e.privileges, Gone: gone, SeparateEnvironments: e.Rules >= signing.RulesChanges}
-	terms.Renamed = map[string]string{}
+	terms.Released, terms.Renamed = record.Released, map[string]string{}
 	for name := range next {
 		if review := e.reviewOf(name); gone[review.Renamed] != nil && takeOvers.MayApprove(review.Renamed, review.Renamers) {
 			terms.Renamed[name] = review.Renamed

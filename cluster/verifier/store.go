@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -94,6 +95,8 @@ type Record struct {
 	GiveUpProblems []cluster.GiveUpProblem `json:"give_up_problems,omitempty"`
 	// Holders is cluster.View.Holders.
 	Holders map[string]string `json:"holders,omitempty"`
+	// Released is cluster.View.Released.
+	Released []desired.Released `json:"released,omitempty"`
 	// Skipped is cluster.View.Skipped.
 	Skipped []cluster.SkippedVolume `json:"skipped,omitempty"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was

@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -61,6 +62,7 @@ func sampleRecord() *Record {
 		GiveUps:        []cluster.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
 		GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
 		Skipped:        []cluster.SkippedVolume{{Deployment: "between", Volume: "data", Engine: "jaco_shop_data"}},
+		Released:       []desired.Released{{Kind: "domain", Name: "example.com", Owner: "old", Environment: "qa", At: noon}},
 		Holders:        map[string]string{"jaco_old_data": "new"},
 		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", Engine: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
 		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},

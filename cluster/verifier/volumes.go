@@ -26,12 +26,22 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 	}
 	record.Prune = v.prunable(*record, e, renaming)
 	record.LeftVolumes = renaming.Left(record.LeftVolumes)
-	for _, name := range slices.Sorted(maps.Keys(record.Units)) {
-		if e.Rules >= signing.RulesChanges && record.Units[name].Active != e.Units[name].Active {
+	if e.Rules >= signing.RulesChanges {
+		var replaced, activated []*desired.Deployment
+		for _, name := range slices.Sorted(maps.Keys(record.Units)) {
+			if record.Units[name].Active == e.Units[name].Active {
+				continue
+			}
 			if d := renaming.Old(name); d != nil {
-				record.Holders = cluster.NextHolders(record.Holders, d)
+				record.Holders, replaced = cluster.NextHolders(record.Holders, d), append(replaced, d)
 			}
 		}
+		for name, unit := range e.Units {
+			if unit.Active != record.Units[name].Active {
+				activated = append(activated, renaming.New(name))
+			}
+		}
+		record.Released = desired.NextReleased(record.Released, replaced, activated, at)
 	}
 	if e.catchesUp(v.config.State.Read().Meta().Era()) {
 		record.Skipped = append(slices.Clone(record.Skipped), e.skippedVolumes(v.config.Objects, renaming)...)

@@ -481,6 +481,9 @@ func (p *planner) checkConflicts() {
 	if rules >= signing.RulesChanges {
 		terms.Rank, terms.Renamed = p.ranks(gone)
 	}
+	if p.State != nil && p.State.View != nil {
+		terms.Released = p.State.View.Released
+	}
 	if rules >= signing.RulesFleetSize {
 		terms.MaxSize = cluster.MaxFleetSize(rules)
 	}

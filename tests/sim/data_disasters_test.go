@@ -234,6 +234,7 @@ func (d *dataRun) restoreCluster() error {
 	slices.Reverse(passwords)
 	request.Target = fmt.Appendf(nil, "path: /backups\npassword: %s\nprevious_passwords: [%s]\n", passwords[0], strings.Join(passwords[1:], ", "))
 	d.console.start()
+	<-time.After(time.Millisecond) // virtual time passes once the node has cleaned its directory and is idle
 	result, err := d.console.node.Load().Restore(ctx, "uid:0", request)
 	if err != nil {
 		return err

@@ -63,7 +63,9 @@ func TestRefusedRevisionOfStolenKeyDoesNotStart(t *testing.T) {
 		f.push()
 		f.git("mv", "deployments/blog", "deployments/journal")
 		f.commit("alice", nil)
+		f.commit("alice", files{"deployments/journal/notes": "in the same push"})
 		f.push()
+		f.waitForHead()
 		f.wantRefusal("journal", lapsed)
 	})
 	t.Run("suspended", func(t *testing.T) {

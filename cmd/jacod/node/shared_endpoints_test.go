@@ -83,3 +83,20 @@ func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
 	f.commit("alice", endpoint{}.in("shop"))
 	f.pushAsPlanned("blog", "stays refused until its next commit")
 }
+
+// TestReleasedEndpointStaysProtected drops an endpoint that a rollback or a waiting deployment may still need.
+func TestReleasedEndpointStaysProtected(t *testing.T) {
+	for privilege, e := range map[string]endpoint{"domain:example.com": {route: "domain: example.com"}, "port:9001": {route: "listen: 9001/tcp"}} {
+		policy, entry := aliceOwnsShop+rule("store/**", signedByAlice), `{deployment: blog, privileges: ["`+privilege+`"]}`
+		f := newSignedFleet(t, policy)
+		for _, step := range []files{e.in("shop"), endpoint{}.in("shop"), e.in("store"), endpoint{}.in("store")} {
+			f.commit("alice", step)
+			f.pushAsPlanned("store", "")
+		}
+		f.commit("bob", e.in("blog"))
+		f.pushAsPlanned("blog", entry)
+		f.wantRefusal("blog", "recently belonged to deployment store")
+		f.setPolicy(2, policy+"allow: ["+entry+"]\n")
+		f.pushAsPlanned("blog", "")
+	}
+}

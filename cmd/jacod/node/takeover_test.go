@@ -299,7 +299,7 @@ func TestRefusedRouteDoesNotTakeTheDomain(t *testing.T) {
 		f.commit("alice", files{"deployments/shop/jaco.yaml": "routes: []\n"})
 		f.pushAsPlanned("blog", "stays refused until its next commit")
 		f.commit("bob", files{blogFile: webCompose("web:2")})
-		f.pushAsPlanned("blog", "")
+		f.pushAsPlanned("blog", "recently belonged to deployment shop")
 	})
 }
 
