@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -17,7 +18,9 @@ func failRoutes(status *Status, why func(*Route) string) {
 	for i := range status.Routes {
 		r := &status.Routes[i]
 		if reason := why(r); reason != "" {
-			r.Ready, r.Reason = false, cluster.JoinReasons(reason, r.Reason)
+			if r.Ready = false; !strings.Contains(r.Reason, reason) {
+				r.Reason = cluster.JoinReasons(reason, r.Reason)
+			}
 			if reasons[r.Deployment] == "" {
 				reasons[r.Deployment] = "route " + r.Domain + r.Path + r.Listen + ": " + reason
 			}
@@ -34,7 +37,7 @@ func failRoutes(status *Status, why func(*Route) string) {
 const lagTolerance = 5 * time.Second
 
 // addIngressFailures fails the routes that a live ingress node cannot serve, because it has missed their
-// latest change or reaches none of their replicas.
+// latest change, cannot listen on their port, or reaches none of their replicas.
 func addIngressFailures(in Input, status *Status) {
 	if in.View == nil {
 		return
@@ -51,6 +54,9 @@ func addIngressFailures(in Input, status *Status) {
 		changes := changesOf(in, &r)
 		for i := 0; i < len(ingress) && reasons[key] == ""; i++ {
 			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r), unconfirmedReplicas(in, ingress[i], &r))
+			if reason, failed := unservedBy(ingress[i], ingressPort(&r.Route)); failed {
+				reasons[key] = reason
+			}
 		}
 	}
 	failRoutes(status, func(r *Route) string {

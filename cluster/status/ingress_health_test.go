@@ -57,6 +57,9 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 		"a stale node probes old containers": {beat: liveness.Heartbeat{Index: 1000, Fault: "read-only", Mesh: &edgestate.MeshStatus{
 			PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", MTU: 1420, Reason: "another firewall", Unreachable: true}},
 		}}},
+		"the port is taken": {beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{
+			Ingress: &edgestate.IngressStatus{Reason: "address already in use"},
+		}}, reason: "node node-2 does not listen on port"},
 		"a brief lag": {beat: liveness.Heartbeat{Index: 1}},
 		"a long lag":  {beat: liveness.Heartbeat{Index: 1}, after: 2 * lagTolerance, reason: "ingress node node-2 has not caught up"},
 	} {

@@ -83,16 +83,24 @@ func unservedReason(v *cluster.View, nodes []Node, port uint16) string {
 			continue
 		}
 		hasIngress = true
-		switch {
-		case !n.State.Alive() || n.Firewall == nil:
-		case n.Ingress == nil:
-			reasons = append(reasons, "node "+n.Name+" does not serve this route: "+cmp.Or(n.Firewall.Reason, "its ingress has not started yet"))
-		case !slices.Contains(n.Ingress.Ports, port):
-			reasons = append(reasons, fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port, cmp.Or(n.Ingress.Reason, "its ingress has not opened the port yet")))
-		}
+		reason, _ := unservedBy(n, port)
+		reasons = append(reasons, reason)
 	}
 	if !hasIngress {
 		return "no node serves routes: cluster.yaml sets `ingress: false` for every node"
 	}
 	return cluster.JoinReasons(reasons...)
+}
+
+// unservedBy explains why an ingress node does not serve a port, or returns "". The result failed is false if the node
+// only needs more time.
+func unservedBy(n *Node, port uint16) (reason string, failed bool) {
+	switch {
+	case !n.State.Alive() || n.Firewall == nil:
+	case n.Ingress == nil:
+		return "node " + n.Name + " does not serve this route: " + cmp.Or(n.Firewall.Reason, "its ingress has not started yet"), n.Firewall.Reason != ""
+	case !slices.Contains(n.Ingress.Ports, port):
+		return fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port, cmp.Or(n.Ingress.Reason, "its ingress has not opened the port yet")), n.Ingress.Reason != ""
+	}
+	return "", false
 }
