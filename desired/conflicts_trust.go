@@ -52,21 +52,23 @@ func overlapsOf(what resource) (overlapping []resource, privilege string) {
 // stricterOwner returns a deployment that will have one of the resources and does not trust the named deployment. It
 // returns "" if there is none, or if there was none before the change.
 func (c *conflictResolver) stricterOwner(name string, resources []resource) (owner string) {
-	ownedBefore := false
-	for _, what := range resources {
-		for _, other := range c.contenders[what] {
-			if other == name || c.environments[other] != c.environments[name] || c.terms.Trusts(other, name) {
-				continue
+	find := func(has func(other string, what resource) bool) string {
+		for _, what := range resources {
+			for _, other := range c.contenders[what] {
+				// Trusts comes last, because it reads the deployments' files.
+				if other != name && c.environments[other] == c.environments[name] && has(other, what) && !c.terms.Trusts(other, name) {
+					return other
+				}
 			}
-			held, _ := c.effectiveResources(other)
-			if _, holds := held[what]; holds && owner == "" {
-				owner = other
-			}
-			_, had := c.active[other][what]
-			ownedBefore = ownedBefore || had
 		}
+		return ""
 	}
-	if owner == "" || ownedBefore {
+	owner = find(func(other string, what resource) bool {
+		held, _ := c.effectiveResources(other)
+		_, holds := held[what]
+		return holds
+	})
+	if owner == "" || find(func(other string, what resource) bool { _, had := c.active[other][what]; return had }) != "" {
 		return owner
 	}
 	for _, gone := range slices.Sorted(maps.Keys(c.terms.Gone)) {
