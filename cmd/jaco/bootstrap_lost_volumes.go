@@ -76,7 +76,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	case !lost.Listed || lost.Locked != "":
 		v.problem = lost.Advice
 	case lost.Restore == "" || lost.BackupAt == nil:
-		v.problem = cmp.Or(lost.Advice, "target "+b.Target+" has no backup of the volume under this name; if jaco status asks for x-jaco-from, add that line first")
+		v.problem = cmp.Or(lost.Advice, "target "+b.Target+" has no backup of the volume")
 	case lost.Verification.Doubtful():
 		v.problem = "no backup has passed verification; " + lost.Advice
 	case len(kept) > 0:
