@@ -11,13 +11,13 @@ import (
 type Unstarted struct {
 	// Approvals lists the approvals that were given after the revision that runs.
 	Approvals []signing.Approval
-	// Lapsed is set once CheckApprovals has refused one of the changes.
+	// Lapsed is set once CheckApprovals has refused any of the changes.
 	Lapsed bool
 }
 
 // CheckApprovals returns an error if the changes must not start under the current policy, which must be the result of
-// Trust.For. A revision that runs outlives its approvals, but a revision that has never run does not. The parameter
-// edited says that the unit has been approved again since, under the current policy.
+// Trust.For. For example, a revision that has never run must not start after its signer's key was revoked. The parameter
+// edited is true if a further change of the unit has been approved under the current policy.
 func (u Unstarted) CheckApprovals(trust *signing.Trust, name string, unit signing.Unit, edited bool) error {
 	for _, a := range u.Approvals {
 		if trust.Suspended(a.Key) {

@@ -13,9 +13,12 @@ import (
 )
 
 // TakeOver decides whether a deployment may start to use another deployment's data, with x-jaco-from or
-// x-jaco-restore. Data may go to a folder whose rules are at least as strict as those of its source, because nobody
-// gains access. The source's signers may also give data to a weaker folder, with a line that they saw; see Consent. Any other
-// takeover needs a privilege from a root signer. For the rules before signing.RulesChanges, see LegacyRequirement.
+// x-jaco-restore. A takeover is allowed in three cases:
+//   - The folder's rules are at least as strict as the source's rules, so no signer gains access.
+//   - The source's signers approved a diff that adds the line; see Consent.
+//   - A root signer has granted the volume's privilege.
+//
+// For the rules before signing.RulesChanges, see LegacyRequirement.
 type TakeOver struct {
 	Trust *signing.Trust
 	// Before holds the deployments that ran before the change, including those that the change
@@ -33,7 +36,7 @@ type TakeOver struct {
 	Running map[string]signing.Hash
 	// Unstarted holds, by deployment, its changes since the revision that runs.
 	Unstarted map[string]Unstarted
-	// Reviews holds, by deployment, who saw the changes from the revision that runs to the new revision. It has no
+	// Reviews holds, by deployment, the signers of the changes from the revision that runs to the new revision. It has no
 	// entry if an invalid revision lies in between.
 	Reviews map[string]signing.ChangeReview
 

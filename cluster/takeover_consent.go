@@ -13,7 +13,7 @@ import (
 )
 
 // Consent returns the approvals that allow a takeover by a folder with weaker rules, such as a restore of production's
-// data into staging. They must come from signers of the source who saw the takeover's line in a diff.
+// data into staging. Only the source's signers count, and the diff that they approved must add the takeover's line.
 func (t TakeOver) Consent(deployment string, need desired.Need) signing.Requirement {
 	owner := t.Owner(deployment, need)
 	r := signing.Requirement{Need: 1, Paths: []string{need.File}}

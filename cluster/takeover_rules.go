@@ -100,12 +100,12 @@ func (t TakeOver) trusts() func(owner, deployment string) bool {
 	}
 }
 
-// comparison compares the rules for a deployment's folder with those for the folder that its data comes from.
+// comparison compares the rules for a deployment's folder with the rules for the source, which owns the data.
 type comparison struct {
 	trust                *signing.Trust
 	environment          string
 	folder, sourceFolder string // with a trailing slash
-	// guards lists the source's compose files. Whoever may approve them has access to the data already.
+	// guards lists the source's compose files. Their signers already have access to the data.
 	guards []string
 }
 
@@ -126,7 +126,7 @@ func (t TakeOver) compare(deployment, source string) comparison {
 	return c
 }
 
-// composeFile returns a refusal unless everyone who may approve a compose file may also approve the source's compose
+// composeFile returns a refusal unless all signers of a compose file may also approve the source's compose
 // file of the same name, or else all of them.
 func (c comparison) composeFile(file string) string {
 	same := c.sourceFolder + strings.TrimPrefix(file, c.folder)
@@ -136,7 +136,7 @@ func (c comparison) composeFile(file string) string {
 	return ""
 }
 
-// files returns a refusal unless everyone who may approve one of the named files may also approve the source's file of
+// files returns a refusal unless all signers of each named file may also approve the source's file of
 // the same name, or else its compose files.
 func (c comparison) files(names []string) string {
 	for _, name := range names {

@@ -167,8 +167,8 @@ type Terms struct {
 	// SeparateEnvironments refuses a published port that the ingress needs for another environment,
 	// and the reverse, even if the ingress is limited to some nodes.
 	SeparateEnvironments bool
-	// Trusts reports whether everyone who may approve a deployment may also approve the owner of a
-	// port or domain. Otherwise the deployment needs a privilege to use it too. Nil trusts all deployments.
+	// Trusts reports whether all signers of a deployment may also approve the owner of a port or domain. If they may
+	// not, the deployment needs a privilege to share that port or domain. If Trusts is nil, no privilege is needed.
 	Trusts func(owner, deployment string) bool
 	// Released is the result of NextReleased before the change. It applies at the time Now, and only with Trusts.
 	Released []Released

@@ -10,8 +10,8 @@ import (
 // rules. The revision's signers could otherwise take a port while its owner restarts, a name below its wildcard, or a
 // path of its domain. Only the revision's own privilege allows the overlap.
 //
-// Such an owner must exist both before and after the change, although it need not be the same one. So an owner can move
-// an endpoint to another of its deployments, or hand it over, in one commit.
+// The check applies only if a stricter deployment has the endpoint both before and after the change. The endpoint thus
+// stays protected while it moves between two strict deployments, and one commit can still give it to a weaker deployment.
 func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
 	if c.terms.Trusts == nil {
 		return
@@ -49,13 +49,13 @@ func overlapsOf(what resource) (overlapping []resource, privilege string) {
 	return nil, ""
 }
 
-// stricterOwner returns a deployment that will have one of the resources and does not trust the named deployment. It
-// returns "" if there is none, or if there was none before the change.
+// stricterOwner returns a deployment that will have any of the resources and has stricter rules than the named
+// deployment. It returns "" unless a stricter deployment also had any of them before the change.
 func (c *conflictResolver) stricterOwner(name string, resources []resource) (owner string) {
 	find := func(has func(other string, what resource) bool) string {
 		for _, what := range resources {
 			for _, other := range c.contenders[what] {
-				// Trusts comes last, because it reads the deployments' files.
+				// Call Trusts last, because it reads the deployments' files.
 				if other != name && c.environments[other] == c.environments[name] && has(other, what) && !c.terms.Trusts(other, name) {
 					return other
 				}

@@ -110,7 +110,7 @@ type Need struct {
 type WrittenTakeOver struct {
 	Source string // DEPLOYMENT/VOLUME
 	Backup string // set only for a restore
-	// BackupLine is the line of Backup in the restore's file, or 0 if it comes from elsewhere, such as an anchor.
+	// BackupLine is the line of Backup in the restore's file, or 0 if the value is written elsewhere, as in an anchor.
 	BackupLine int
 	// Merged is set if the fields of the restore come from several compose files, or from an earlier anchor.
 	Merged bool

@@ -68,8 +68,9 @@ func (d *Deployment) endpoints() (all []resource) {
 	return slices.Compact(all)
 }
 
-// formerOwner returns a deployment that has released a resource or one that it overlaps, and that does not trust the
-// named deployment. It returns "" if there is none. The first environment may take the names of all other environments.
+// formerOwner returns a deployment that has recently released any of the resources and has stricter rules than the
+// named deployment, or "". A former owner in another environment also counts, unless the named deployment is in the
+// cluster's first environment.
 func (c *conflictResolver) formerOwner(name string, resources []resource) string {
 	if c.released == nil {
 		c.released = map[resource][]Released{}

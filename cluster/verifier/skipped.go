@@ -13,13 +13,13 @@ import (
 const (
 	// maxSkipped limits the length of Record.Skipped.
 	maxSkipped = 1000
-	// catchUpTime is how long after a recovery a claim may still be a further part of the commits that the restored
-	// state lacks; see Evaluation.Halfway.
+	// catchUpTime is how long after a recovery a claim may still be a further part of the commits that are missing from the
+	// restored state; see Evaluation.Halfway.
 	catchUpTime = time.Hour
 )
 
-// catchesUp reports whether the claim may contain commits that the cluster had accepted before a recovery. Only such a
-// claim is worth compiling its superseded revisions.
+// catchesUp reports whether the claim may contain commits that the cluster had accepted before a recovery. Superseded
+// revisions are compiled only in that case, because compiling them can be slow.
 func (e *Evaluation) catchesUp(era cluster.Era) bool {
 	if e.Rules < signing.RulesChanges || !era.Recovered {
 		return false

@@ -89,7 +89,7 @@ func TestRefusedRevisionNeedsTheCurrentApprovals(t *testing.T) {
 	f.wantImage("blog", "evil:1")
 }
 
-// TestStricterRuleDoesNotAddApprovals applies a refusal's remedy to a takeover that only one of two signers approved.
+// TestStricterRuleDoesNotAddApprovals applies a refusal's remedy to a takeover that has one approval and needs two.
 func TestStricterRuleDoesNotAddApprovals(t *testing.T) {
 	twoForShop := everyoneOwnsAll + rule("shop/**", "approvals: 2")
 	f := newShopAndBlog(t, everyoneOwnsAll)

@@ -16,7 +16,7 @@ func (e endpoint) in(folder string) files {
 	return content
 }
 
-// TestWeakerDeploymentDoesNotShareTraffic lets blog use an endpoint that overlaps one of shop.
+// TestWeakerDeploymentDoesNotShareTraffic checks that blog needs a privilege to overlap shop's port or domain.
 func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
 	published, routed := endpoint{ports: "'9001:80'"}, endpoint{route: "listen: 9001/tcp"}
 	for name, test := range map[string]struct {

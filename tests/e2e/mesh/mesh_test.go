@@ -109,7 +109,7 @@ func (f *trial) reachedUnlessLost(node *stage.Member) {
 		if err == nil {
 			err = reach.All(ctx, endpoints)
 		}
-		// Failing probes can use up ctx, and the node may have been declared lost meanwhile.
+		// Failing probes can use up ctx, and the cluster may declare the node lost while they run.
 		if err != nil && node != nil && f.lost(f.t.Context(), *node) {
 			f.t.Logf("%s was declared lost before all pairs were connected", node.Name())
 			return true, ""
