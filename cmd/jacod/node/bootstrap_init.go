@@ -104,7 +104,8 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, await
 		stop()
 		return nil, nil, errors.Join(err, awaitExit())
 	}
-	if err := errors.Join(datadir.SaveMembership(dataDir, g.info), datadir.EndInit(dataDir)); err != nil {
+	// The running member may already have changed its membership, so g.info must not overwrite it.
+	if err := errors.Join(m.updateSaved(func(*datadir.Membership) {}), datadir.EndInit(dataDir)); err != nil {
 		stop()
 		return nil, nil, errors.Join(err, awaitExit())
 	}
