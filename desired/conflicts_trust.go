@@ -1,17 +1,10 @@
 package desired
 
-import (
-	"maps"
-	"slices"
-	"strings"
-)
+import "strings"
 
 // checkStricterOwners reports the new ports and domains of a revision that overlap those of a deployment with stricter
 // rules. The revision's signers could otherwise take a port while its owner restarts, a name below its wildcard, or a
 // path of its domain. Only the revision's own privilege allows the overlap.
-//
-// The check applies only if a stricter deployment has the endpoint both before and after the change. The endpoint thus
-// stays protected while it moves between two strict deployments, and one commit can still give it to a weaker deployment.
 func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
 	if c.terms.Trusts == nil {
 		return
@@ -49,35 +42,25 @@ func overlapsOf(what resource) (overlapping []resource, privilege string) {
 	return nil, ""
 }
 
-// stricterOwner returns a deployment that will have any of the resources and has stricter rules than the named
-// deployment. It returns "" unless a stricter deployment also had any of them before the change.
-func (c *conflictResolver) stricterOwner(name string, resources []resource) (owner string) {
-	find := func(has func(other string, what resource) bool) string {
-		for _, what := range resources {
-			for _, other := range c.contenders[what] {
-				// Call Trusts last, because it reads the deployments' files.
-				if other != name && c.environments[other] == c.environments[name] && has(other, what) && !c.terms.Trusts(other, name) {
-					return other
-				}
+// stricterOwner returns a deployment that keeps any of the resources and has stricter rules than the named deployment, or "".
+func (c *conflictResolver) stricterOwner(name string, resources []resource) string {
+	for _, what := range resources {
+		for _, other := range c.contenders[what] {
+			// Call Trusts last, because it reads the deployments' files.
+			if other != name && c.environments[other] == c.environments[name] && c.keeps(other, what) && !c.terms.Trusts(other, name) {
+				return other
 			}
-		}
-		return ""
-	}
-	owner = find(func(other string, what resource) bool {
-		held, _ := c.effectiveResources(other)
-		_, holds := held[what]
-		return holds
-	})
-	if owner == "" || find(func(other string, what resource) bool { _, had := c.active[other][what]; return had }) != "" {
-		return owner
-	}
-	for _, gone := range slices.Sorted(maps.Keys(c.terms.Gone)) {
-		had := c.resourcesBefore(c.terms.Gone[gone])
-		if slices.ContainsFunc(resources, func(what resource) bool { _, found := had[what]; return found }) && !c.terms.Trusts(gone, name) {
-			return owner
 		}
 	}
 	return ""
+}
+
+// keeps reports whether a deployment has a resource both before and after the change.
+func (c *conflictResolver) keeps(name string, what resource) bool {
+	held, _ := c.effectiveResources(name)
+	_, holds := held[what]
+	_, had := c.active[name][what]
+	return had && holds
 }
 
 // isInUse reports whether any deployment has the resource before the change.

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -34,12 +35,7 @@ func NextReleased(list []Released, before, after []*Deployment, now time.Time) [
 			taken[what] = true
 		}
 	}
-	list = slices.Clone(list)
-	for _, d := range before {
-		for _, what := range d.endpoints() {
-			list = append(list, Released{Kind: what.kind, Name: what.name, Owner: d.Name, Environment: d.furtherEnvironment(), At: now.UTC()})
-		}
-	}
+	list = slices.Concat(list, releasedBy(before, now))
 	list = slices.DeleteFunc(list, func(r Released) bool { return taken[resource{r.Kind, r.Name}] || r.expired(now) })
 	if len(list) > maxReleased { // a deployment with many ports must not displace the entries of others
 		count := map[string]int{}
@@ -48,6 +44,16 @@ func NextReleased(list []Released, before, after []*Deployment, now time.Time) [
 		}
 		slices.SortStableFunc(list, func(a, b Released) int { return cmp.Compare(count[a.Owner], count[b.Owner]) })
 		list = list[:maxReleased]
+	}
+	return list
+}
+
+// releasedBy returns an entry for each domain and port of the revisions, which may be nil.
+func releasedBy(revisions []*Deployment, now time.Time) (list []Released) {
+	for _, d := range revisions {
+		for _, what := range d.endpoints() {
+			list = append(list, Released{Kind: what.kind, Name: what.name, Owner: d.Name, Environment: d.furtherEnvironment(), At: now.UTC()})
+		}
 	}
 	return list
 }
@@ -68,26 +74,40 @@ func (d *Deployment) endpoints() (all []resource) {
 	return slices.Compact(all)
 }
 
-// formerOwner returns a deployment that has recently released any of the resources and has stricter rules than the
-// named deployment, or "". A former owner in another environment also counts, unless the named deployment is in the
-// cluster's first environment.
+// formerOwner returns a deployment with stricter rules than the named deployment that has released any of the resources,
+// recently or in this change. It returns "" if there is no such deployment. A former owner in another environment also counts, unless
+// the named deployment is in the cluster's first environment.
 func (c *conflictResolver) formerOwner(name string, resources []resource) string {
 	if c.released == nil {
 		c.released = map[resource][]Released{}
-		for _, r := range c.terms.Released {
+		replaced := slices.Collect(maps.Values(c.terms.Gone))
+		for other := range c.revisions {
+			replaced = append(replaced, c.running[other])
+		}
+		for _, r := range append(releasedBy(replaced, c.terms.Now), c.terms.Released...) {
 			if what := (resource{r.Kind, r.Name}); !r.expired(c.terms.Now) {
 				c.released[what] = append(c.released[what], r)
 			}
 		}
 	}
+	var owners []string
 	for _, what := range resources {
 		for _, r := range c.released[what] {
 			switch own := c.environments[name]; {
-			case r.Owner == name:
+			case r.Owner == name, c.keeps(r.Owner, what), c.succeeds(name, r.Owner):
 			case r.Environment != own && own != "", r.Environment == own && !c.terms.Trusts(r.Owner, name):
-				return r.Owner
+				owners = append(owners, r.Owner)
 			}
 		}
 	}
-	return ""
+	if len(owners) == 0 {
+		return ""
+	}
+	return slices.Min(owners)
+}
+
+// succeeds reports whether the change renames the old deployment, or its environment, to the named deployment.
+func (c *conflictResolver) succeeds(name, old string) bool {
+	gone := c.terms.Gone[old]
+	return gone != nil && (c.terms.Renamed[name] == old || c.running[name] == nil && gone.Folder != "" && gone.Folder == c.revisions[name].Folder)
 }

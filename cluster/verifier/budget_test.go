@@ -63,7 +63,10 @@ func TestLaterCommitsDoNotCompileAConflictingRevisionAgain(t *testing.T) {
 	b := newBench(t)
 	const route = "routes: [{domain: a.example.com, service: web, port: 80}]\n"
 	b.claim(b.commit(b.alice, map[string]string{"deployments/shop/compose.yaml": composeOf("web:1"), "deployments/shop/jaco.yaml": route}), nil)
-	b.claim(b.commit(b.alice, map[string]string{"deployments/test/compose.yaml": composeOf("web:1") + "#" + strings.Repeat("x", 51<<10), "deployments/test/jaco.yaml": route}), nil)
+	b.claim(b.commit(b.alice, map[string]string{
+		"deployments/test/compose.yaml": composeOf("web:1"), "deployments/test/jaco.yaml": route,
+		"deployments/test/.env": "#" + strings.Repeat("x", 51<<10), // only the compiler reads this file
+	}), nil)
 	tip := b.commit(b.alice, map[string]string{"deployments/shop/jaco.yaml": "routes: []\n"})
 	b.load()
 	recorder := signing.NewRecorder(b.objects)
@@ -74,6 +77,6 @@ func TestLaterCommitsDoNotCompileAConflictingRevisionAgain(t *testing.T) {
 		t.Fatalf("the route was released, but test is %+v", e.Units["test"].Invalid)
 	}
 	if slices.ContainsFunc(recorder.Reads(), func(r signing.Read) bool { return r.Size > 50<<10 }) {
-		t.Error("the compose file of test was read again")
+		t.Error("the .env file of test was read again")
 	}
 }

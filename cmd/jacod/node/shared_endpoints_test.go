@@ -63,15 +63,15 @@ func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
 	}
 }
 
-func TestOwnerHandsPortToWeakerDeployment(t *testing.T) {
+// TestDroppedPortIsProtectedInTheSamePush checks that a port is as safe in the push that drops it as in a later push.
+func TestDroppedPortIsProtectedInTheSamePush(t *testing.T) {
 	published := endpoint{ports: "'9001:80'"}
 	f := newSignedFleet(t, aliceOwnsShop)
 	f.commit("alice", published.in("shop"))
 	f.push()
-	moved := published.in("blog")
-	maps.Copy(moved, endpoint{}.in("shop"))
-	f.commit("alice", moved)
-	f.pushAsPlanned("blog", "")
+	f.commit("alice", endpoint{}.in("shop"))
+	f.commit("bob", published.in("blog"))
+	f.pushAsPlanned("blog", "recently belonged to deployment shop")
 }
 
 func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
