@@ -50,6 +50,8 @@ func (s *Snapshot) checkRetry(a *Accepted, tagged []signing.Hash) error {
 		return fmt.Errorf("deployment %s has no revision that was rolled back or paused", a.Name)
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
+	case a.Outdated != nil:
+		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag", a.Revision.Short(), a.Outdated.Reason)
 	case a.TakenBack(status) && !a.CanRetry(status):
 		return fmt.Errorf("revision %s changes or backs up a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
 			a.Revision.Short())

@@ -71,10 +71,10 @@ func (a *Accepted) Retried(s DeploymentStatus) DeploymentStatus {
 // CanRetry reports whether revision a, which was rolled back, may roll out again without a commit
 // to its deployment. Clients may have written data since the rollback, so the revision must not
 // restore, replace, move or remove a volume. It must not rely on before_update either, because that
-// backup predates the rollback.
+// backup predates the rollback. The current trust policy must still approve it.
 func (a *Accepted) CanRetry(s DeploymentStatus) bool {
 	running := a.RollbackTarget(s)
-	if running == nil {
+	if running == nil || a.Outdated != nil {
 		return false
 	}
 	for _, old := range running.Desired.Volumes {

@@ -173,6 +173,24 @@ func TestRetryKeepsData(t *testing.T) {
 	m.wantStarts("v2-db@restored", before)
 }
 
+func TestRetryNeedsValidApprovals(t *testing.T) {
+	m := newRollbackSim(t, "n1")
+	m.commit("", svc("web", "v1", 1))
+	m.run()
+	m.fate["v2-web"] = crashes
+	revision := m.commit("", svc("web", "v2", 1))
+	m.wantHeld(true)
+	m.view.Deployments["shop"].Outdated = &cluster.Outdated{Suspect: true, Reason: "the key is compromised"}
+	q := cluster.RunRequest{Tag: "retry/shop/1", Deployment: "shop"}
+	if _, err := m.state.Read().ActionRevision(m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "compromised") {
+		t.Errorf("the tag is not refused: %v", err)
+	}
+	before := m.startsOf("v2-web")
+	m.pushTag(signing.ActionRetry, "") // a tag that was accepted before the key was revoked
+	m.rounds(20)
+	m.wantStarts("v2-web", before)
+}
+
 func TestCommandNeedsApprovals(t *testing.T) {
 	m := newRollbackSim(t, "n1", "n2", "n3")
 	m.commit("", svc("web", "v1", 1, hostPort(80), maxPerNode(1)))

@@ -95,7 +95,7 @@ func (p *pass) retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) stri
 		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
 	case byTag:
 		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
-	case d.PullCredentials == "":
+	case d.PullCredentials == "" || a.Outdated != nil:
 		return "to fix or retry it, " + commit
 	case a.CanRetry(d):
 		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, " + commit
