@@ -81,16 +81,16 @@ func LiveCopy(all []Volume, engine string) *Volume {
 	return live
 }
 
-// LastUsed returns the most recently used copy of a volume, or nil. It includes restores of the
-// volume, which have other Docker names. The result's Engine can therefore differ from the given
-// name, for example if the revision that declared that name never ran, or its restore did not
-// finish.
-func LastUsed(all []Volume, engine string) *Volume {
+// LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
+// differ from l.Engine, for example if the revision that declared that name was rolled back, or its
+// restore did not finish.
+func (l LeftVolume) LastUsed(all []Volume) *Volume {
 	var last *Volume
 	for i := range all {
 		v := &all[i]
-		if desired.BaseVolume(v.Engine) == desired.BaseVolume(engine) && v.Begun && (v.Binds() || v.FailingOver()) &&
-			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.Engine == engine) {
+		related := desired.BaseVolume(v.Engine) == desired.BaseVolume(l.Engine) || v.Deployment == l.From && v.Name == l.Volume
+		if related && v.Begun && (v.Binds() || v.FailingOver()) &&
+			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.Engine == l.Engine) {
 			last = v
 		}
 	}

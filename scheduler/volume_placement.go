@@ -289,7 +289,7 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
 			continue
 		}
-		d := p.lastUsed(l.Engine)
+		d := p.lastUsed(l)
 		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
 			continue
 		}

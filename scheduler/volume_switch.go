@@ -40,7 +40,7 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	latest := u.Restores() && u.Restore.At.IsZero()
 	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
-	if !latest && !implicit || d.used || d.State != cluster.VolumeHeld || d.CreateIndex >= s.accepted.ClaimIndex {
+	if !latest && !implicit || d.used || d.State == cluster.VolumePlanned || d.CreateIndex >= s.accepted.ClaimIndex {
 		return ""
 	}
 	var live *volumeCopy
@@ -60,8 +60,12 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 			"to return to that volume, write `%s` %s, and %s", stale, deployment, p.accepted.TakeOverLine(deployment, d.Engine), place,
 			p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}))
 	}
-	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data, or `x-jaco-restore: none` to return to the older data",
-		stale, place, p.accepted.TakeOverLine(deployment, live.Engine))
+	also := ""
+	if home := p.copyOn(live.Engine, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
+		also = ", and " + p.accepted.RemovalAdvice(deployment, []string{"x-jaco-home"})
+	}
+	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data",
+		stale, place, p.accepted.TakeOverLine(deployment, live.Engine), also)
 }
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in
@@ -79,17 +83,17 @@ func (p *pass) family(engine string) []*volumeCopy {
 
 // lastUsed returns the volume copy that a renamed deployment most likely should continue with, or
 // nil.
-func (p *pass) lastUsed(engine string) *cluster.Volume {
+func (p *pass) lastUsed(l cluster.LeftVolume) *cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range p.family(engine) {
-		if d.Engine == engine || !p.declared(d.Engine) {
+	for _, d := range p.allCopies() {
+		if d.Engine == l.Engine || !p.declared(d.Engine) {
 			copies = append(copies, d.Volume)
 		}
 	}
-	if last := cluster.LastUsed(copies, engine); last != nil {
+	if last := l.LastUsed(copies); last != nil {
 		return last
 	}
-	if d := newest(p.volumeCopies(engine), (*volumeCopy).binds); d != nil {
+	if d := newest(p.volumeCopies(l.Engine), (*volumeCopy).binds); d != nil {
 		return &d.Volume
 	}
 	return nil

@@ -35,23 +35,13 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 // skippedVolumes returns the new entries of cluster.View.Skipped. They come from the revisions that the claim supersedes,
 // including those that ran before it, because the commits may arrive in several claims.
 func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming) (skipped []cluster.SkippedVolume) {
-	src = e.Verdict.Computed.Over(src)
 	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.Verdict.Passed)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		if name == signing.ClusterUnit {
 			continue
 		}
-		revisions := []*desired.Deployment{change.Old(name)}
-		for _, passed := range e.Verdict.Passed[name] {
-			if passed.Tree.IsZero() {
-				continue
-			}
-			key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
-			if result, err := compileUnit(src, key, desired.Options{Ungated: true, Strict: true}); err == nil && result.invalid == nil {
-				revisions = append(revisions, result.deployment)
-			}
-		}
+		revisions := append([]*desired.Deployment{change.Old(name)}, e.supersededRevisions(src, name)...)
 		engines := map[string]string{} // the latest, by the volume's name
 		for _, d := range revisions {
 			for i := 0; d != nil && i < len(d.Volumes); i++ {
@@ -70,4 +60,20 @@ func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming)
 		}
 	}
 	return skipped
+}
+
+// supersededRevisions compiles the last revisions of a deployment that the claim both approves and replaces, oldest
+// first. It omits those that are invalid or cannot be read.
+func (e *Evaluation) supersededRevisions(src signing.Source, name string) (revisions []*desired.Deployment) {
+	all := e.Verdict.Passed[name]
+	for _, passed := range all[max(0, len(all)-maxHalfwayRevisions):] {
+		if passed.Tree.IsZero() || name == signing.ClusterUnit {
+			continue
+		}
+		key := contentKey{unit: name, tree: passed.Tree, folder: passed.Folder, environment: passed.Environment}
+		if result, err := compileUnit(e.Verdict.Computed.Over(src), key, desired.Options{Ungated: true, Strict: true}); err == nil && result.invalid == nil {
+			revisions = append(revisions, result.deployment)
+		}
+	}
+	return revisions
 }

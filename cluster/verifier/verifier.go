@@ -235,7 +235,13 @@ func (v *Verifier) Evaluate(src signing.Source, tip signing.Hash, tags []signing
 	if previous != nil && !v.stored.Stored(previous, v.config.State.Read()) { // for example, the state was restored from a backup
 		previous = nil
 	}
-	return evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.cache(nil), previous)
+	e, err := evaluate(src, &record, tip, v.options(v.Rules(), v.config.Now(), tags), v.cache(nil), previous)
+	if err == nil && e.catchesUp(v.config.State.Read().Meta().Era()) {
+		for name := range e.Verdict.Passed {
+			e.supersededRevisions(src, name) // every node needs their files for skippedVolumes
+		}
+	}
+	return e, err
 }
 
 // CountedTags returns the given tags that count as approvals for the tip, in the order in which a

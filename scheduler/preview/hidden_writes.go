@@ -163,7 +163,7 @@ func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *tim
 	was := p.existing(next)
 	if was == nil {
 		v := declaredIn(view, next.Deployment, next.Name)
-		if v == nil || !v.Restores() || v.Restore.Volume != "" {
+		if v == nil || !v.Restores() || v.Restore.Volume != "" || isUnlisted(p.State.Witness(view), next.Deployment, v) {
 			return nil
 		}
 		_, chosen, err := p.chooseBackup(view, next.Deployment, v)

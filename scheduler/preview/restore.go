@@ -33,8 +33,10 @@ func (p *planner) restores(view *cluster.View) {
 	for name, d := range p.next {
 		for i := range d.Volumes {
 			switch v := &d.Volumes[i]; {
-			case !v.Restores() || v.Home != "" || p.holdsData(v.Engine) || w.Objection(name, v) != "": // the simulation reports why a service waits
-			case w.IsLost(name, v) && w.RestoreAdvice(name, v.Name).Unknown && w.Cluster.Recovered && v.Restore.Volume == "":
+			case !v.Restores() || v.Home != "" || p.holdsData(v.Engine):
+			// The simulation reports why a service waits. A wait for a password may end when the target is read again.
+			case w.Objection(name, v) != "" && w.RestoreAdvice(name, v.Name).Locked == "":
+			case isUnlisted(w, name, v):
 				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
 					"volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text))
 			default:
@@ -42,6 +44,11 @@ func (p *planner) restores(view *cluster.View) {
 			}
 		}
 	}
+}
+
+// isUnlisted reports whether a recovered cluster has yet to list the backups from which a volume is restored.
+func isUnlisted(w *cluster.Witness, deployment string, v *desired.Volume) bool {
+	return w.Cluster.Recovered && v.Restore.Volume == "" && w.IsLost(deployment, v) && w.RestoreAdvice(deployment, v.Name).Unknown
 }
 
 // describeRestore names the backup that a volume is restored from, and the expected downtime.

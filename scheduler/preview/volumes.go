@@ -162,7 +162,7 @@ func (p *planner) leftVolumes() {
 	for _, l := range p.left {
 		if !slices.Contains(p.knownLeft(), l) && p.next[l.Deployment] != nil {
 			if p.State != nil {
-				if last := cluster.LastUsed(p.State.Volumes, l.Engine); last != nil && p.isMember(last.Node) {
+				if last := l.LastUsed(p.State.Volumes); last != nil && p.isMember(last.Node) {
 					l.Engine = last.Engine
 				} else if p.State.Format >= cluster.FormatVolumes {
 					continue // the simulation shows whether the service waits

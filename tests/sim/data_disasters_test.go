@@ -166,10 +166,7 @@ func (d *dataRun) loseAllNodesAfterMove() {
 	if !d.await(effectTimeout, moved) {
 		return
 	}
-	if movedAt := time.Now(); d.await(2*backupTimeout, func() (verified bool) {
-		d.archive.set(func() { verified = d.archive.saved[d.newestVerified].At.After(movedAt) })
-		return verified
-	}) {
+	if d.awaitVerifiedBackup() {
 		d.pause()
 		d.count(eventOutdatedCopySurvived)
 		d.replaceAllNodes(before.machine)

@@ -61,11 +61,7 @@ func TestRecoveryAfterSkippedRenames(t *testing.T) {
 				c.folder, c.from = folders[1], folders[0]+"/data"
 				d.submit(c, "Rename")
 				d.await(effectTimeout, d.runs)
-				renamed := time.Now()
-				d.await(2*backupTimeout, func() (verified bool) {
-					d.archive.set(func() { verified = d.archive.saved[d.newestVerified].At.After(renamed) })
-					return verified
-				})
+				d.awaitVerifiedBackup()
 				c.folder, c.from = folders[2], from
 				d.submit(c, "Rename again")
 				d.pause()
@@ -76,6 +72,34 @@ func TestRecoveryAfterSkippedRenames(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRecoveryAfterRevertedRename checks that a recovery finds the backups that were made under a name which
+// neither the restored state nor the last commit has.
+func TestRecoveryAfterRevertedRename(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
+		d.git.stateSchedule = "1 * * * *"
+		first := composeFile{folder: folders[0], web: "web:0", keep: 3}
+		d.deploy(first)
+		c := first
+		c.folder, c.from = folders[1], folders[0]+"/data"
+		d.submit(c, "Rename")
+		d.await(effectTimeout, d.runs)
+		d.awaitVerifiedBackup()
+		d.submit(first, "Revert")
+		d.pause()
+		d.replaceAllNodes(nil)
+		d.finish()
+	})
+}
+
+// awaitVerifiedBackup waits until a backup that begins after this call has been verified.
+func (d *dataRun) awaitVerifiedBackup() bool {
+	began := time.Now()
+	return d.await(2*backupTimeout, func() (verified bool) {
+		d.archive.set(func() { verified = d.archive.saved[d.newestVerified].At.After(began) })
+		return verified
+	})
 }
 
 // playData plays one history per seed on three machines.
