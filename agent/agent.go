@@ -292,7 +292,8 @@ type Agent struct {
 
 	Deps
 	cfg      Config
-	clean    atomic.Uint64 // the index that CleanIndex returns
+	clean    atomic.Uint64            // the index that CleanIndex returns
+	stopped  atomic.Pointer[[]string] // the result of NotResumed
 	volumes  volumeLocks
 	commands commandHistory
 	lister   *backupLister // nil if backups cannot be read

@@ -188,6 +188,8 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 	switch {
 	case err != nil:
 		now = k.pressure
+	case disk.Fault != "":
+		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault), exhausted: true}
 	case disk.Exhausted:
 		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
 	case disk.Used >= limit:
@@ -197,7 +199,7 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 		k.pressure = now
 		k.put(now)
 	}
-	return now.reason != ""
+	return now.reason != "" && disk.Fault == ""
 }
 
 // collect removes the expired images, and returns when it should run next.

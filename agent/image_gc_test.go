@@ -21,6 +21,7 @@ import (
 // fakeImages implements Images for a fakeEngine.
 type fakeImages struct {
 	engine *fakeEngine
+	fault  string  // see engine.Disk.Fault; guarded by engine.mu
 	disk   float64 // the used fraction; guarded by engine.mu
 }
 
@@ -57,7 +58,7 @@ func (f *fakeImages) RemoveImage(_ context.Context, name string) error {
 
 func (f *fakeImages) Disk(ctx context.Context) (engine.Disk, error) {
 	f.engine.mu.Lock()
-	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Exhausted: f.disk == 1}, f.engine.stuck["info "]
+	disk, hangs := engine.Disk{Path: "/var/lib/docker", Used: f.disk, Exhausted: f.disk == 1, Fault: f.fault}, f.engine.stuck["info "]
 	f.engine.mu.Unlock()
 	if hangs {
 		<-ctx.Done()
@@ -211,6 +212,19 @@ func TestExhaustedDiskDoesNotFailReplicas(t *testing.T) {
 		w.expect("a=Running")
 		if state := w.lastNodeState(); strings.Contains(state, "disk-full") {
 			t.Errorf("after space was freed: %s", state)
+		}
+	})
+}
+
+func TestFailedDiskTakesNoReplicas(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		images := w.keepsImages()
+		for _, fault := range []string{"is read-only", ""} {
+			w.engine.set("the disk changes", func() { images.fault = fault })
+			w.advance(2 * time.Minute)
+			if state := w.lastNodeState(); (strings.Contains(state, "disk-full") && strings.Contains(state, "/var/lib/docker is read-only")) != (fault != "") {
+				t.Errorf("with the fault %q: %s", fault, state)
+			}
 		}
 	})
 }

@@ -142,6 +142,7 @@ type plan struct {
 	reports  []cluster.ReplicaReport
 	volumes  *cluster.ReportVolumes // nil if the volume records are up to date
 	wake     time.Time              // when the next pass is due if nothing changes, or zero
+	stopped  []string               // see Agent.NotResumed; set only by diffAlone
 	// portTargets holds the containers whose routed ports must be checked, by container ID.
 	portTargets map[string]portTarget
 }

@@ -21,8 +21,18 @@ func (l *loop) resume(ctx context.Context) time.Time {
 	for _, a := range p.actions {
 		l.update(a.key, func(m *memory) { m.resumes, m.events = a.resumes, eventSummary{} })
 	}
+	l.stopped.Store(&p.stopped)
 	l.begin(ctx, in, p.actions)
 	return p.wake
+}
+
+// NotResumed returns the IDs of the replicas that should run and have no running container. It returns nil
+// unless the node has started without a leader, and has not reached one since.
+func (a *Agent) NotResumed() []string {
+	if ids := a.stopped.Load(); ids != nil && !isClosed(a.Ready) {
+		return *ids
+	}
+	return nil
 }
 
 // diffAlone plans a start for each replica whose container ended before this agent started, if its restart policy
@@ -32,6 +42,9 @@ func diffAlone(in *input, endedByShutdown map[string]bool) *plan {
 	for _, r := range in.assigned {
 		m, c := d.memory[r.ID], d.own[r.ID]
 		s, _ := specOf(d.view, r)
+		if s != nil && !s.Job && r.Phase.Live() && !r.Stop && (c == nil || c.Status != engine.StatusRunning) {
+			d.plan.stopped = append(d.plan.stopped, r.ID)
+		}
 		if s == nil || !r.Phase.Live() || r.Stop || m.outcome != nil || s.Job || s.Restart.Condition == desired.RestartNone || cluster.IsExecService(r.Service) {
 			continue
 		}

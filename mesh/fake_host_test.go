@@ -281,7 +281,8 @@ func short(name string) string { return strings.TrimPrefix(name, "jaco_shop_") }
 
 // trial is a Mesh that runs on a fake host, inside a synctest bubble.
 type trial struct {
-	addressLost atomic.Bool // no interface has the node's address
+	forwardingOff atomic.Bool
+	addressLost   atomic.Bool // no interface has the node's address
 	*fakeHost
 	t    *testing.T
 	mesh *Mesh
@@ -302,6 +303,7 @@ func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 				return nil
 			},
 			HasAddress: func(netip.Addr) bool { return !tr.addressLost.Load() },
+			Forwards:   func(string) bool { return !tr.forwardingOff.Load() },
 			Clock:      time.Now, Logger: slog.New(slog.DiscardHandler),
 		}, Config{Local: local, PublicKey: wireguard.Key{1}, Mode: wireguard.Userspace, Version: "1", PID: 9, Memory: memory})
 		ctx, cancel := context.WithCancel(t.Context())

@@ -86,6 +86,8 @@ type Deps struct {
 	Containers Containers
 	// HasAddress reports whether an interface of the machine has an address. It is optional.
 	HasAddress func(netip.Addr) bool
+	// Forwards reports whether the kernel forwards the packets that arrive on an interface. It is optional.
+	Forwards func(name string) bool
 	// Keep persists the state that must survive a restart. It is never called concurrently.
 	Keep   func(Memory) error
 	Clock  func() time.Time

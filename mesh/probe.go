@@ -88,6 +88,7 @@ func (m *Mesh) probeLoop(ctx context.Context) {
 type failures struct {
 	blocked blocked         // as seen from inside containers
 	silent  map[string]bool // the peers that did not reply, although they are not Down
+	small   map[string]bool // the peers that replied only to small packets
 }
 
 // pauseAfter returns the time until the next round, given the failures of the round before.
@@ -95,6 +96,11 @@ func (f failures) pauseAfter(previous failures) time.Duration {
 	pause := probeInterval
 	for what := range f.blocked {
 		if !previous.blocked[what] {
+			return earlyProbeDelay
+		}
+	}
+	for peer := range f.small {
+		if !previous.small[peer] {
 			return earlyProbeDelay
 		}
 	}
@@ -125,7 +131,7 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 		return previous // discard an incomplete round
 	}
 	results := rotation.record(targets, due, probes)
-	found := failures{blocked: m.probeFromContainers(ctx, mtu), silent: map[string]bool{}}
+	found := failures{blocked: m.probeFromContainers(ctx, mtu), silent: map[string]bool{}, small: map[string]bool{}}
 	now := m.deps.Clock()
 	peers := make([]edgestate.PeerStatus, 0, len(targets))
 	for _, t := range targets {
@@ -141,6 +147,9 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 			if !p.Answered && !slices.Contains(m.downNodes.Load().down, t) {
 				found.silent[t.Name], peer.Unreachable = true, previous.silent[t.Name]
 			}
+			if p.Answered && p.MTU < mtu {
+				found.small[t.Name], peer.LosesLarge = true, previous.small[t.Name]
+			}
 			if peer.Reason == "" && found.blocked[t.Name] && previous.blocked[t.Name] {
 				peer.Reason, peer.Unreachable = blockedForwardingMessage, true
 			}
@@ -154,6 +163,9 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 		s.peers, s.peersAt, s.blocked = peers, now.Unix(), ""
 		if found.blocked[""] && previous.blocked[""] {
 			s.blocked = blockedDNSMessage
+		}
+		if m.deps.Forwards != nil && slices.ContainsFunc(s.slices, func(own slice) bool { return !m.deps.Forwards(own.bridge) }) {
+			s.blocked = noForwardingMessage
 		}
 	})
 	return found

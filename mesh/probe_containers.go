@@ -38,8 +38,9 @@ type Outlook struct {
 // maxLookouts is the maximum number of containers that one round probes from.
 const maxLookouts = 4
 
-// Messages for traffic that another firewall blocks.
+// Messages for traffic that the kernel or another firewall drops.
 const (
+	noForwardingMessage      = "IP forwarding is off, so containers on this machine cannot be reached from other machines: run `sysctl -w net.ipv4.ip_forward=1`"
 	blockedDNSMessage        = "another firewall on this machine drops DNS queries from containers: allow UDP and TCP port 53 from the interfaces jb*"
 	blockedForwardingMessage = "the nodes can reach each other but their containers cannot: another firewall on one of the two machines drops the traffic; allow forwarding between jb* and the mesh interface"
 )

@@ -24,3 +24,31 @@ func TestBrokenTunnelIsReportedSoon(t *testing.T) {
 		}
 	})
 }
+
+func TestLossOfLargePacketsIsConfirmed(t *testing.T) {
+	inBubble(t, "", Memory{}, func(tr *trial) {
+		tr.set(func(h *fakeHost) {
+			h.probes = map[string]Probe{"n2": {Answered: true, MTU: 1200, Reason: "lost"}, "n3": {Answered: true, MTU: 1420}}
+		})
+		tr.mesh.Update(shop())
+		for _, want := range []bool{false, true} {
+			tr.pass(earlyProbeDelay + earlyProbeDelay/4)
+			if peers := tr.mesh.Report().Peers; peers[0].LosesLarge != want || peers[0].Unreachable || peers[1].LosesLarge {
+				t.Errorf("LosesLarge of n2 should be %t: %+v", want, peers)
+			}
+		}
+	})
+}
+
+func TestDisabledForwardingIsReported(t *testing.T) {
+	inBubble(t, "", Memory{}, func(tr *trial) {
+		tr.mesh.Update(shop())
+		for _, off := range []bool{true, false} {
+			tr.forwardingOff.Store(off)
+			tr.pass(probeInterval + earlyProbeDelay)
+			if f := tr.mesh.Report().Firewall; f.NoForwarding != off || (f.Blocked != "") != off {
+				t.Errorf("forwarding is off: %t, and the report has %+v", off, f)
+			}
+		}
+	})
+}

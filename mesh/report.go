@@ -39,7 +39,7 @@ type status struct {
 
 	peers   []edgestate.PeerStatus
 	peersAt int64  // Unix seconds
-	blocked string // describes traffic that another firewall drops
+	blocked string // describes traffic that the kernel or another firewall drops
 }
 
 func newStatus(config Config) status {
@@ -78,7 +78,10 @@ func (m *Mesh) buildReport(listeners map[netip.Addr]string, events []edgestate.E
 		PublicKey: slices.Clone(m.config.PublicKey[:]), Port: uint16(m.config.Local.Port), Events: events,
 		MeshStatus: edgestate.MeshStatus{
 			Mode: string(s.mode), Peers: s.peers, PeersAt: s.peersAt,
-			Firewall: edgestate.FirewallStatus{Reason: cmp.Or(s.waiting, s.firewallErr), Generation: s.generation, Blocked: s.blocked},
+			Firewall: edgestate.FirewallStatus{
+				Reason: cmp.Or(s.waiting, s.firewallErr), Generation: s.generation,
+				Blocked: s.blocked, NoForwarding: s.blocked == noForwardingMessage,
+			},
 		},
 	}
 	if s.waiting == "" {

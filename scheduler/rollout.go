@@ -348,7 +348,7 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 		case s.isMoving(sl):
 			why = p.targetImageWait(s, s.move.To)
 		case p.nodes[i].name == sl.old.Node && p.nodes[i].record.Cause == cluster.NodeDiskFull:
-			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full: free some space, or move the service's data", sl.number, sl.old.Node)
+			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full or broken (see jaco status nodes): repair it, or move the service's data", sl.number, sl.old.Node)
 		case p.nodes[i].name == sl.old.Node:
 			why, _ = p.imageWait(s, sl.old)
 		default:

@@ -48,6 +48,7 @@ type Engine struct {
 	features        atomic.Pointer[securityFeatures] // nil until Info succeeds
 	accountsMu      sync.Mutex                       // serializes readAccounts
 	ownExecs        ownExecs
+	disks           writeChecker
 }
 
 var _ engine.Engine = (*Engine)(nil)

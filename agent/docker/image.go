@@ -82,6 +82,9 @@ func (e *Engine) Disk(ctx context.Context) (engine.Disk, error) {
 	}
 	var fullest engine.Disk
 	for _, root := range roots {
+		if fault := e.disks.fault(ctx, root, createUnnamedFile); fault != "" {
+			return engine.Disk{Path: root, Fault: fault}, nil
+		}
 		if disk, err := diskOf(root); err == nil && (fullest.Path == "" || disk.Exhausted || !fullest.Exhausted && disk.Used > fullest.Used) {
 			fullest = disk
 		}

@@ -40,4 +40,6 @@ type Disk struct {
 	Used float64 // the used fraction, from 0 to 1
 	// Exhausted is set if too little space is left to create a container.
 	Exhausted bool
+	// Fault says why the disk accepts no writes, such as "is read-only". It is "" if the disk works or is only full.
+	Fault string
 }

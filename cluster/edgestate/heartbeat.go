@@ -79,6 +79,8 @@ type FirewallStatus struct {
 	// Blocked describes traffic that another firewall on the machine drops, or is "" if none was
 	// detected.
 	Blocked string `json:"blocked,omitempty"`
+	// NoForwarding is true if the kernel does not forward the packets of the node's containers. Blocked explains it.
+	NoForwarding bool `json:"no_forwarding,omitempty"`
 }
 
 // IngressStatus describes the ingress on one node.
@@ -109,6 +111,8 @@ type PeerStatus struct {
 	// Unreachable is true if no traffic reached the peer or its containers in two consecutive rounds of
 	// probes, although the peer is not Down.
 	Unreachable bool `json:"unreachable,omitempty"`
+	// LosesLarge is true if only small packets reached the peer in two consecutive rounds of probes.
+	LosesLarge bool `json:"loses_large_packets,omitempty"`
 }
 
 // MaxExpiringCertificates limits how many expiring certificates a node reports. The certificates

@@ -54,10 +54,12 @@ type Tracker struct {
 	lastLoggedEvent uint64
 }
 
+// NotConnectedYet is the firewall's reason until jacod has first tried to reach the edge.
+const NotConnectedYet = "jacod has not connected to the edge yet"
+
 // NewTracker returns a tracker for a jacod process that started at the given time.
 func NewTracker(now time.Time) *Tracker {
-	const reason = "jacod has not connected to the edge yet"
-	return &Tracker{disconnectReason: reason, problem: reason, problemSince: now}
+	return &Tracker{disconnectReason: NotConnectedYet, problem: NotConnectedYet, problemSince: now}
 }
 
 // Desired returns the edge's desired configuration, or nil if it is not known yet. The caller must

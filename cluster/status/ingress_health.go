@@ -43,9 +43,14 @@ func addIngressFailures(in Input, status *Status) {
 		return
 	}
 	var ingress []*Node
+	notForwarding := map[string]string{} // the reason, by node
 	for i := range status.Nodes {
-		if n := &status.Nodes[i]; n.State.Alive() && in.View.Cluster.IngressNode(n.Name) {
+		n := &status.Nodes[i]
+		if n.State.Alive() && in.View.Cluster.IngressNode(n.Name) {
 			ingress = append(ingress, n)
+		}
+		if n.Firewall != nil && n.Firewall.NoForwarding {
+			notForwarding[n.Name] = n.Firewall.Blocked
 		}
 	}
 	reasons := map[cluster.ServiceKey]string{}
@@ -53,7 +58,7 @@ func addIngressFailures(in Input, status *Status) {
 		key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Route.Service}
 		changes := changesOf(in, &r)
 		for i := 0; i < len(ingress) && reasons[key] == ""; i++ {
-			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r), unconfirmedReplicas(in, ingress[i], &r))
+			reasons[key] = cmp.Or(missedChange(in, ingress[i].Name, changes), unreachedReplicas(ingress[i], &r, notForwarding), unconfirmedReplicas(in, ingress[i], &r))
 			if reason, failed := unservedBy(ingress[i], ingressPort(&r.Route)); failed {
 				reasons[key] = reason
 			}
@@ -110,16 +115,18 @@ func missedChange(in Input, node string, changes [2]routeChange) string {
 }
 
 // unreachedReplicas returns why a node reaches none of a route's ready replicas, or "".
-func unreachedReplicas(n *Node, r *edgestate.Route) (reason string) {
+func unreachedReplicas(n *Node, r *edgestate.Route, notForwarding map[string]string) (reason string) {
 	for _, b := range r.Backends {
-		if !b.Ready {
-			continue
-		}
-		i := slices.IndexFunc(n.Peers, func(p edgestate.PeerStatus) bool { return p.Unreachable && p.Node == b.Node })
-		if i < 0 {
+		i := slices.IndexFunc(n.Peers, func(p edgestate.PeerStatus) bool { return (p.Unreachable || p.LosesLarge) && p.Node == b.Node })
+		switch {
+		case !b.Ready:
+		case i >= 0:
+			reason = fmt.Sprintf("ingress node %s reaches no replica: %s", n.Name, connectionText(n.Name, n.Peers[i]))
+		case b.Node != n.Name && notForwarding[b.Node] != "":
+			reason = fmt.Sprintf("ingress node %s reaches no replica: node %s: %s", n.Name, b.Node, notForwarding[b.Node])
+		default:
 			return ""
 		}
-		reason = fmt.Sprintf("ingress node %s reaches no replica: %s", n.Name, connectionText(n.Name, n.Peers[i]))
 	}
 	return reason
 }
@@ -133,4 +140,24 @@ func unconfirmedReplicas(in Input, n *Node, r *edgestate.Route) string {
 		return ""
 	}
 	return fmt.Sprintf("ingress node %s has no leader and no replica of its own, so it may send requests to replicas that have been replaced", n.Name)
+}
+
+// addStoppedReplicas degrades the deployments of Soft.Stopped. Without a leader, the records of those replicas still
+// say that they run.
+func addStoppedReplicas(in Input, status *Status) {
+	reasons := map[cluster.ServiceKey]string{}
+	for _, id := range in.Soft.Stopped {
+		if r, found := in.Snapshot.Replica(id); found {
+			reasons[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}] = fmt.Sprintf(
+				"slot %d of %s is not running on node %s, which has had no leader since it started", r.Slot, r.Service, r.Node)
+		}
+	}
+	for i := range status.Deployments {
+		d := &status.Deployments[i]
+		for _, s := range d.Services {
+			if reason := reasons[cluster.ServiceKey{Deployment: d.Name, Service: s.Name}]; reason != "" && d.Health == HealthHealthy {
+				d.Health, d.Reason = HealthDegraded, cluster.JoinReasons(d.Reason, reason)
+			}
+		}
+	}
 }

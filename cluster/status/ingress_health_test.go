@@ -45,10 +45,15 @@ func TestHealthIsMeasuredAtTheIngress(t *testing.T) {
 }
 
 func TestIngressThatCannotReachReplicas(t *testing.T) {
+	withoutEdge := func(reason string) liveness.Heartbeat {
+		return liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{Firewall: edgestate.FirewallStatus{Reason: reason}}}
+	}
 	for name, test := range map[string]struct {
-		beat   liveness.Heartbeat
-		after  time.Duration
-		reason string
+		beat     liveness.Heartbeat    // of node-2
+		notReady bool                  // node-2 is NotReady
+		own      *edgestate.MeshStatus // of node-1, which has the replica
+		after    time.Duration
+		reason   string
 	}{
 		"one probe failed": {beat: liveness.Heartbeat{Index: 1000, Mesh: probed(false)}},
 		"two probes failed": {
@@ -60,14 +65,28 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 		"the port is taken": {beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{
 			Ingress: &edgestate.IngressStatus{Reason: "address already in use"},
 		}}, reason: "node node-2 does not listen on port"},
+		"large packets are lost": {beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{
+			PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-1", MTU: 1200, Reason: "packets of 1420 bytes are lost", LosesLarge: true}},
+		}}, reason: "node-2 \u2194 node-1: packets of 1420 bytes are lost"},
+		"the edge restarts": {beat: withoutEdge("the edge process does not answer")},
+		"the edge hangs":    {beat: withoutEdge("the edge process does not answer"), notReady: true, reason: "node node-2 does not serve this route: the edge process"},
+		"jacod restarts":    {beat: withoutEdge(edgestate.NotConnectedYet), notReady: true},
+		"forwarding is off": {
+			own:    &edgestate.MeshStatus{Firewall: edgestate.FirewallStatus{Blocked: "IP forwarding is off", NoForwarding: true}},
+			reason: "ingress node node-2 reaches no replica: node node-1: IP forwarding is off",
+		},
 		"a brief lag": {beat: liveness.Heartbeat{Index: 1}},
 		"a long lag":  {beat: liveness.Heartbeat{Index: 1}, after: 2 * lagTolerance, reason: "ingress node node-2 has not caught up"},
 	} {
 		r := clustertest.Initialized(t)
 		view := routedShop(r)
+		if n, _ := r.State.Read().Node("node-2"); test.notReady {
+			n.State = cluster.NodeNotReady
+			r.Must(&cluster.UpdateNode{Node: n, Expect: n.ModifyIndex})
+		}
 		in := Input{
 			Snapshot: r.State.Read(), View: view, Now: r.State.Read().Time().Add(test.after), Health: map[string]DeploymentHealth{"shop": {Health: HealthHealthy}},
-			Soft: Soft{Node: "node-1", Quorum: true, FromLeader: &liveness.LeaderStatus{Nodes: map[string]liveness.LastHeartbeat{"node-2": {Heartbeat: test.beat}}}},
+			Soft: Soft{Node: "node-1", Quorum: true, Mesh: test.own, FromLeader: &liveness.LeaderStatus{Nodes: map[string]liveness.LastHeartbeat{"node-2": {Heartbeat: test.beat}}}},
 		}
 		if d := Build(in).Deployments[0]; (d.Health == HealthHealthy) != (test.reason == "") || !strings.Contains(d.Reason, test.reason) {
 			t.Errorf("%s: shop is %s: %s", name, d.Health, d.Reason)

@@ -93,12 +93,13 @@ func unservedReason(v *cluster.View, nodes []Node, port uint16) string {
 }
 
 // unservedBy explains why an ingress node does not serve a port, or returns "". The result failed is false if the node
-// only needs more time, or if jacod has no report from its edge. The edge may still serve the port then.
+// only needs more time. For example, the edge keeps serving while jacod restarts, and the node is not NotReady for that.
 func unservedBy(n *Node, port uint16) (reason string, failed bool) {
 	switch {
 	case !n.State.Alive() || n.Firewall == nil:
 	case n.Ingress == nil:
-		return "node " + n.Name + " does not serve this route: " + cmp.Or(n.Firewall.Reason, "its ingress has not started yet"), false
+		failed = n.State == cluster.NodeNotReady && n.Firewall.Reason != "" && n.Firewall.Reason != edgestate.NotConnectedYet
+		return "node " + n.Name + " does not serve this route: " + cmp.Or(n.Firewall.Reason, "its ingress has not started yet"), failed
 	case !slices.Contains(n.Ingress.Ports, port):
 		return fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port, cmp.Or(n.Ingress.Reason, "its ingress has not opened the port yet")), n.Ingress.Reason != ""
 	}

@@ -19,6 +19,13 @@ func forwardingFile(name string) string {
 	return filepath.Join("/proc/sys/net/ipv4/conf", name, "forwarding")
 }
 
+// Forwards reports whether the kernel forwards the packets that arrive on an interface. It returns
+// true if the setting cannot be read.
+func Forwards(name string) bool {
+	on, err := readSetting(forwardingFile(name))
+	return on || err != nil
+}
+
 // noIPv6File returns the path of the sysctl that disables IPv6. It stops the kernel from adding a
 // link-local address and sending router solicitations. The mesh is IPv4 only, and peers would not
 // accept packets from such an address.

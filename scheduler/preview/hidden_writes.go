@@ -198,6 +198,9 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 		which = "writes made since " + h.Since.UTC().Format(time.RFC3339) + " to"
 	}
 	text := fmt.Sprintf("%s/%s: %s %s on node %s will no longer be visible; that copy is kept", next.Deployment, next.Name, which, h.Engine, h.Node)
+	if i := slices.IndexFunc(p.State.Nodes, func(n cluster.Node) bool { return n.Name == h.Node }); i >= 0 && !p.State.Nodes[i].State.Alive() {
+		text += fmt.Sprintf(". Node %s is unreachable and may still serve that copy, also after a reboot; keep clients away from it until it is Ready", h.Node)
+	}
 	if was := p.existing(next); was != nil {
 		text += fmt.Sprintf(". Nothing is restored or copied: the service starts on the existing volume %s on node %s", was.Engine, was.Node)
 		if !was.UsedAt.IsZero() {

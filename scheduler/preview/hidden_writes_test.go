@@ -190,6 +190,17 @@ func TestRepeatedLatestStaysRefused(t *testing.T) {
 
 // TestPlanOfRestoreThatMustWait restores on a node that cannot take the service yet. The old replica
 // runs until then, but its writes are hidden later without another commit.
+func TestPlanWarnsOfUnreachableWriter(t *testing.T) {
+	p := &planner{}
+	for state, warns := range map[cluster.NodeState]bool{cluster.NodeReady: false, cluster.NodeDown: true} {
+		p.State = &scheduler.Input{Nodes: []cluster.Node{{Name: "node-1", State: state}}}
+		text := p.describeHidden(HiddenWrites{Engine: "jaco_shop_data", Node: "node-1"}, &cluster.Volume{Deployment: "shop", Name: "data"})
+		if strings.Contains(text, "keep clients away") != warns {
+			t.Errorf("the node is %s: %s", state, text)
+		}
+	}
+}
+
 func TestPlanOfRestoreThatMustWait(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.backUp(cluster.VerifiedChecked)

@@ -202,8 +202,12 @@ func TestStartWithoutLeader(t *testing.T) {
 		})
 	}
 	playStalls(t, newFleet(t, extras{routed: true, volume: backedUp + failsOver, cluster: somewhere}), "failover", func(p *player) {
-		if m, _ := bootAlone(p, unpowered); p.holder() != nil {
+		m, _ := bootAlone(p, unpowered)
+		if p.holder() != nil {
 			p.fail("%s started a database that may have failed over", m.name)
+		}
+		if d := m.node.Load().Status().Deployments[0]; d.Health == status.HealthHealthy || !strings.Contains(d.Reason, "slot 1 of db is not running") {
+			p.fail("%s shows %s as %s: %s", m.name, d.Name, d.Health, d.Reason)
 		}
 	})
 	playStalls(t, f, "power cuts are no crashes", func(p *player) {

@@ -74,7 +74,8 @@ func newFacilities(config config.Config, dnsOptions dns.Options, logger *slog.Lo
 func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
 		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
-		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges}, HasAddress: hasAddress,
+		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
+		HasAddress: hasAddress, Forwards: wireguard.Forwards,
 	}
 }
 

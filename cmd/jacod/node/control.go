@@ -34,7 +34,7 @@ func (a *controlService) status(query liveness.StatusQuery) *status.Status {
 		Snapshot: snapshot, View: view, Now: m.clock(), Health: map[string]status.DeploymentHealth{},
 		Soft: status.Soft{Node: m.info.Node, Version: m.config.Version, Leader: leader, Term: m.consensus.Term()},
 	}
-	input.Soft.Misled, input.Soft.Mesh = m.verifier.Misled(), m.feed.Mesh()
+	input.Soft.Misled, input.Soft.Mesh, input.Soft.Stopped = m.verifier.Misled(), m.feed.Mesh(), m.agent.NotResumed()
 	input.Soft.Quorum, input.Soft.Voters = m.consensus.Quorum(), map[string]bool{}
 	for _, server := range m.consensus.Servers() {
 		input.Soft.Voters[server.Name] = server.Voter

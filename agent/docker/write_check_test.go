@@ -1,0 +1,46 @@
+package docker
+
+import (
+	"os"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestWriteCheckOnRealFileSystems(t *testing.T) {
+	var c writeChecker
+	dir := t.TempDir()
+	if fault := c.fault(t.Context(), dir, createUnnamedFile); fault != "" {
+		t.Errorf("a working disk %s", fault)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("the check left %v behind: %v", left, err)
+	}
+	if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_RDONLY, ""); err != nil {
+		t.Skipf("cannot mount a read-only file system: %v", err)
+	}
+	defer unix.Unmount(dir, 0)
+	if fault := c.fault(t.Context(), dir, createUnnamedFile); fault != "is read-only" {
+		t.Errorf("the fault of a read-only disk is %q", fault)
+	}
+}
+
+func TestWriteCheckOnHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c writeChecker
+		var writes atomic.Int32
+		thawed := make(chan struct{})
+		create := func(string) error { writes.Add(1); <-thawed; return nil }
+		for range 3 {
+			if fault := c.fault(t.Context(), "/disk", create); fault != "does not respond" || writes.Load() != 1 {
+				t.Errorf("the fault is %q after %d writes", fault, writes.Load())
+			}
+		}
+		close(thawed)
+		if fault := c.fault(t.Context(), "/disk", create); fault != "" {
+			t.Errorf("the disk still %s", fault)
+		}
+	})
+}
