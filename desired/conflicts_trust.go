@@ -19,7 +19,8 @@ func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
 		if owner == "" {
 			owner, belongs = c.formerOwner(name, append(overlapping, what)), "recently belonged"
 		}
-		if owner == "" || what.kind == resourceIngressPort && c.isInUse(what) {
+		_, exclusive := c.next[name][resource{resourceRoute, what.name}] // a TCP or UDP route
+		if owner == "" || what.kind == resourceIngressPort && !exclusive && c.isInUse(what) {
 			continue
 		}
 		own := c.next[name][what]

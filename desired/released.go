@@ -106,8 +106,9 @@ func (c *conflictResolver) formerOwner(name string, resources []resource) string
 	return slices.Min(owners)
 }
 
-// succeeds reports whether the change renames the old deployment, or its environment, to the named deployment.
+// succeeds reports whether the change renames the old deployment to the named deployment, or moves it from one further
+// environment to another.
 func (c *conflictResolver) succeeds(name, old string) bool {
 	gone := c.terms.Gone[old]
-	return gone != nil && (c.terms.Renamed[name] == old || c.running[name] == nil && gone.Folder != "" && gone.Folder == c.revisions[name].Folder)
+	return gone != nil && (c.terms.Renamed[name] == old || c.running[name] == nil && gone.furtherEnvironment() != "" && gone.Folder == c.revisions[name].Folder)
 }

@@ -66,6 +66,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 	viewBlocked(view, record.Position.Units)
 	v.viewOutdated(view, &record)
 	blockRollbacksAfterTakeOver(view)
+	blockRollbacksToLostPorts(view)
 	v.mu.Lock()
 	v.view, v.compiled = view, known
 	v.mu.Unlock()

@@ -65,13 +65,14 @@ func TestWeakerDeploymentDoesNotShareTraffic(t *testing.T) {
 
 // TestDroppedPortIsProtectedInTheSamePush checks that a port is as safe in the push that drops it as in a later push.
 func TestDroppedPortIsProtectedInTheSamePush(t *testing.T) {
-	published := endpoint{ports: "'9001:80'"}
-	f := newSignedFleet(t, aliceOwnsShop)
-	f.commit("alice", published.in("shop"))
-	f.push()
-	f.commit("alice", endpoint{}.in("shop"))
-	f.commit("bob", published.in("blog"))
-	f.pushAsPlanned("blog", "recently belonged to deployment shop")
+	for _, e := range []endpoint{{ports: "'9001:80'"}, {route: "listen: 9001/tcp"}} {
+		f := newSignedFleet(t, aliceOwnsShop)
+		f.commit("alice", e.in("shop"))
+		f.push()
+		f.commit("alice", endpoint{}.in("shop"))
+		f.commit("bob", e.in("blog"))
+		f.pushAsPlanned("blog", "recently belonged to deployment shop")
+	}
 }
 
 func TestRefusedNameDoesNotOutliveTheWildcard(t *testing.T) {
