@@ -17,7 +17,7 @@ type Unstarted struct {
 
 // CheckApprovals returns an error if the changes must not start under the current policy, which must be the result of
 // Trust.For. For example, a revision that has never run must not start after its signer's key was revoked. The parameter
-// edited is true if a further change of the unit has been approved under the current policy.
+// edited is true if the unit does not include a further change yet, which signers who may approve all its files will sign.
 func (u Unstarted) CheckApprovals(trust *signing.Trust, name string, unit signing.Unit, edited bool) error {
 	for _, a := range u.Approvals {
 		if trust.Suspended(a.Key) {
@@ -28,7 +28,7 @@ func (u Unstarted) CheckApprovals(trust *signing.Trust, name string, unit signin
 	stolen := standing.Suspect && slices.ContainsFunc(u.Approvals, func(a signing.Approval) bool { return trust.Compromised(a.Key) })
 	if stolen || standing.Outdated && !edited {
 		return fmt.Errorf("refused: this revision has not run yet, and its approvals no longer count: %s\n"+
-			"restore the folder to the revision that runs, or review it and approve it again with the command from `jaco status sync`", standing.Reason)
+			"restore the files of the revision that runs, or review it and approve it again with the command from `jaco status sync`", standing.Reason)
 	}
 	return nil
 }

@@ -65,6 +65,7 @@ func (s *step) evaluateUnit(name string, trust *Trust) (unitState, bool, error) 
 	next, approved, err := s.conclude(at, scoped, state, here, since, differing)
 	if approved {
 		next.signers = distinct(slices.Concat(next.signers, used))
+		next.markUnconfirmed(scoped, state)
 		next.keepEarlierKeys(state)
 		next.clean, next.review = state.clean, list.review()
 		if state.changed != next.revision {

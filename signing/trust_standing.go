@@ -24,8 +24,8 @@ type Standing struct {
 // suspect.
 //
 // Judge considers the first 100 paths of Unit.Grounds, and checks all of them for compromised keys.
-// It applies the current rules only to the paths that the approved revision changed. If
-// Unit.Grounds is empty, the unit is outdated only when none of its approvals is still valid.
+// It applies the current rules only to the paths that the approved revision changed, and to those of
+// an unconfirmed Ground. If Unit.Grounds is empty, the unit is outdated only when none of its approvals is still valid.
 func (t *Trust) Judge(name string, u Unit) Standing {
 	var s Standing
 	var reasons []string
@@ -85,10 +85,13 @@ func (t *Trust) compromised(key string, at time.Time) *Revocation {
 // suffice.
 func (t *Trust) outdated(name string, u Unit) string {
 	for _, g := range u.Grounds {
-		if len(g.Approvals) > 0 {
-			continue // approved in an earlier revision, so the current rules do not apply
+		if g.confirmed() {
+			continue
 		}
-		from := approvalsOf(u.Signers, g.Signers)
+		from := g.Approvals
+		if len(from) == 0 {
+			from = approvalsOf(u.Signers, g.Signers)
+		}
 		for _, path := range g.Paths {
 			if isSectionPath(path) && len(g.Signers) == 0 {
 				return path + ": an earlier JACO version accepted this section without the separate approval that it needs now"
@@ -153,6 +156,16 @@ func (u *unitState) keepEarlierKeys(before unitState) {
 		if !u.tree.IsZero() && !slices.ContainsFunc(u.signers, g.Approvals[0].sameKey) {
 			u.grounds = append(u.grounds, g)
 		}
+	}
+}
+
+// markUnconfirmed sets Ground.Unconfirmed for the grounds that the unit has kept from its previous state.
+func (u *unitState) markUnconfirmed(trust *Trust, before unitState) {
+	for i, g := range u.grounds {
+		u.grounds[i].Unconfirmed = len(g.Approvals) > 0 && slices.ContainsFunc(g.Paths, func(path string) bool {
+			earlier := groundOf(before.grounds, path)
+			return earlier != nil && !earlier.confirmed() && !trust.satisfied(path, trust.countingApprovals(path, u.signers))
+		})
 	}
 }
 

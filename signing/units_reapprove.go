@@ -110,8 +110,8 @@ func (t *Trust) reapprovalPaths(h *history, unit site, state unitState, standing
 		approvals, at := state.approvalsOf(g)
 		if anywhere || t.anyCompromised(approvals, at) {
 			approvals = nil
-		} else if len(g.Approvals) > 0 {
-			continue // approved in an earlier revision, so the current rules do not apply
+		} else if g.confirmed() {
+			continue
 		}
 		for _, path := range g.Paths {
 			paths = append(paths, difference{path: path, signers: slices.Concat(approvals, state.reapprovals)})

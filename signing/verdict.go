@@ -141,7 +141,14 @@ type Ground struct {
 	Approvals []Approval `json:"approvals,omitempty"`
 	// At is the time at which the earlier revision was approved. It is set with Approvals.
 	At time.Time `json:"at,omitzero"`
+	// Unconfirmed is set with Approvals if the signers of all later revisions could not have approved the paths. For
+	// example, a bot has only changed an image tag. Trust.Judge then still applies the current rules to the paths.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
+
+// confirmed reports whether the paths are exempt from the current rules, because a later revision was approved by
+// signers who could have approved them.
+func (g Ground) confirmed() bool { return len(g.Approvals) > 0 && !g.Unconfirmed }
 
 // Approval identifies a valid signature and its signer.
 type Approval struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// refuseLapsed fills in e.unstarted. It marks a newly compiled deployment as invalid, in the map "results", if the
-// deployment contains changes that have never run and whose approvals no longer count. The map "before" holds
+// refuseLapsed fills in e.unstarted. It marks a newly compiled unit as invalid, in the map "results", if the
+// unit contains changes that have never run and whose approvals no longer count. The map "before" holds
 // the records before the claim, which a renamed deployment continues.
 func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[string]*compiled) {
 	e.unstarted = map[string]cluster.Unstarted{}
@@ -21,16 +21,18 @@ func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[stri
 	}
 	for name, result := range results {
 		record, unit := e.Units[name], e.Verdict.Position.Units[name]
-		if e.Rules < signing.RulesChanges || name == signing.ClusterUnit || record.Active != nil && record.Active.Tree == unit.Tree {
+		if e.Rules < signing.RulesChanges || record.Active != nil && record.Active.Tree == unit.Tree {
 			continue
 		}
 		unstarted := cluster.Unstarted{Approvals: approvalsSince(record.Active, unit)}
-		trust, edited := e.Trust.For(e.Verdict.Position, name), slices.Contains(e.Verdict.Approved, name)
+		trust := e.Trust.For(e.Verdict.Position, name)
 		var err error
 		switch {
 		case record.Invalid != nil && !e.startsFromRunning(name):
-			err = unstarted.CheckApprovals(trust, name, unit, edited)
+			err = unstarted.CheckApprovals(trust, name, unit, false)
 			unstarted.Lapsed = record.Invalid.Lapsed && !slices.Contains(e.Verdict.Reapproved, name)
+		case record.Active != nil && trust.Judge(name, unit).Suspect: // the revision before may have been rolled back
+			err = unstarted.CheckApprovals(trust, name, unit, false)
 		case record.Active == nil && record.Invalid == nil: // a renamed folder keeps the approvals of its old name
 			for i := 0; i < len(removed) && err == nil; i++ {
 				err = cluster.Unstarted{Approvals: approvalsSince(removed[i].Active, unit)}.CheckApprovals(trust, name, unit, true)

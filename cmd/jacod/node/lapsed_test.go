@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -87,6 +88,70 @@ func TestRefusedRevisionNeedsTheCurrentApprovals(t *testing.T) {
 	f.pushAsPlanned("blog", lapsed)
 	f.approveAgain("alice", "blog")
 	f.wantImage("blog", "evil:1")
+}
+
+// TestWeakEditDoesNotRenewApprovals lets erin, who may approve only a note, edit it after bob's approvals have lapsed.
+func TestWeakEditDoesNotRenewApprovals(t *testing.T) {
+	policy := everyoneOwnsAll + rule("blog/*.yaml", signedByAlice)
+	note := files{"deployments/blog/notes": "unrelated"}
+	t.Run("refused revision", func(t *testing.T) {
+		f := newRefusedBlog(t)
+		f.setPolicy(2, policy)
+		f.commit("alice", files{shopRoutes: "routes: []\n"})
+		f.commit("erin", note)
+		f.push()
+		f.waitForHead()
+		f.wantRefusal("blog", lapsed)
+		f.wantImage("blog", "web:1")
+		f.approveAgain("alice", "blog")
+		f.wantImage("blog", "evil:1")
+	})
+	t.Run("running revision", func(t *testing.T) {
+		f := newSignedFleet(t, everyoneOwnsAll)
+		f.commit("bob", files{blogFile: webCompose("web:1")})
+		f.setPolicy(2, policy)
+		for i, signer := range []string{"erin", "erin", "alice"} {
+			f.commit(signer, files{"deployments/blog/notes": strconv.Itoa(i)})
+			f.pushAsPlanned("blog", "")
+			if outdated := f.member().verifier.View().Deployments["blog"].Outdated; (outdated != nil) != (signer == "erin") {
+				t.Errorf("after the commit by %s: %+v", signer, outdated)
+			}
+		}
+	})
+	t.Run("revision of a stolen key", func(t *testing.T) { // the verifier cannot know whether it was rolled back
+		f := newSignedFleet(t, everyoneOwnsAll+rule("blog/*.yaml", "signers: [alice, bob], approvals: 1"))
+		f.commit("bob", files{blogFile: webCompose("evil:1")})
+		f.push()
+		f.setPolicy(2, policy+"revoked: [{key: \""+f.keys["bob"].Fingerprint+"\", compromised: true}]\n")
+		f.commit("erin", note)
+		f.push()
+		f.waitForHead()
+		f.wantRefusal("blog", lapsed)
+	})
+}
+
+func TestInvalidClusterFileOfStolenKeyDoesNotStart(t *testing.T) {
+	const labels = "nodes: {n9: {labels: {thief: here}}}\n"
+	policy := everyoneOwnsAll + "  - {paths: [cluster.yaml], approvals: 1}\n"
+	f := newSignedFleet(t, policy)
+	f.commit("bob", files{"cluster.yaml": labels + "rebalance: oops\n"})
+	f.push()
+	f.waitForHead()
+	if v := f.member().verifier.View(); v.ClusterInvalid == nil {
+		t.Fatalf("bob's cluster.yaml is not invalid; pending: %+v", v.Pending)
+	}
+	f.setPolicy(2, policy+"revoked: [{key: \""+f.keys["bob"].Fingerprint+"\", compromised: true}]\n")
+	f.commit("alice", files{"cluster.yaml": labels})
+	f.push()
+	f.waitForHead()
+	if invalid := f.member().verifier.View().ClusterInvalid; invalid == nil || !strings.Contains(invalid.Reason, lapsed) {
+		t.Fatalf("cluster.yaml is not refused: %+v", invalid)
+	}
+	f.approveAgain("alice", "cluster")
+	f.waitForHead()
+	if invalid := f.member().verifier.View().ClusterInvalid; invalid != nil {
+		t.Errorf("cluster.yaml is still refused: %+v", invalid)
+	}
 }
 
 // TestStricterRuleDoesNotAddApprovals applies a refusal's remedy to a takeover that has one approval and needs two.
