@@ -284,7 +284,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 		return lockedAdvice(v, &own, RestoreAdvice{Text: w.skippedRename(deployment, v, &own)})
 	}
 	if since.IsZero() {
-		entries = w.withoutAbandoned(withoutReplaced(entries, v), v.EngineName(deployment))
+		entries = w.withoutAbandoned(withoutReplaced(entries, deployment, v), v.EngineName(deployment))
 	} else if earlier := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.At.Before(since) }); earlier > 0 {
 		entries = entries[:earlier]
 	}
@@ -310,11 +310,14 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	return lockedAdvice(v, &own, advice)
 }
 
-// withoutReplaced returns only the backups of a restored volume itself, if it has a good backup. The copy
-// that it replaced may have been backed up later, by a node that was cut off.
-func withoutReplaced(entries []BackupEntry, v *desired.Volume) []BackupEntry {
-	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.Engine != v.Engine })
-	if v.Restores() && slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
+// withoutReplaced returns only the backups of the Docker volume that the compose file selects explicitly, if it has a
+// good backup. Another copy may have later backups: the copy of a restore that was undone, or a replaced copy on a
+// node that was cut off.
+func withoutReplaced(entries []BackupEntry, deployment string, v *desired.Volume) []BackupEntry {
+	engine := v.EngineName(deployment)
+	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.Engine != engine })
+	explicit := v.Restore != nil || engine != desired.BaseVolume(engine)
+	if explicit && slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
 		return own
 	}
 	return entries

@@ -53,8 +53,30 @@ func (r Renaming) Left(known []LeftVolume) []LeftVolume {
 			all[i].BeganEmpty = volumeOf(d, l.Volume).From == desired.FromNothing
 		}
 	}
-	all = slices.DeleteFunc(all, r.settled)
+	all = slices.DeleteFunc(r.withoutExplained(all), r.settled)
 	return append(all[max(0, len(all)-maxLeftVolumes):], r.spared(known)...)
+}
+
+// withoutExplained removes the entries that the claim's other changes explain. Either another added deployment has taken
+// the old volume over, or the new volume is itself one of the old volumes, because a rename was reverted.
+func (r Renaming) withoutExplained(all []LeftVolume) []LeftVolume {
+	takenBy, continued := map[string]string{}, map[DataName]bool{}
+	for _, name := range r.added() {
+		for i := 0; r.New(name) != nil && i < len(r.New(name).Volumes); i++ {
+			if from := r.New(name).Volumes[i].FromEngine(); from != "" {
+				takenBy[desired.BaseVolume(from)] = name
+			}
+		}
+	}
+	for _, l := range all {
+		if d := r.New(l.Deployment); d != nil && volumeOf(d, l.Volume) != nil && d.EngineVolume(l.Volume) == l.Engine {
+			continued[DataName{l.Deployment, l.Volume}] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(l LeftVolume) bool {
+		taker := takenBy[desired.BaseVolume(l.Engine)]
+		return taker != "" && taker != l.Deployment || continued[DataName{l.Deployment, l.Volume}]
+	})
 }
 
 // spared returns an entry for each volume that must survive the approval of a waiting removal.

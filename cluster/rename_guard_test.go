@@ -12,6 +12,7 @@ import (
 )
 
 // fleetOf builds units and deployments from descriptions of the form "name:content volume…".
+// A volume may be followed by "=" and its Docker name, or by "<" and its x-jaco-from.
 func fleetOf(texts ...string) (map[string]signing.Unit, map[string]*desired.Deployment) {
 	units, ds := map[string]signing.Unit{"cluster": {Tree: signing.Hash{99}}}, map[string]*desired.Deployment{}
 	for _, text := range texts {
@@ -31,7 +32,11 @@ func fleetOf(texts ...string) (map[string]signing.Unit, map[string]*desired.Depl
 		ds[name] = &desired.Deployment{Name: name}
 		for _, v := range words[1:] {
 			v, engine, _ := strings.Cut(v, "=")
-			ds[name].Volumes = append(ds[name].Volumes, desired.Volume{Name: v, Engine: engine})
+			v, from, takesOver := strings.Cut(v, "<")
+			if takesOver {
+				engine = "jaco_" + strings.ReplaceAll(from, "/", "_")
+			}
+			ds[name].Volumes = append(ds[name].Volumes, desired.Volume{Name: v, Engine: engine, From: from})
 		}
 	}
 	return units, ds
@@ -54,6 +59,8 @@ func TestRenaming(t *testing.T) {
 		{"one of two", []string{"a:1 data", "c:3 data"}, []string{"b:5 data"}, "b data a; b data c"},
 		{"the old one's removal waits", []string{"a:1 data"}, []string{"a:1- data", "b:1 data"}, "b data a"},
 		{"the new one waits", []string{"a:1 data more"}, []string{"b:1?"}, "b data a; b more a"},
+		{"a reverted rename", []string{"b:1 data=jaco_a_data", "c:3 data"}, []string{"a:2 data"}, ""},
+		{"another one takes it over", []string{"a:1 data"}, []string{"b:2 data<a/data", "c:3 data"}, ""},
 		{"it names a volume itself", []string{"a:1 data"}, []string{"b:2 data=pg"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -135,6 +135,9 @@ func listBackups(out io.Writer, st *status.Status, deployment, format string) er
 
 // printRestoreSteps prints what a volume's restore needs besides its x-jaco-restore line.
 func printRestoreSteps(out io.Writer, b *status.Backup) {
+	if b.Lost != nil && !b.Lost.Listed {
+		fmt.Fprintln(out, sanitize(fmt.Sprintf("The list may lack the newest backups of %s/%s: %s.", b.Deployment, b.Volume, b.Lost.Advice)))
+	}
 	if b.RestoreSteps != "" && len(b.Entries)+len(b.Kept) > 0 {
 		fmt.Fprintln(out, sanitize(fmt.Sprintf("To restore %s/%s, %s.", b.Deployment, b.Volume, b.RestoreSteps)))
 	}

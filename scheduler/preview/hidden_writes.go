@@ -74,7 +74,7 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		}
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.Engine, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
-		if next != nil {
+		if next != nil && p.existing(&old) != nil { // a copy that is only planned has no writes yet
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
 		}
 	}

@@ -93,6 +93,26 @@ func TestRecoveryAfterRevertedRename(t *testing.T) {
 	})
 }
 
+// TestRecoveryAfterUndoneRestore checks that a recovery prefers the copy that the compose file selects to a later backup of
+// the copy that the service has left.
+func TestRecoveryAfterUndoneRestore(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
+		d.git.stateSchedule = "1 * * * *"
+		c := composeFile{folder: folders[0], web: "web:0", keep: 5}
+		d.deploy(c)
+		d.awaitVerifiedBackup()
+		c.restore = dataStart.Add(10 * time.Second).Format(minuteFormat)
+		d.submit(c, "Restore the first backup")
+		d.awaitCommit()
+		d.awaitVerifiedBackup()
+		c.restore = "none"
+		d.submit(c, "Undo the restore")
+		d.awaitCommit()
+		d.replaceAllNodes(nil)
+		d.finish()
+	})
+}
+
 // awaitVerifiedBackup waits until a backup that begins after this call has been verified.
 func (d *dataRun) awaitVerifiedBackup() bool {
 	began := time.Now()
