@@ -93,6 +93,9 @@ func (s *Server) dialer(b *backend, protocol string) dialFunc {
 	}
 	return func(ctx context.Context, _, host string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+		if err != nil && network == "tcp" {
+			s.unreached.suspect(address)
+		}
 		if err == nil && b.https {
 			conn, err = startTLS(ctx, conn, hostName(host), protocol)
 		}

@@ -38,6 +38,7 @@ type Server struct {
 	oidc             oidcLogin
 	caddyStorage     *caddyStorage
 	retries          *retries
+	unreached        *unreached
 	basic            *basicAuth
 	certificateLoads certificateLoads
 	draining         atomic.Bool   // close each connection after its next response
@@ -77,6 +78,7 @@ func New(options Options) (*Server, error) {
 	}
 	s.certificateLoads.pending = map[string]certificateLoad{}
 	s.caddyStorage, s.retries = newCaddyStorage(s), newRetries(s)
+	s.unreached = newUnreached(s)
 	s.oidc = newOIDCLogin(s)
 	s.table.Store(newTable(Config{}, &table{}, nil))
 	if err := s.register(); err != nil {
@@ -133,6 +135,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
 	retrying.Go(func() { s.retries.run(ctx) })
+	retrying.Go(func() { s.unreached.run(ctx) })
 	retrying.Go(func() { s.basic.files.run(ctx) })
 	retrying.Go(func() { s.oidc.Run(ctx) })
 	stalledCheck := time.NewTicker(minCheckInterval)

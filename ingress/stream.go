@@ -83,6 +83,7 @@ func (h *streamHandler) dial(ctx context.Context, s *stream) (net.Conn, *backend
 			return conn, b, nil
 		}
 		err = dialErr
+		h.server.unreached.suspect(b.address)
 		s.pool.failed(b, h.server.options.Now())
 		labels := Labels{Deployment: s.config.Deployment, Service: s.config.Service}
 		h.server.options.Metrics.UpstreamError(labels, b.replica)

@@ -281,6 +281,7 @@ func short(name string) string { return strings.TrimPrefix(name, "jaco_shop_") }
 
 // trial is a Mesh that runs on a fake host, inside a synctest bubble.
 type trial struct {
+	pingsOff      atomic.Bool
 	forwardingOff atomic.Bool
 	addressLost   atomic.Bool // no interface has the node's address
 	*fakeHost
@@ -302,9 +303,10 @@ func inBubble(t *testing.T, name string, memory Memory, script func(*trial)) {
 				host.set(func(h *fakeHost) { h.memories = append(h.memories, m) })
 				return nil
 			},
-			HasAddress: func(netip.Addr) bool { return !tr.addressLost.Load() },
-			Forwards:   func(string) bool { return !tr.forwardingOff.Load() },
-			Clock:      time.Now, Logger: slog.New(slog.DiscardHandler),
+			HasAddress:   func(netip.Addr) bool { return !tr.addressLost.Load() },
+			IgnoresPings: tr.pingsOff.Load,
+			Forwards:     func(string) bool { return !tr.forwardingOff.Load() },
+			Clock:        time.Now, Logger: slog.New(slog.DiscardHandler),
 		}, Config{Local: local, PublicKey: wireguard.Key{1}, Mode: wireguard.Userspace, Version: "1", PID: 9, Memory: memory})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

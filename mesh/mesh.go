@@ -88,6 +88,8 @@ type Deps struct {
 	HasAddress func(netip.Addr) bool
 	// Forwards reports whether the kernel forwards the packets that arrive on an interface. It is optional.
 	Forwards func(name string) bool
+	// IgnoresPings reports whether the kernel ignores ICMP echo requests. It is optional.
+	IgnoresPings func() bool
 	// Keep persists the state that must survive a restart. It is never called concurrently.
 	Keep   func(Memory) error
 	Clock  func() time.Time

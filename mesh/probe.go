@@ -164,6 +164,9 @@ func (m *Mesh) probePeers(ctx context.Context, rotation *probeRotation, targets 
 		if found.blocked[""] && previous.blocked[""] {
 			s.blocked = blockedDNSMessage
 		}
+		if m.deps.IgnoresPings != nil && m.deps.IgnoresPings() && len(peers) > 0 {
+			s.blocked = noPingsMessage
+		}
 		if m.deps.Forwards != nil && slices.ContainsFunc(s.slices, func(own slice) bool { return !m.deps.Forwards(own.bridge) }) {
 			s.blocked = noForwardingMessage
 		}

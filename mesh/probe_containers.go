@@ -40,6 +40,7 @@ const maxLookouts = 4
 
 // Messages for traffic that the kernel or another firewall drops.
 const (
+	noPingsMessage           = "the kernel ignores pings, so the other nodes report their connections to this node as broken: run `sysctl -w net.ipv4.icmp_echo_ignore_all=0`"
 	noForwardingMessage      = "IP forwarding is off, so containers on this machine cannot be reached from other machines: run `sysctl -w net.ipv4.ip_forward=1`"
 	blockedDNSMessage        = "another firewall on this machine drops DNS queries from containers: allow UDP and TCP port 53 from the interfaces jb*"
 	blockedForwardingMessage = "the nodes can reach each other but their containers cannot: another firewall on one of the two machines drops the traffic; allow forwarding between jb* and the mesh interface"

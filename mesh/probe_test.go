@@ -52,3 +52,14 @@ func TestDisabledForwardingIsReported(t *testing.T) {
 		}
 	})
 }
+
+func TestIgnoredPingsAreReported(t *testing.T) {
+	inBubble(t, "", Memory{}, func(tr *trial) {
+		tr.pingsOff.Store(true)
+		tr.mesh.Update(shop())
+		tr.pass(probeInterval)
+		if got := tr.mesh.Report().Firewall.Blocked; got != noPingsMessage {
+			t.Errorf("the report has %q", got)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package edgestate
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -96,7 +97,12 @@ type IngressStatus struct {
 	LoginPageRoutes []RoutePlace `json:"login_page_routes,omitempty"`
 	// OIDCProblem is why users cannot log in by OIDC on this node, or "".
 	OIDCProblem string `json:"oidc_problem,omitempty"`
+	// Unreached lists up to MaxUnreached addresses of ready replicas to which the ingress cannot connect.
+	Unreached []netip.AddrPort `json:"unreached,omitempty"`
 }
+
+// MaxUnreached limits the length of IngressStatus.Unreached.
+const MaxUnreached = 64
 
 // PeerStatus is one mesh connection of a node, as that node sees it.
 type PeerStatus struct {

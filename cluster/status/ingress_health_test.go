@@ -75,6 +75,12 @@ func TestIngressThatCannotReachReplicas(t *testing.T) {
 			own:    &edgestate.MeshStatus{Firewall: edgestate.FirewallStatus{Blocked: "IP forwarding is off", NoForwarding: true}},
 			reason: "ingress node node-2 reaches no replica: node node-1: IP forwarding is off",
 		},
+		"connections fail": {
+			beat: liveness.Heartbeat{Index: 1000, Mesh: &edgestate.MeshStatus{Ingress: &edgestate.IngressStatus{
+				Ports: []uint16{httpsPort}, Unreached: []netip.AddrPort{netip.MustParseAddrPort("10.64.1.2:80")},
+			}}},
+			reason: "ingress node node-2 cannot connect to any replica, such as 10.64.1.2:80 on node node-1",
+		},
 		"a brief lag": {beat: liveness.Heartbeat{Index: 1}},
 		"a long lag":  {beat: liveness.Heartbeat{Index: 1}, after: 2 * lagTolerance, reason: "ingress node node-2 has not caught up"},
 	} {

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// This file handles the two sysctls of the mesh interface. They are deleted together with the
-// interface.
+// JACO sets only two sysctls, both of the mesh interface. They are deleted together with the interface.
 
 // forwardingFile returns the path of the sysctl that lets packets from peers be forwarded to
 // bridges (conf/IFACE/forwarding in the kernel's ip-sysctl documentation). The engine enables
@@ -24,6 +23,12 @@ func forwardingFile(name string) string {
 func Forwards(name string) bool {
 	on, err := readSetting(forwardingFile(name))
 	return on || err != nil
+}
+
+// IgnoresPings reports whether the kernel ignores ICMP echo requests, and thus the probes of other nodes.
+func IgnoresPings() bool {
+	data, err := os.ReadFile("/proc/sys/net/ipv4/icmp_echo_ignore_all")
+	return err == nil && strings.TrimSpace(string(data)) != "0"
 }
 
 // noIPv6File returns the path of the sysctl that disables IPv6. It stops the kernel from adding a

@@ -75,7 +75,7 @@ func (h *facilities) deps() mesh.Deps {
 	return mesh.Deps{
 		WireGuard: meshWireGuard{h.wireguard}, Firewall: h.firewall, Bridges: h.bridges, DNS: h.dns, Vacant: h.vacant,
 		Prober: meshProber{&wireguard.Prober{Interface: h.name}}, Containers: meshContainers{h.bridges},
-		HasAddress: hasAddress, Forwards: wireguard.Forwards,
+		HasAddress: hasAddress, Forwards: wireguard.Forwards, IgnoresPings: wireguard.IgnoresPings,
 	}
 }
 

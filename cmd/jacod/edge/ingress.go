@@ -133,7 +133,9 @@ func (e *nodeIngress) status() *edgestate.IngressStatus {
 	}
 	now := e.server.Status()
 	problem := errors.Join(now.Problem, e.own.Problem())
-	status := &edgestate.IngressStatus{Ready: problem == nil, Ports: now.Ports, PasswordProblems: now.PasswordProblems, LoginPageRoutes: now.LoginPageRoutes}
+	status := &edgestate.IngressStatus{
+		Ready: problem == nil, Ports: now.Ports, PasswordProblems: now.PasswordProblems, LoginPageRoutes: now.LoginPageRoutes, Unreached: now.Unreached,
+	}
 	if problem != nil {
 		status.Reason = strings.ReplaceAll(problem.Error(), "\n", "; ")
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -53,7 +54,8 @@ func (t *term) probeLostNodes(ctx context.Context) error {
 		changed := t.member.state.Changed()
 		lost := t.lostWithData()
 		for _, node := range lost {
-			unanswered := t.member.machineUnreachable(ctx, node)
+			record, _ := t.member.state.Read().Node(node)
+			unanswered := t.member.machineUnreachable(ctx, node) && !answersOverMesh(t.member.feed.Mesh(), record)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -79,4 +81,11 @@ func (t *term) probeLostNodes(ctx context.Context) error {
 		case <-changed:
 		}
 	}
+}
+
+// answersOverMesh reports whether a node replied to this node's last mesh probe, and that probe was sent after the node went
+// Down. A hung jacod looks like a dead machine once its queue of unaccepted connections is full, but the mesh still replies.
+func answersOverMesh(own *edgestate.MeshStatus, down cluster.Node) bool {
+	return own != nil && own.PeersAt > down.Since.Unix() &&
+		slices.ContainsFunc(own.Peers, func(p edgestate.PeerStatus) bool { return p.Node == down.Name && p.MTU > 0 })
 }
