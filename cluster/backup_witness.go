@@ -255,6 +255,8 @@ type RestoreAdvice struct {
 	Locked string
 	// Unknown is set if the target has to be read first.
 	Unknown bool
+	// Note names a good backup of another copy that may be the better choice, or is "".
+	Note string
 	// Text is the advice as a part of a message. It is "" if the volume has no backup.
 	Text string
 }
@@ -283,8 +285,9 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	if len(entries) == 0 {
 		return lockedAdvice(v, &own, RestoreAdvice{Text: w.skippedRename(deployment, v, &own)})
 	}
+	all := entries
 	if since.IsZero() {
-		entries = w.withoutAbandoned(withoutReplaced(entries, deployment, v), v.EngineName(deployment))
+		entries = w.withoutAbandoned(w.withoutReplaced(entries, deployment, v), v.EngineName(deployment))
 	} else if earlier := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.At.Before(since) }); earlier > 0 {
 		entries = entries[:earlier]
 	}
@@ -307,20 +310,37 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 	if len(advice.Remove) > 0 {
 		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
 	}
+	advice.Note = otherCopyNote(all, advice.Backup, deployment, v)
+	advice.Text = JoinReasons(advice.Text, advice.Note)
 	return lockedAdvice(v, &own, advice)
+}
+
+// otherCopyNote names a good backup of another copy than that of the chosen backup, if it is newer or the compose file selects
+// its copy. The backups do not always show which of the two copies was live last.
+func otherCopyNote(entries []BackupEntry, chosen BackupEntry, deployment string, v *desired.Volume) string {
+	for _, e := range entries {
+		selected := v.Restore != nil && e.Engine == v.EngineName(deployment)
+		if e.Engine != chosen.Engine && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
+			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.Engine)
+		}
+	}
+	return ""
 }
 
 // withoutReplaced returns only the backups of the Docker volume that the compose file selects explicitly, if it has a
 // good backup. Another copy may have later backups: the copy of a restore that was undone, or a replaced copy on a
 // node that was cut off.
-func withoutReplaced(entries []BackupEntry, deployment string, v *desired.Volume) []BackupEntry {
+func (w *Witness) withoutReplaced(entries []BackupEntry, deployment string, v *desired.Volume) []BackupEntry {
 	engine := v.EngineName(deployment)
 	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.Engine != engine })
-	explicit := v.Restore != nil || engine != desired.BaseVolume(engine)
-	if explicit && slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
-		return own
+	if v.Restore == nil && engine == desired.BaseVolume(engine) || !slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
+		return entries
 	}
-	return entries
+	// A return to an earlier copy was rolled back if only another copy has been backed up since that commit.
+	if selected := w.View.Deployments[deployment].RequestedAt; own[0].At.Before(selected) && entries[0].At.After(selected) {
+		return entries
+	}
+	return own
 }
 
 // Predates reports whether a volume may have been used before the last recovery.

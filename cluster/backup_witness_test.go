@@ -112,6 +112,9 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
 		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
 	}
+	if got := w.RestoreAdvice("shop", "data").Text; !strings.HasSuffix(got, "the writes to another copy, jaco_shop_data") {
+		t.Errorf("the advice does not name the skipped backup: %s", got)
+	}
 }
 
 func TestAdviceNamesALaterCopyFirst(t *testing.T) {

@@ -110,7 +110,9 @@ func (h *hostPaths) allows(u *pathUser, name string) bool {
 func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 	evidence := h.writerEvidence(u, slot)
 	if u.named != "" {
-		if wait := h.replacedHome(u); len(evidence) == 0 && wait.text != "" {
+		// Writes on another node do not help: the data may have moved to the named node in the lost part of the log.
+		wroteThere := slices.ContainsFunc(evidence, func(e pathEvidence) bool { return slices.Contains(e.nodes, u.named) })
+		if wait := h.replacedHome(u); !wroteThere && wait.text != "" {
 			return pathHome{wait: wait}
 		}
 		return h.namedHome(u, slot, evidence)

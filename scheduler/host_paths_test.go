@@ -153,6 +153,18 @@ func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
 	m.paths["n1/srv/db"] = cluster.PathFilled
 	commit("shop", 0, pathDB("v1", onHost("n1")))
 	m.wantPlacement(t, "db@n1")
+
+	// The state knows only the writes from before a move.
+	m, commit = recovered()
+	m.paths["n1/srv/db"] = cluster.PathFilled
+	commit("shop", 2*time.Hour, pathDB("v1", onHost("n1")))
+	m.wantPlacement(t, "db@n1")
+	commit("shop", time.Hour, pathDB("v2", onHost("n2")))
+	m.wantPlacement(t, "db@n1")
+	m.wantPathReason(t, "shop/db", "on node n2 may have lost its data in the recovery")
+	m.paths["n2/srv/db"] = cluster.PathFilled
+	commit("shop", 0, pathDB("v2", onHost("n2")))
+	m.wantPlacement(t, "db@n2")
 }
 
 func TestHostPathKeepsServiceOnItsNode(t *testing.T) {

@@ -293,6 +293,9 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
 			continue
 		}
+		if slices.ContainsFunc(p.family(u.Engine), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
+			continue // the deployment has run on its own data since the rename
+		}
 		if u.Restores() && desired.BaseVolume(d.Engine) == desired.BaseVolume(u.Engine) {
 			continue // the rename was reverted, so x-jaco-from would name this volume itself
 		}

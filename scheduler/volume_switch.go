@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -43,13 +44,7 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	if !latest && !implicit || d.used || d.State == cluster.VolumePlanned || d.CreateIndex >= s.accepted.ClaimIndex {
 		return ""
 	}
-	var live *volumeCopy
-	for _, o := range p.family(u.Engine) {
-		same := o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name
-		if same && o.Engine != u.Engine && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && o.UsedAt.After(d.UsedAt) && (live == nil || o.UsedAt.After(live.UsedAt)) {
-			live = o
-		}
-	}
+	live := p.laterData(s, u, d)
 	if live == nil || p.declared(live.Engine) {
 		return ""
 	}
@@ -66,6 +61,40 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	}
 	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data",
 		stale, place, p.accepted.TakeOverLine(deployment, live.Engine), also)
+}
+
+// laterData returns the copy under another Docker name that has held a volume's data after the copy d, or nil. That is
+// a restore of the volume, the service's other volume at the same path, or the volume of the deployment's former name.
+func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCopy) {
+	consider := func(o *volumeCopy, runs bool) {
+		later := runs || o.UsedAt.After(d.UsedAt) // UsedAt is not updated while a replica runs
+		if o.Engine != u.Engine && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && later && (live == nil || o.UsedAt.After(live.UsedAt)) {
+			live = o
+		}
+	}
+	for _, o := range p.family(u.Engine) {
+		if o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name {
+			consider(o, false)
+		}
+	}
+	if u.Explicit || !d.Written {
+		return live
+	}
+	for _, o := range p.copiesOwnedBy(s.key) {
+		if o.Path == u.Path && o.Name != u.Name && !o.Unnamed() {
+			consider(o, o.used)
+		}
+	}
+	for _, l := range p.in.View.LeftVolumes {
+		if l.Deployment == s.key.Deployment && l.Volume == u.Name {
+			if last := p.lastUsed(l); last != nil {
+				consider(p.copyOn(last.Engine, last.Node), slices.ContainsFunc(p.in.Replicas, func(r cluster.Replica) bool {
+					return r.Deployment == last.Deployment && r.Service == last.Service && active(&r) && !r.Stop
+				}))
+			}
+		}
+	}
+	return live
 }
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in

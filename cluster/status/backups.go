@@ -60,7 +60,9 @@ type LostVolume struct {
 	Locked string `json:"locked"`
 	// LaterCopy is a node whose copy of the volume may be newer than the backup, or "".
 	LaterCopy string `json:"later_copy,omitempty"`
-	Advice    string `json:"advice"`
+	// Note names a good backup of another copy that may be the better choice, or is "".
+	Note   string `json:"note,omitempty"`
+	Advice string `json:"advice"`
 }
 
 func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostVolume {
@@ -70,7 +72,7 @@ func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostV
 	advice := w.RestoreAdvice(deployment, v.Name)
 	return &LostVolume{
 		Listed: !advice.Unknown, Restore: advice.Restore, BackupAt: optionalTime(advice.Backup.At), Verification: advice.Backup.Verification,
-		Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text, LaterCopy: w.LaterCopy(v.EngineName(deployment)),
+		Note: advice.Note, Remove: emptyNotNil(advice.Remove), Locked: advice.Locked, Advice: advice.Text, LaterCopy: w.LaterCopy(v.EngineName(deployment)),
 	}
 }
 

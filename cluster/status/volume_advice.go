@@ -28,13 +28,20 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.Engine] && current == nil && folder != v.Deployment {
 		advice[0] += " of the environment " + environment + ", in its override file"
 	}
-	if v.State == cluster.VolumeSuperseded || c.declared[v.Engine] || current != nil && current.Home != "" && current.Home != v.Node {
+	if v.State == cluster.VolumeSuperseded || c.declared[v.Engine] || current != nil && current.Home != "" && current.Home != v.Node || c.missingElsewhere(v) {
 		advice = append(advice, "set `x-jaco-home: "+v.Node+"` in place of any x-jaco-node or x-jaco-failover")
 		if current != nil && c.declared[v.Engine] {
 			advice[0] += " " + c.accepted.VolumePlace(deployment, current.Name)
 		}
 	}
 	return strings.Join(advice, ", and ")
+}
+
+// missingElsewhere reports whether the cluster expects a volume on another node, from which it is missing.
+func (c *volumeCopies) missingElsewhere(v *cluster.Volume) bool {
+	return slices.ContainsFunc(c.byEngine[v.Engine], func(o cluster.Volume) bool {
+		return o.Node != v.Node && o.State == cluster.VolumeMissing && o.Binds()
+	})
 }
 
 // replacement returns the volume in the newest compose files that has taken the place of the copy

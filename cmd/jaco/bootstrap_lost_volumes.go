@@ -86,6 +86,7 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 		if i := slices.IndexFunc(b.Entries, func(e status.BackupEntry) bool { return e.At.After(v.backup) && e.Verification.Doubtful() }); i >= 0 {
 			v.note = fmt.Sprintf("skips the backup of %s (verification: %s)", b.Entries[i].At.UTC().Format(time.DateTime), b.Entries[i].Verification.Describe())
 		}
+		v.note = cluster.JoinReasons(v.note, lost.Note)
 	}
 	return v
 }

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -68,7 +69,7 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		}) {
 			continue
 		}
-		next := successor(&old, after)
+		next := cmp.Or(successor(&old, after), p.replacement(&old, before, after))
 		if next != nil && !old.Written && old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(next.Node, next.Engine) {
 			continue // the service returns to the source of a move before anything was written
 		}
@@ -137,6 +138,21 @@ func successor(old *cluster.Volume, live map[string]cluster.Volume) *cluster.Vol
 		v := live[key]
 		sameName := v.Deployment == old.Deployment && v.Name == old.Name && v.Name != ""
 		if v.Slot == old.Slot && (sameName || desired.BaseVolume(v.Engine) == desired.BaseVolume(old.Engine)) {
+			return &v
+		}
+	}
+	return nil
+}
+
+// replacement returns a copy that is newly mounted where the old copy was, although its volume or deployment has another
+// name. It returns nil if there is no such copy. The maps hold the copies in use before and after the change.
+func (p *planner) replacement(old *cluster.Volume, before, after map[string]cluster.Volume) *cluster.Volume {
+	for _, key := range slices.Sorted(maps.Keys(after)) {
+		v := after[key]
+		_, used := before[key]
+		was, is := p.old[old.Deployment], p.next[v.Deployment]
+		renamed := p.removed(old.Deployment) && p.old[v.Deployment] == nil && was != nil && is != nil && (was.Environment == is.Environment || was.Folder == is.Folder)
+		if !used && v.Service == old.Service && v.Path == old.Path && v.Slot == old.Slot && (v.Deployment == old.Deployment || renamed) {
 			return &v
 		}
 	}

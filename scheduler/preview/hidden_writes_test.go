@@ -343,3 +343,12 @@ func TestPlanNamesTargetOfMoveBesideMissingCopy(t *testing.T) {
 		}
 	}
 }
+
+// TestReturnToRenamedVolume renames a volume and gives it other data, and then returns to the first name.
+func TestReturnToRenamedVolume(t *testing.T) {
+	renamed := strings.ReplaceAll(strings.ReplaceAll(database(1, "x-jaco-from: none"), "data:/", "files:/"), "{data:", "{files:")
+	h := newHistory(t, database(1, ""))
+	h.want(h.push(renamed), "node-1/jaco_shop_files", "node-1/jaco_shop_data any", "writes that exist only in jaco_shop_data")
+	h.want(h.push(database(1, "")), "node-1/jaco_shop_files", "", "would switch back to jaco_shop_data", "`x-jaco-from: shop/files`")
+	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_files any", "writes that exist only in jaco_shop_files")
+}

@@ -72,6 +72,11 @@ func (p *planner) describeRestore(view *cluster.View, deployment string, v *desi
 	if chosen.Verification == cluster.VerificationPending {
 		text += " and whose verification has not finished"
 	}
+	if i := slices.IndexFunc(record.Listed(), func(e cluster.BackupEntry) bool {
+		return e.Cluster == chosen.Cluster && e.At.After(chosen.At) && e.Verification.Passed()
+	}); i >= 0 {
+		text += "; a newer verified backup is from " + record.Listed()[i].At.UTC().Format(time.RFC3339)
+	}
 	if v.Restore.At.IsZero() {
 		text += "; `latest` takes a newer backup if one is complete by then"
 	}

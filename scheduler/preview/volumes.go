@@ -160,7 +160,7 @@ func (p *planner) leftVolumes() {
 	p.left = p.renaming.Left(p.knownLeft())
 	view := &cluster.View{Environments: p.Environments, Deployments: map[string]*cluster.Accepted{}}
 	for _, l := range p.left {
-		if !slices.Contains(p.knownLeft(), l) && p.next[l.Deployment] != nil {
+		if d := p.next[l.Deployment]; !slices.Contains(p.knownLeft(), l) && d != nil && !p.holdsData(d.EngineVolume(l.Volume)) {
 			if p.State != nil {
 				if last := l.LastUsed(p.State.Volumes); last != nil && p.isMember(last.Node) {
 					l.Engine = last.Engine

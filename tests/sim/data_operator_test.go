@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -21,6 +22,7 @@ var folders = []string{"shop", "store", "market"}
 type composeFile struct {
 	folder string
 	web    string // the image
+	db     string // the database's image, if it is not db:1
 	keep   int    // how many backups retention keeps
 	// The values of the volume's x-jaco-* fields; empty if absent. Failover is enabled unless home
 	// is set.
@@ -64,9 +66,9 @@ func (d *dataRun) files(c composeFile) map[string]string {
 	if d.wiki != nil {
 		files["deployments/wiki/compose.yaml"] = wikiFile(c)
 	}
-	const db = `
+	db := `
   db:
-    image: db:1
+    image: ` + cmp.Or(c.db, "db:1") + `
     stop_grace_period: 1s
     healthcheck: {test: [CMD, "true"], interval: 2s}
     volumes: ["data:/data"]
@@ -109,6 +111,7 @@ func (d *dataRun) edit() composeFile {
 }
 
 func (d *dataRun) withWorkingWeb(c composeFile) composeFile {
+	c.db = ""
 	if strings.HasSuffix(c.web, "-sick") {
 		c.web = fmt.Sprintf("web:%d", len(d.commits))
 	}

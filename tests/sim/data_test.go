@@ -93,9 +93,32 @@ func TestRecoveryAfterRevertedRename(t *testing.T) {
 	})
 }
 
+// TestReturnToFormerFolderWaits renames a deployment with new data, and then returns to the first folder.
+func TestReturnToFormerFolderWaits(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
+		first := composeFile{folder: folders[0], web: "web:0", keep: 3}
+		d.deploy(first)
+		c := first
+		c.folder, c.from = folders[1], "none"
+		d.submit(c, "Rename, and start empty")
+		d.await(effectTimeout, d.runs)
+		d.pause()
+		later := d.live.place.volume
+		d.submit(first, "Revert")
+		if d.finish(); d.live.place.volume != later {
+			d.fail("the service runs on %s, although %s has newer data", d.live.place, later)
+		}
+	})
+}
+
 // TestRecoveryAfterUndoneRestore checks that a recovery prefers the copy that the compose file selects to a later backup of
 // the copy that the service has left.
 func TestRecoveryAfterUndoneRestore(t *testing.T) {
+	t.Run("undone", func(t *testing.T) { playUndoneRestore(t, false) })
+	t.Run("rolled back", func(t *testing.T) { playUndoneRestore(t, true) })
+}
+
+func playUndoneRestore(t *testing.T, fails bool) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
 		d.git.stateSchedule = "1 * * * *"
 		c := composeFile{folder: folders[0], web: "web:0", keep: 5}
@@ -105,9 +128,13 @@ func TestRecoveryAfterUndoneRestore(t *testing.T) {
 		d.submit(c, "Restore the first backup")
 		d.awaitCommit()
 		d.awaitVerifiedBackup()
-		c.restore = "none"
+		if c.restore = "none"; fails {
+			c.db = "db:2-sick"
+		}
 		d.submit(c, "Undo the restore")
-		d.awaitCommit()
+		if d.awaitCommit(); fails && (!d.awaitVerifiedBackup() || !d.restoredInto[d.live.place]) {
+			d.fail("the service was not rolled back to the restored copy: %s", d.reasons())
+		}
 		d.replaceAllNodes(nil)
 		d.finish()
 	})
