@@ -306,7 +306,7 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		} else if !d.UsedAt.IsZero() {
 			where += ", last used " + timestamp(d.UsedAt)
 		}
-		return fmt.Sprintf("volume %s has not been created (%s): %s", u.Engine, where, l.Advice(p.accepted))
+		return fmt.Sprintf("volume %s has not been created (%s): %s%s", u.Engine, where, l.Advice(p.accepted), p.otherFormerNames(s, u, l.Engine))
 	}
 	return ""
 }

@@ -51,16 +51,17 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	stale := fmt.Sprintf("%s (last used %s), although %s has newer data", d.Engine, timestamp(d.UsedAt), live.Engine)
 	deployment, place := s.key.Deployment, p.accepted.VolumePlace(s.key.Deployment, u.Name)
 	if latest {
-		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s; to restore again, write the time of a backup (see jaco status backups %s); "+
-			"to return to that volume, write `%s` %s, and %s", stale, deployment, p.accepted.TakeOverLine(deployment, d.Engine), place,
-			p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}))
+		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s; to continue with the newer data, write `%s` %s, and %s; "+
+			"to return to the older volume, write `%s` instead; to restore again, write the time of a backup (see jaco status backups %s)",
+			stale, p.accepted.TakeOverLine(deployment, live.Engine), place, p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}),
+			p.accepted.TakeOverLine(deployment, d.Engine), deployment)
 	}
 	also := ""
 	if home := p.copyOn(live.Engine, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
 		also = ", and " + p.accepted.RemovalAdvice(deployment, []string{"x-jaco-home"})
 	}
-	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data",
-		stale, place, p.accepted.TakeOverLine(deployment, live.Engine), also)
+	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data%s",
+		stale, place, p.accepted.TakeOverLine(deployment, live.Engine), also, p.otherFormerNames(s, u, live.Engine))
 }
 
 // laterData returns the copy under another Docker name that has held a volume's data after the copy d, or nil. That is
@@ -88,13 +89,36 @@ func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCo
 	for _, l := range p.in.View.LeftVolumes {
 		if l.Deployment == s.key.Deployment && l.Volume == u.Name {
 			if last := p.lastUsed(l); last != nil {
-				consider(p.copyOn(last.Engine, last.Node), slices.ContainsFunc(p.in.Replicas, func(r cluster.Replica) bool {
-					return r.Deployment == last.Deployment && r.Service == last.Service && active(&r) && !r.Stop
-				}))
+				consider(p.copyOn(last.Engine, last.Node), p.ownerRuns(last))
 			}
 		}
 	}
 	return live
+}
+
+// ownerRuns reports whether the service that used a copy last still runs on the copy's node.
+func (p *pass) ownerRuns(v *cluster.Volume) bool {
+	return slices.ContainsFunc(p.in.Replicas, func(r cluster.Replica) bool {
+		return r.Deployment == v.Deployment && r.Service == v.Service && r.Node == v.Node && active(&r) && !r.Stop
+	})
+}
+
+// otherFormerNames returns a warning if a volume may have been renamed from other volumes than the given Docker volume, or "".
+// That happens if one commit renames and edits several folders. The warning starts with "; ".
+func (p *pass) otherFormerNames(s *service, u volumeUse, engine string) string {
+	var lines []string
+	for _, l := range p.in.View.LeftVolumes {
+		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
+			continue
+		}
+		if last := p.lastUsed(l); last != nil && last.Engine != engine {
+			lines = append(lines, "`"+p.accepted.TakeOverLine(s.key.Deployment, last.Engine)+"`")
+		}
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+	return "; several deployments were removed together, so first check which was renamed: the right line may be " + cluster.ListNames(lines)
 }
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in
@@ -144,6 +168,14 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	}
 	if old == nil {
 		return ""
+	}
+	for _, d := range p.allCopies() { // the service may have had another name since
+		if d.Deployment != s.key.Deployment || d.Path != u.Path || !d.Begun || !d.Binds() || p.declared(d.Engine) {
+			continue
+		}
+		if runs := p.ownerRuns(&d.Volume); runs && !p.ownerRuns(&old.Volume) || runs == p.ownerRuns(&old.Volume) && d.UsedAt.After(old.UsedAt) {
+			old = d
+		}
 	}
 	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
 		u.Path, old.Engine, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.Engine), desired.FromNothing)

@@ -69,13 +69,13 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		}) {
 			continue
 		}
-		next := cmp.Or(successor(&old, after), p.replacement(&old, before, after))
+		next := successor(&old, after)
 		if next != nil && !old.Written && old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(next.Node, next.Engine) {
 			continue // the service returns to the source of a move before anything was written
 		}
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.Engine, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
-		if next != nil && p.existing(&old) != nil { // a copy that is only planned has no writes yet
+		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
 		}
 	}
@@ -144,19 +144,16 @@ func successor(old *cluster.Volume, live map[string]cluster.Volume) *cluster.Vol
 	return nil
 }
 
-// replacement returns a copy that is newly mounted where the old copy was, although its volume or deployment has another
-// name. It returns nil if there is no such copy. The maps hold the copies in use before and after the change.
-func (p *planner) replacement(old *cluster.Volume, before, after map[string]cluster.Volume) *cluster.Volume {
-	for _, key := range slices.Sorted(maps.Keys(after)) {
-		v := after[key]
-		_, used := before[key]
-		was, is := p.old[old.Deployment], p.next[v.Deployment]
-		renamed := p.removed(old.Deployment) && p.old[v.Deployment] == nil && was != nil && is != nil && (was.Environment == is.Environment || was.Folder == is.Folder)
-		if !used && v.Service == old.Service && v.Path == old.Path && v.Slot == old.Slot && (v.Deployment == old.Deployment || renamed) {
-			return &v
+// startsOtherData reports whether the change puts a copy to use that may stand in for the old copy. That copy belongs to
+// the same deployment, or to a new deployment if the old copy's deployment is removed. The maps hold the copies in use before
+// and after the change.
+func (p *planner) startsOtherData(old *cluster.Volume, before, after map[string]cluster.Volume) bool {
+	for key, v := range after {
+		if _, used := before[key]; !used && (v.Deployment == old.Deployment || p.removed(old.Deployment) && p.old[v.Deployment] == nil) {
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // existing returns the record that a copy has in the real cluster, or nil if the change creates it.
@@ -207,15 +204,26 @@ func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *tim
 	return nil
 }
 
-// describeHidden returns the warning for a service that switches to another copy.
+// describeHidden returns the warning for a service that switches to another copy. The parameter next is that copy,
+// or nil if it is not known.
 func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 	which := "writes that exist only in"
 	if h.Since != nil {
 		which = "writes made since " + h.Since.UTC().Format(time.RFC3339) + " to"
 	}
-	text := fmt.Sprintf("%s/%s: %s %s on node %s will no longer be visible; that copy is kept", next.Deployment, next.Name, which, h.Engine, h.Node)
+	name, fate := h.Deployment+"/"+cmp.Or(h.Volume, "(unnamed)"), "kept"
+	if next != nil {
+		name = next.Deployment + "/" + next.Name
+	}
+	if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == h.Engine && v.Action == VolumePrune }) {
+		fate = "deleted"
+	}
+	text := fmt.Sprintf("%s: %s %s on node %s will no longer be visible; that copy is %s", name, which, h.Engine, h.Node, fate)
 	if i := slices.IndexFunc(p.State.Nodes, func(n cluster.Node) bool { return n.Name == h.Node }); i >= 0 && !p.State.Nodes[i].State.Alive() {
 		text += fmt.Sprintf(". Node %s is unreachable and may still serve that copy, also after a reboot; keep clients away from it until it is Ready", h.Node)
+	}
+	if next == nil {
+		return text
 	}
 	if was := p.existing(next); was != nil {
 		text += fmt.Sprintf(". Nothing is restored or copied: the service starts on the existing volume %s on node %s", was.Engine, was.Node)

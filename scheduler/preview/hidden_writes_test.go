@@ -3,6 +3,7 @@ package preview
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -191,7 +192,7 @@ func TestRepeatedLatestStaysRefused(t *testing.T) {
 // TestPlanOfRestoreThatMustWait restores on a node that cannot take the service yet. The old replica
 // runs until then, but its writes are hidden later without another commit.
 func TestPlanWarnsOfUnreachableWriter(t *testing.T) {
-	p := &planner{}
+	p := &planner{plan: &Plan{}}
 	for state, warns := range map[cluster.NodeState]bool{cluster.NodeReady: false, cluster.NodeDown: true} {
 		p.State = &scheduler.Input{Nodes: []cluster.Node{{Name: "node-1", State: state}}}
 		text := p.describeHidden(HiddenWrites{Engine: "jaco_shop_data", Node: "node-1"}, &cluster.Volume{Deployment: "shop", Name: "data"})
@@ -245,7 +246,7 @@ func TestVolumeAtSamePathWaits(t *testing.T) {
 	})
 	t.Run("starts empty on request", func(t *testing.T) {
 		h := withUnnamed(t)
-		h.want(h.push(database(1, "x-jaco-from: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_db.1_x any")
+		h.want(h.push(database(1, "x-jaco-from: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_db.1_x any", "only in jaco_shop_db.1_x on node node-1")
 	})
 }
 
@@ -351,4 +352,37 @@ func TestReturnToRenamedVolume(t *testing.T) {
 	h.want(h.push(renamed), "node-1/jaco_shop_files", "node-1/jaco_shop_data any", "writes that exist only in jaco_shop_data")
 	h.want(h.push(database(1, "")), "node-1/jaco_shop_files", "", "would switch back to jaco_shop_data", "`x-jaco-from: shop/files`")
 	h.want(h.push(database(1, "x-jaco-restore: none")), "node-1/jaco_shop_data", "node-1/jaco_shop_files any", "writes that exist only in jaco_shop_files")
+}
+
+// TestPlanWarnsIfEverythingIsRenamed changes the names of the service and the volume, and the mount path.
+func TestPlanWarnsIfEverythingIsRenamed(t *testing.T) {
+	const renamed = "services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"]}}\nvolumes: {files: {x-jaco-prune: true}}\n"
+	h := newHistory(t, database(1, ""))
+	h.want(h.push(renamed), "node-2/jaco_shop_files", "node-1/jaco_shop_data any", "only in jaco_shop_data on node node-1 will no longer be visible; that copy is kept")
+	h.want(h.push(database(1, "")), "node-1/jaco_shop_data", "node-2/jaco_shop_files any", "only in jaco_shop_files on node node-2 will no longer be visible; that copy is deleted")
+}
+
+func TestAdviceNamesTheDataOfARenamedService(t *testing.T) {
+	file := func(service, volume string) string {
+		return fmt.Sprintf("services: {%s: {image: \"db:1\", volumes: [\"%s:/data\"]}}\nvolumes: {%[2]s: {}}\n", service, volume)
+	}
+	h := newHistory(t, file("pg", "v1"))
+	h.apply(file("db", "v2"))
+	h.apply(file("db", "v2") + "# later\n")
+	if all := strings.Join(h.push(file("pg", "v3")).Warnings, "\n"); !strings.Contains(all, "`x-jaco-from: shop/v2`") {
+		t.Errorf("want advice for shop/v2:\n%s", all)
+	}
+}
+
+func TestWaitNamesAllFormerFolders(t *testing.T) {
+	fleet := func(first, second, edit string) *Tree {
+		return fileTree(t, "trust.yaml", strings.Replace(trust1, "rules:\n", "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n", 1),
+			"deployments/"+first+"/compose.yaml", database(1, "")+edit, "deployments/"+second+"/compose.yaml", database(1, "")+edit)
+	}
+	before := fleet("u1", "u2", "")
+	p := offline(t, before, fleet("z1", "z2", "# edited\n"), settled(t, before))
+	all := strings.Join(p.Warnings, "\n")
+	if !regexp.MustCompile("z2/db: .*`x-jaco-from: u1/data`.*the right line may be `x-jaco-from: u2/data`").MatchString(all) {
+		t.Errorf("the wait of z2 does not name both folders:\n%s\n%v", all, p.Refused)
+	}
 }

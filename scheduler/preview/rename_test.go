@@ -283,7 +283,9 @@ func TestPlanOffersOnlyTheOwnData(t *testing.T) {
 	f.move("wiki/env/staging", "wiki/env/qa")
 	f.move("notes/env/staging", "notes/env/qa")
 	f.deploy("shop", "")
-	warnings := slices.DeleteFunc(f.plan().Warnings, func(w string) bool { return strings.Contains(w, "mass deletion") })
+	warnings := slices.DeleteFunc(f.plan().Warnings, func(w string) bool {
+		return strings.Contains(w, "mass deletion") || strings.Contains(w, "will no longer be visible")
+	})
 	for _, w := range warnings {
 		if line := advisedFrom.FindStringSubmatch(w); line == nil || !strings.HasPrefix(line[1], "x-jaco-from: "+w[:4]) {
 			t.Errorf("warning: %s", w)
