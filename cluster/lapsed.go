@@ -17,7 +17,7 @@ type Unstarted struct {
 
 // CheckApprovals returns an error if the changes must not start under the current policy, which must be the result of
 // Trust.For. For example, a revision that has never run must not start after its signer's key was revoked. The parameter
-// edited is true if the unit does not include a further change yet, which signers who may approve all its files will sign.
+// edited skips the check for outdated approvals. For example, a plan assumes that the planned change renews them.
 func (u Unstarted) CheckApprovals(trust *signing.Trust, name string, unit signing.Unit, edited bool) error {
 	for _, a := range u.Approvals {
 		if trust.Suspended(a.Key) {
