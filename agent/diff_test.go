@@ -376,8 +376,17 @@ func TestDiffVolumes(t *testing.T) {
 			s.view = accepted(rev2, without, accepted(rev1, without, nil).Deployments["shop"])
 			present(s, "jaco_shop_data", "shop", "data")
 			given(s, "shop", "data")
+			s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: rev2}}
 		}, `
 			remove-volume volume:jaco_shop_data (given up, with x-jaco-prune: true)`},
+		{"the revision that runs is older than those of the view", func(s *scene) {
+			without := shop("2", 1)
+			without.Volumes = nil
+			s.view = accepted(rev2, without, nil)
+			present(s, "jaco_shop_data", "shop", "data")
+			given(s, "shop", "data")
+			s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: rev1}}
+		}, ``},
 		{"volume in use is retried later", func(s *scene) {
 			present(s, "jaco_old_data", "old", "data")
 			given(s, "old", "data")

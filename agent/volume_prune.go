@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"slices"
+
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -16,10 +18,17 @@ func (d *differ) planVolumePruning() {
 	wanted := namedVolumes(d.view)
 	for _, p := range d.view.Prune {
 		v, present := d.volumes[p.Engine]
-		if present && !wanted[p.Engine] && d.isPruned(p, v, d.recorded[p.Engine]) {
+		if present && !wanted[p.Engine] && d.hasSettled(p.Deployment) && d.isPruned(p, v, d.recorded[p.Engine]) {
 			d.addAction(action{kind: actRemoveVolume, key: "volume:" + p.Engine, volume: p, why: "given up, with x-jaco-prune: true"})
 		}
 	}
+}
+
+// hasSettled reports whether a deployment is removed, or its newest revision has converged. Otherwise the commit that
+// removed a volume may be held, and the revision that runs may be too old for the view to have it.
+func (d *differ) hasSettled(deployment string) bool {
+	a := d.view.Deployments[deployment]
+	return a == nil || slices.ContainsFunc(d.deployments, func(s cluster.DeploymentStatus) bool { return s.Name == deployment && s.Converged == a.Revision })
 }
 
 // isPruned reports whether v is really the volume that the commit removed from its compose file. It

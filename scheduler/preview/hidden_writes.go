@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -77,6 +78,24 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
+		}
+	}
+	p.warnOfIdleCopies(w)
+}
+
+// warnOfIdleCopies warns if the change replaces a volume of a stopped service with another volume. The simulation
+// shows no switch then, because no replica uses either volume.
+func (p *planner) warnOfIdleCopies(w *simulation) {
+	for _, left := range p.plan.Volumes {
+		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].TakenBack == p.Tree.Root ||
+			slices.ContainsFunc(p.plan.Warnings, func(text string) bool { return strings.Contains(text, left.Engine+" ") }) {
+			continue
+		}
+		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
+			return v.Action == VolumeMake && (v.Deployment == left.Deployment || p.removed(left.Deployment) && p.old[v.Deployment] == nil && v.Name != left.Name)
+		}) {
+			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.Engine, Node: old.Node}, nil))
 		}
 	}
 }
@@ -239,6 +258,7 @@ func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
+			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && (v.Action == VolumePrune || v.Action == VolumeMake) })
 		}
 	}
 }

@@ -386,3 +386,20 @@ func TestWaitNamesAllFormerFolders(t *testing.T) {
 		t.Errorf("the wait of z2 does not name both folders:\n%s\n%v", all, p.Refused)
 	}
 }
+
+func TestPlanWarnsOfRenameWhileStopped(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.apply(database(0, ""))
+	p := h.push("services: {pg: {image: \"db:1\", volumes: [\"files:/pg\"], deploy: {replicas: 0}}}\nvolumes: {files: {}}\n")
+	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "only in jaco_shop_data on node node-1 will no longer be visible") {
+		t.Errorf("the warnings are:\n%s", all)
+	}
+}
+
+func TestPlanOfHeldRevisionDeletesNothing(t *testing.T) {
+	h := newHistory(t, database(1, "x-jaco-prune: true"))
+	p := h.push(strings.ReplaceAll(strings.ReplaceAll(database(1, ""), "data:/", "pg:/"), "{data:", "{pg:"))
+	if h.want(p, "node-1/jaco_shop_data", "", "would be held"); len(p.Volumes) > 0 {
+		t.Errorf("the plan lists %+v", p.Volumes)
+	}
+}
