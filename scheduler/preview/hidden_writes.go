@@ -258,7 +258,9 @@ func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
-			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && (v.Action == VolumePrune || v.Action == VolumeMake) })
+			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool {
+				return v.Deployment == name && (v.Action == VolumePrune || v.Action == VolumeMake)
+			})
 		}
 	}
 }
