@@ -104,7 +104,7 @@ func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
 // RunningView returns the desired state that the edge serves: the result of ScheduledView, with the
 // logins of the accepted revisions, and without the routes that other deployments have taken since.
 func (s *Snapshot) RunningView(accepted *View) *View {
-	return s.ScheduledView(accepted).withLoginsOf(accepted).withoutLostRoutes(accepted)
+	return s.ScheduledView(accepted).withRoutesOf(accepted)
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted

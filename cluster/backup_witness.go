@@ -97,9 +97,9 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Ba
 	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 {
 		return ""
 	}
-	var candidates []SkippedVolume
+	candidates := w.formerVolumes(deployment, v)
 	if w.Predates(DataName{deployment, v.Name}) {
-		candidates = slices.Clone(w.View.Skipped)
+		candidates = append(candidates, w.View.Skipped...)
 	}
 	for _, l := range w.View.LeftVolumes {
 		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == l.Engine && o.Begun }) {
@@ -120,6 +120,31 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Ba
 		}
 	}
 	return ""
+}
+
+// formerVolumes returns the volumes with backups that earlier revisions mounted in place of v, oldest first. If the
+// rename was held, an earlier revision ran, so v itself has no backups.
+func (w *Witness) formerVolumes(deployment string, v *desired.Volume) (former []SkippedVolume) {
+	newest := w.View.Deployments[deployment]
+	if newest == nil || newest.Desired == nil || v.Engine != "" {
+		return nil
+	}
+	for i := range newest.Desired.Services {
+		s := &newest.Desired.Services[i]
+		uses := VolumesOf(newest.Desired, s)
+		at := slices.IndexFunc(uses, func(u VolumeUse) bool { return u.Name == v.Name })
+		for d := range newest.Previous.Revisions() {
+			for _, old := range VolumesOf(d, d.Service(s.Name)) {
+				if at < 0 || old.Path != uses[at].Path || old.Name == v.Name {
+					continue
+				}
+				if record := w.record(DataName{deployment, old.Name}); len(w.ownEntries(&record)) > 0 {
+					former = slices.Insert(former, 0, SkippedVolume{Deployment: deployment, Volume: old.Name, Engine: old.Engine})
+				}
+			}
+		}
+	}
+	return former
 }
 
 // foreignStart returns an objection if a restore would replace the service's data with the backup of

@@ -187,3 +187,21 @@ func TestRenameOfVolumeThatExistsOnlyInBackups(t *testing.T) {
 		t.Errorf("the objection is %q", got)
 	}
 }
+
+func TestAdviceForHeldRename(t *testing.T) {
+	revision := func(volume, path string, previous *Accepted) *Accepted {
+		db := desired.Service{Name: "db"}
+		db.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: volume, Target: path}}
+		volumes := []desired.Volume{{Name: volume, Backup: &desired.VolumeBackup{}}}
+		return &Accepted{Previous: previous, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{db}, Volumes: volumes}}
+	}
+	for path, renamed := range map[string]bool{"/data": true, "/cache": false} {
+		w := Witness{
+			View:    &View{Deployments: map[string]*Accepted{"shop": revision("pg", path, revision("data", "/data", nil))}},
+			Records: []Backup{{Deployment: "shop", Volume: "data", Entries: []BackupEntry{{At: time.Unix(1, 0)}}}},
+		}
+		if got := w.RestoreAdvice("shop", "pg").Text; strings.Contains(got, "`x-jaco-from: shop/data`") != renamed {
+			t.Errorf("mounted at %s: the advice is %q", path, got)
+		}
+	}
+}

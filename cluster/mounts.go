@@ -10,39 +10,43 @@ import (
 // EngineVolumes returns the Docker names of the named volumes that a replica mounts. If the view
 // does not contain the replica's spec, the service's current spec is used. Anonymous volumes are
 // not included, because their Volume records identify their owner.
-func (v *View) EngineVolumes(r *Replica) []string {
+func (v *View) EngineVolumes(r *Replica) []string { return v.MountedVolumes(r, nil) }
+
+// MountedVolumes is like EngineVolumes, but also consults the given records if the replica's spec is unknown.
+func (v *View) MountedVolumes(r *Replica, records []Volume) []string {
 	if v == nil {
 		return nil
 	}
 	s, a := v.Spec(r.Deployment, DeclaredService(r.Service), r.SpecHash)
-	if a == nil {
-		if a = v.Deployments[r.Deployment]; a == nil || a.Desired == nil {
-			return nil
-		}
+	if a != nil {
+		records = nil
+	} else if a = v.Deployments[r.Deployment]; a == nil || a.Desired == nil {
+		return nil
+	} else {
 		s = a.Desired.Service(DeclaredService(r.Service))
 	}
 	var names []string
 	for _, u := range VolumesOf(a.Desired, s) {
-		names = append(names, u.Engine)
+		names = append(names, MountedInPlaceOf(records, r, &u))
 	}
 	return names
 }
 
-// MountedInPlaceOf returns the Docker name of a volume as it is mounted by a replica whose spec is
-// unknown. The parameter engine is the volume's name in the current spec. Each restore gives a
-// volume a new name, so the replica may use an older name. The result is the name that the
-// replica's slot last used on its node. Without such a record, engine is returned unchanged.
-func MountedInPlaceOf(all []Volume, r *Replica, engine string) string {
+// MountedInPlaceOf returns the Docker volume that a replica with an unknown spec mounts where the current
+// spec mounts u. A restore or a rename changes a volume's Docker name, so the replica may use an older name.
+// The result is the name that the replica's slot last used on its node, or u.Engine if there is no such record.
+func MountedInPlaceOf(all []Volume, r *Replica, u *VolumeUse) string {
 	var last *Volume
 	for i := range all {
 		v := &all[i]
 		sameSlot := v.Node == r.Node && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
-		if sameSlot && v.Begun && desired.BaseVolume(v.Engine) == desired.BaseVolume(engine) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+		sameData := desired.BaseVolume(v.Engine) == desired.BaseVolume(u.Engine) || v.Path != "" && v.Path == u.Path && !v.Unnamed()
+		if sameSlot && v.Begun && sameData && (last == nil || v.UsedAt.After(last.UsedAt)) {
 			last = v
 		}
 	}
 	if last == nil {
-		return engine
+		return u.Engine
 	}
 	return last.Engine
 }

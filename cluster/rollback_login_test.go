@@ -87,7 +87,7 @@ func TestRollbackKeepsTheNewestLogins(t *testing.T) {
 		v, status := heldShop(with(test.before, "old"), with(test.after, "new"))
 		earlier := v.Deployments["shop"].Previous.Desired
 		original := describeRoutes(earlier)
-		got := v.InForce([]DeploymentStatus{status}).withLoginsOf(v).Deployments["shop"].Desired
+		got := v.InForce([]DeploymentStatus{status}).withRoutesOf(v).Deployments["shop"].Desired
 		if describeRoutes(got) != test.want || describeRoutes(earlier) != original {
 			t.Errorf("%s: got %q, want %q; the earlier revision has %q", name, describeRoutes(got), test.want, describeRoutes(earlier))
 		}

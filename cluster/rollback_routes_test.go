@@ -37,7 +37,7 @@ func TestRollbackDoesNotTakeRoutesBack(t *testing.T) {
 		}
 		accepted := &View{Deployments: map[string]*Accepted{"demo": revision(2, test.newest...), "shop": other}}
 		rolledBack := &View{Deployments: map[string]*Accepted{"demo": revision(1, test.earlier), "shop": other}}
-		got := rolledBack.withoutLostRoutes(accepted)
+		got := rolledBack.withRoutesOf(accepted)
 		if routes := got.Deployments["demo"].Desired.Routes; (len(routes) == 1) != test.served || got.Deployments["shop"] != other {
 			t.Errorf("%s: the earlier revision has the routes %+v", name, routes)
 		}

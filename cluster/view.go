@@ -143,6 +143,9 @@ type LeftVolume struct {
 	BeganEmpty bool `json:"began_empty,omitempty"`
 }
 
+// MaxRevisions is the number of revisions of one deployment that a View retains.
+const MaxRevisions = 4
+
 // Accepted is one revision of a deployment, as a node accepted it.
 type Accepted struct {
 	Name     string
@@ -267,6 +270,24 @@ func (v *View) RefusalText() string {
 		return ""
 	}
 	return string(v.Refusal.Reason) + ": " + v.Refusal.Detail
+}
+
+// Newest returns a copy of a that retains at most n revisions, including a itself.
+func (a *Accepted) Newest(n int) *Accepted {
+	if a == nil || n == 0 {
+		return nil
+	}
+	kept := *a
+	kept.Previous = a.Previous.Newest(n - 1)
+	return &kept
+}
+
+// Find returns a or its predecessor with the given revision, or nil.
+func (a *Accepted) Find(revision signing.Hash) *Accepted {
+	for a != nil && (a.Revision != revision || a.Desired == nil) {
+		a = a.Previous
+	}
+	return a
 }
 
 // Revisions yields the compiled deployment of revision a and of each earlier revision, newest

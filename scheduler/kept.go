@@ -70,10 +70,10 @@ func (p *pass) findKept() {
 func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*volumeCopy) {
 	newest, kept := p.accepted.Deployments[key.Deployment], p.kept[key.Deployment]
 	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
-	entry, base := cluster.KeptService{Service: key.Service}, findRevision(newest, converged)
+	entry, base := cluster.KeptService{Service: key.Service}, newest.Find(converged)
 	if found {
 		entry = kept[at]
-		base = findRevision(newest, entry.Healthy)
+		base = newest.Find(entry.Healthy)
 	}
 	advances := func(source *cluster.Accepted) bool {
 		return source != nil && isLater(source, base) && changesData(base, source, key.Service, unnamed)
@@ -197,15 +197,6 @@ func laterReplica(a, b *cluster.Replica) *cluster.Replica {
 	return a
 }
 
-// findRevision searches the revision a and its predecessors for the given hash. It returns nil if
-// there is no match.
-func findRevision(a *cluster.Accepted, revision signing.Hash) *cluster.Accepted {
-	for a != nil && (a.Revision != revision || a.Desired == nil) {
-		a = a.Previous
-	}
-	return a
-}
-
 // isLater reports whether the first revision is newer than base. A nil base is older than every
 // revision in the view.
 func isLater(a, base *cluster.Accepted) bool {
@@ -299,7 +290,7 @@ func anyPair(as, bs []cluster.VolumeUse, match func(a, b cluster.VolumeUse) bool
 func (p *pass) previousEndangersData(s *service) bool {
 	before := s.accepted.Previous
 	return slices.ContainsFunc(p.kept[s.key.Deployment], func(k cluster.KeptService) bool {
-		source := findRevision(p.accepted.Deployments[s.key.Deployment], k.Revision())
+		source := p.accepted.Deployments[s.key.Deployment].Find(k.Revision())
 		switch {
 		case source == nil:
 			return k.Service == s.key.Service || hasVolume(s.previous)

@@ -67,7 +67,7 @@ func (m *rollbackSim) step() bool {
 	}
 	m.log.WriteString(result.String())
 	for _, r := range result.Plan.Create {
-		a := findRevision(m.view.Deployments["shop"], r.Revision)
+		a := m.view.Deployments["shop"].Find(r.Revision)
 		if a == nil || a.Desired.Service(r.Service) == nil || a.Desired.Service(r.Service).SpecHash != r.SpecHash {
 			m.t.Fatalf("revision %s does not contain spec %s", r.Revision.Short(), r.SpecHash)
 		}
@@ -423,7 +423,7 @@ func TestNoRollbackUndoesDataChange(t *testing.T) {
 			image, engine string
 		}
 		useOf := func(r *cluster.Replica) use {
-			a := findRevision(m.view.Deployments["shop"], r.Revision)
+			a := m.view.Deployments["shop"].Find(r.Revision)
 			return use{a.Claim, a.Desired.Service("db").Container.Image, a.Desired.EngineVolume("data")}
 		}
 		var served use

@@ -170,11 +170,11 @@ func (p *pass) isUnconvergedRun(r *cluster.Replica) bool {
 	}
 	newest := p.accepted.Deployments[r.Deployment]
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == r.Deployment })
-	own := findRevision(newest, r.Revision)
+	own := newest.Find(r.Revision)
 	if i < 0 || own == nil {
 		return false
 	}
-	converged := findRevision(newest, p.in.Deployments[i].Converged)
+	converged := newest.Find(p.in.Deployments[i].Converged)
 	return converged != nil && isLater(own, converged)
 }
 

@@ -92,7 +92,7 @@ func (p *pass) pauseIfFailing(s *service) {
 // cluster.View.InForce. rollBack does nothing if there is no target, or if the log format cannot
 // record the services that must be exempt from the rollback.
 func (p *pass) rollBack(s *service, why string) {
-	a := findRevision(p.accepted.Deployments[s.key.Deployment], s.accepted.Revision)
+	a := p.accepted.Deployments[s.key.Deployment].Find(s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
 	if p.in.Format < cluster.FormatTakeBack || i < 0 || p.writesStatus(a.Name) {
 		return

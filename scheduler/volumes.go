@@ -215,7 +215,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	uses := s.usesOf(s.likelySpecOf(r))
 	if s.specOf(r) == nil {
 		for i := range uses {
-			uses[i].Engine = cluster.MountedInPlaceOf(p.in.Volumes, r, uses[i].Engine)
+			uses[i].Engine = cluster.MountedInPlaceOf(p.in.Volumes, r, &uses[i].VolumeUse)
 		}
 	}
 	return uses

@@ -162,10 +162,7 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 				keys = append(keys, cluster.VolumeKey(v.Node, v.Engine))
 			}
 		}
-		for _, engine := range view.EngineVolumes(r) {
-			if spec == nil {
-				engine = cluster.MountedInPlaceOf(u.all, r, engine)
-			}
+		for _, engine := range view.MountedVolumes(r, u.all) {
 			keys = append(keys, cluster.VolumeKey(r.Node, engine))
 		}
 		for _, key := range keys {

@@ -279,3 +279,17 @@ func TestGiveUpWarning(t *testing.T) {
 		t.Error("the warning does not last exactly one day")
 	}
 }
+
+func TestAdviceForCopyOfMissingVolume(t *testing.T) {
+	got := Volumes(VolumeInput{
+		View: &cluster.View{}, Format: cluster.FormatNewest,
+		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}},
+		Volumes: []cluster.Volume{
+			{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeHeld, Begun: true},
+			{Node: "node-2", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, Begun: true},
+		},
+	})
+	if !strings.Contains(got[0].Reason, "`x-jaco-home: node-1`") {
+		t.Errorf("the reason is %q", got[0].Reason)
+	}
+}

@@ -162,7 +162,7 @@ type UnitRecord struct {
 }
 
 // maxEarlier limits the length of UnitRecord.Earlier.
-const maxEarlier = 2
+const maxEarlier = cluster.MaxRevisions - 2
 
 // next returns a copy of u in which the given revision is active, and the older revisions are
 // shifted back.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -63,6 +62,7 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 			before[key] = v
 		}
 	}
+	warned := map[string]bool{} // by Docker volume name
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
 		if _, stays := after[key]; stays || w.records.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
@@ -78,18 +78,18 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
+			warned[old.Engine] = true
 		}
 	}
-	p.warnOfIdleCopies(w)
+	p.warnOfIdleCopies(w, warned)
 }
 
 // warnOfIdleCopies warns if the change replaces a volume of a stopped service with another volume. The simulation
 // shows no switch then, because no replica uses either volume.
-func (p *planner) warnOfIdleCopies(w *simulation) {
+func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
 	for _, left := range p.plan.Volumes {
 		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].TakenBack == p.Tree.Root ||
-			slices.ContainsFunc(p.plan.Warnings, func(text string) bool { return strings.Contains(text, left.Engine+" ") }) {
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].TakenBack == p.Tree.Root || warned[left.Engine] {
 			continue
 		}
 		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
@@ -258,9 +258,21 @@ func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
-			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool {
-				return v.Deployment == name && (v.Action == VolumePrune || v.Action == VolumeMake)
-			})
+			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave })
 		}
 	}
+}
+
+// forgottenRevisions warns of each changed deployment whose last converged revision is too old for the view next.
+func forgottenRevisions(now scheduler.Input, next *cluster.View) (warnings []string) {
+	for _, s := range now.Deployments {
+		a := next.Deployments[s.Name]
+		if a == nil || a.Claim != next.Claim || s.Converged.IsZero() || a.Find(s.Converged) != nil {
+			continue
+		}
+		warnings = append(warnings, fmt.Sprintf("%s last converged at revision %s, which is more than %d revisions before this change. "+
+			"JACO can no longer roll back to that revision, restart its replicas, or back up volumes that only it declares",
+			s.Name, s.Converged.Short(), cluster.MaxRevisions-1))
+	}
+	return warnings
 }

@@ -54,7 +54,8 @@ func (h *history) apply(file string) {
 	h.world.index++
 	h.view.Claim++
 	h.view.Deployments["shop"] = &cluster.Accepted{
-		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d, Previous: h.view.Deployments["shop"],
+		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d,
+		Previous: h.view.Deployments["shop"].Newest(cluster.MaxRevisions - 1),
 	}
 	if !h.world.run(h.t.Context(), h.view) {
 		h.t.Fatal("the scheduler did not finish")
@@ -166,7 +167,11 @@ func TestPlanOfReturnToCopyOlderThanBackup(t *testing.T) {
 	restored := h.live()
 	restored.AsOf = h.backups[0].At // as the node reports it
 	h.world.records.volumes[cluster.VolumeKey(restored.Node, restored.Engine)] = restored
-	h.want(h.push(database(1, "x-jaco-restore: none, x-jaco-home: node-1")), "node-1/jaco_shop_data", "node-2/jaco_shop_data.latest any",
+	p := h.push(database(1, "x-jaco-restore: none, x-jaco-home: node-1"))
+	if p.Volumes[0].Action != VolumeUse {
+		t.Errorf("the plan lists %+v", p.Volumes)
+	}
+	h.want(p, "node-1/jaco_shop_data", "node-2/jaco_shop_data.latest any",
 		"writes that exist only in")
 }
 
@@ -401,5 +406,38 @@ func TestPlanOfHeldRevisionDeletesNothing(t *testing.T) {
 	p := h.push(strings.ReplaceAll(strings.ReplaceAll(database(1, ""), "data:/", "pg:/"), "{data:", "{pg:"))
 	if h.want(p, "node-1/jaco_shop_data", "", "would be held"); len(p.Volumes) > 0 {
 		t.Errorf("the plan lists %+v", p.Volumes)
+	}
+}
+
+func TestHeldRevisionsOutlastTheRunningRevision(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	renamed := func(n int) string {
+		return fmt.Sprintf("services: {db: {image: \"db:%d\", volumes: [\"pg:/data\"]}}\nvolumes: {pg: {}}\n", n)
+	}
+	for n := 1; n <= cluster.MaxRevisions+1; n++ {
+		p := h.push(renamed(n))
+		all := strings.Join(p.Warnings, "\n")
+		if strings.Contains(all, "can no longer roll back") != (n >= cluster.MaxRevisions) || !strings.Contains(all, "x-jaco-from: shop/data") {
+			t.Errorf("commit %d: the warnings are:\n%s", n, all)
+		}
+		if slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.Action != VolumeUse || len(v.Data) > 0 }) {
+			t.Errorf("commit %d: the plan lists %+v", n, p.Volumes)
+		}
+		for _, v := range volumeStatuses(h.world.input(h.view)) {
+			if v.Engine != "jaco_shop_data" || v.Orphan || !v.Live || len(v.UsedBy) != 1 {
+				t.Errorf("commit %d: status shows %+v", n, v)
+			}
+		}
+	}
+	h.want(h.push(strings.Replace(renamed(1), "{pg: {}}", "{pg: {x-jaco-from: shop/data}}", 1)), "node-1/jaco_shop_data", "", "can no longer roll back")
+}
+
+func TestPlanNamesNewerBackup(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.backUp(cluster.VerifiedChecked)
+	p := h.push(database(1, "x-jaco-restore: 2026-12-20T13:30Z"))
+	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "a newer verified backup is from 2026-12-20T14:00:00Z") {
+		t.Errorf("the warnings are:\n%s", all)
 	}
 }

@@ -571,12 +571,14 @@ func (p *planner) simulate(ctx context.Context) {
 	p.movedVolumes(volumes, w.records)
 	p.hiddenWrites(view, live, w)
 	p.heldRevisions(w)
+	p.plan.Warnings = append(p.plan.Warnings, forgottenRevisions(*p.State, view)...)
 	p.drains(w, view)
 	p.plan.Warnings = append(p.plan.Warnings, hostPathWarnings(unchanged, w.input(view))...)
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
 	for key, reason := range w.reasons() {
-		if earlier[key] != reason {
+		stillBlocked := p.next[key.Deployment] != nil && w.services[key].Code() == cluster.ServiceVolumeUnavailable
+		if earlier[key] != reason || stillBlocked {
 			p.plan.Warnings = append(p.plan.Warnings, key.Deployment+"/"+key.Service+": "+reason)
 		}
 	}
@@ -620,9 +622,8 @@ func (p *planner) nextView() *cluster.View {
 		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
 		a.PathDates = cluster.NewPathDates(d, p.Now, p.State.View.PathDates)
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
-			previous := *old
-			previous.Invalid = nil
-			a.Previous = &previous
+			a.Previous = old.Newest(cluster.MaxRevisions - 1)
+			a.Previous.Invalid = nil
 		}
 		next.Deployments[name] = a
 	}

@@ -199,6 +199,13 @@ func (p *planner) holdsData(engine string) bool {
 	return p.State != nil && cluster.LiveCopy(p.State.Volumes, engine) != nil
 }
 
+// hasCopy reports whether a node has data in a volume, even if that copy is not the live one.
+func (p *planner) hasCopy(node, engine string) bool {
+	return p.State != nil && slices.ContainsFunc(p.State.Volumes, func(v cluster.Volume) bool {
+		return v.Node == node && v.Engine == engine && v.Begun && (v.State == cluster.VolumeHeld || v.State == cluster.VolumeSuperseded)
+	})
+}
+
 // addVolumes adds the changes to a deployment's volumes to the plan.
 func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 	if before == nil {
@@ -227,7 +234,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		_, known := had[engine]
 		delete(had, engine)
 		switch {
-		case !known && !v.External && (p.holdsData(engine) || v.FromEngine() != "" && !v.Restores()):
+		case !known && !v.External && (p.holdsData(engine) || p.hasCopy(v.Home, engine) || v.FromEngine() != "" && !v.Restores()):
 			add(v, engine, VolumeUse)
 		case !known && !v.External:
 			add(v, engine, VolumeMake)
