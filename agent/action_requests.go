@@ -54,7 +54,7 @@ func (l *loop) verifyActions(snapshot Snapshot, in *input, own map[string]*engin
 // verifyCommand checks the assignment of a one-off command. The parameter revision is the revision in
 // which this node found the spec, and c is the container of an earlier attempt, or nil.
 func (l *loop) verifyCommand(snapshot Snapshot, r cluster.Replica, revision signing.Hash, c *engine.Container) (verifiedRequest, refusedRun) {
-	q, found := snapshot.RunRequest(r.Request)
+	q, found := snapshot.TagRequest(r.Request)
 	if found && q.Refused != "" {
 		return verifiedRequest{}, refusedRun{reason: "the tag " + q.Tag + " was cancelled"}
 	}
@@ -67,7 +67,7 @@ func (l *loop) verifyCommand(snapshot Snapshot, r cluster.Replica, revision sign
 	if l.VerifyCommand == nil {
 		return verifiedRequest{}, refusedRun{reason: "this node cannot verify tags"}
 	}
-	signed, tags, err := l.VerifyCommand(&q, q.Approvals(snapshot.RunRequests()))
+	signed, tags, err := l.VerifyCommand(&q, q.Approvals(snapshot.TagRequests()))
 	if err != nil {
 		return verifiedRequest{}, tagRefusal(&q, err)
 	}
@@ -83,7 +83,7 @@ func (l *loop) verifyCommand(snapshot Snapshot, r cluster.Replica, revision sign
 
 // verifyRollout checks the assignment of a replica that refers to a restart or retry tag.
 func (l *loop) verifyRollout(snapshot Snapshot, r cluster.Replica) (verifiedRequest, refusedRun) {
-	q, found := snapshot.RunRequest(r.Request)
+	q, found := snapshot.TagRequest(r.Request)
 	restart := q.Requests(signing.ActionRestart) && q.Service == r.Service
 	if !found || q.Deployment != r.Deployment || !restart && !q.Requests(signing.ActionRetry) {
 		return verifiedRequest{}, refusedRun{reason: "no tag requests a restart or retry of " + serviceName(r), misbehaviour: found}
@@ -96,7 +96,7 @@ func (l *loop) verifyRollout(snapshot Snapshot, r cluster.Replica) (verifiedRequ
 
 // tagRefusal returns the refusal for a tag that failed this node's verification. An honest leader may
 // have accepted the tag under an earlier trust policy.
-func tagRefusal(q *cluster.RunRequest, err error) refusedRun {
+func tagRefusal(q *cluster.TagRequest, err error) refusedRun {
 	return refusedRun{
 		reason: clip(sanitize(fmt.Sprintf("this node does not accept the tag %s: %v", q.Tag, err)), maxReasonBytes),
 		early:  errors.Is(err, ErrTooEarly),
@@ -106,7 +106,7 @@ func tagRefusal(q *cluster.RunRequest, err error) refusedRun {
 // auditCommand queues an audit event with the outcome of a one-off command.
 func (l *loop) auditCommand(r cluster.Replica, o outcome) {
 	snapshot := l.State.Read()
-	if q, found := snapshot.RunRequest(r.Request); found && snapshot.Format() >= cluster.FormatDelivery {
+	if q, found := snapshot.TagRequest(r.Request); found && snapshot.Format() >= cluster.FormatDelivery {
 		reason := o.reason
 		if o.phase == cluster.Stopped {
 			reason = "it was stopped"

@@ -28,7 +28,7 @@ func (w *world) allowCommands() {
 	store := &memoryCommands{}
 	w.configure = func(d *Deps) {
 		d.StartedCommands = store
-		d.VerifyCommand = func(q *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []cluster.RunID, error) {
+		d.VerifyCommand = func(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error) {
 			if q.Signer != "alice" {
 				return signing.Command{}, nil, errors.New("unknown signer")
 			}
@@ -45,14 +45,14 @@ func (w *world) allowCommands() {
 }
 
 // recordTag records a tag for shop/web, with a command and a time limit that nobody signed.
-func (w *world) recordTag(id byte, name, signer string, change ...func(*cluster.RunRequest)) {
-	q := cluster.RunRequest{ID: cluster.RunID{id}, Tag: name, Deployment: "shop", Signer: signer, SignedAt: time.Now()}
+func (w *world) recordTag(id byte, name, signer string, change ...func(*cluster.TagRequest)) {
+	q := cluster.TagRequest{ID: cluster.RunID{id}, Tag: name, Deployment: "shop", Signer: signer, SignedAt: time.Now()}
 	q.Service, q.Revision, q.Command, q.Timeout = "web", rev1, "forged", 20*time.Hour
 	for _, f := range change {
 		f(&q)
 	}
 	w.changeState(func(s *fakeState) {
-		s.demanded.tags = append(slices.DeleteFunc(slices.Clone(s.demanded.tags), func(o cluster.RunRequest) bool { return o.ID == q.ID }), q)
+		s.demanded.tags = append(slices.DeleteFunc(slices.Clone(s.demanded.tags), func(o cluster.TagRequest) bool { return o.ID == q.ID }), q)
 	})
 }
 
@@ -123,7 +123,7 @@ func TestCommandIsTheOnlyWriter(t *testing.T) {
 		idle := onData("web")
 		idle.Services[0].Replicas = 0
 		w.state.accept(accepted(rev2, idle, w.state.View().Deployments["shop"]))
-		w.recordTag(2, "exec/shop/web/2", "alice", func(q *cluster.RunRequest) { q.Revision = rev2 })
+		w.recordTag(2, "exec/shop/web/2", "alice", func(q *cluster.TagRequest) { q.Revision = rev2 })
 		x := commandOf("web", "x", 2)
 		x.Revision = rev2
 		w.state.assign(x)
@@ -145,8 +145,8 @@ func TestCommandIsTheOnlyWriter(t *testing.T) {
 // TestLyingLeaderCannotRunCommands checks guarantee G1 for one-off commands. The request 1 has run
 // with the approval 2, and the request 3 is valid and has not run.
 func TestLyingLeaderCannotRunCommands(t *testing.T) {
-	approves := func(id byte) func(*cluster.RunRequest) {
-		return func(q *cluster.RunRequest) { q.Approves = cluster.RunID{id} }
+	approves := func(id byte) func(*cluster.TagRequest) {
+		return func(q *cluster.TagRequest) { q.Approves = cluster.RunID{id} }
 	}
 	for what, tt := range map[string]struct {
 		lie  func(w *world) cluster.Replica
@@ -235,7 +235,7 @@ func TestReusedReplicaIDIsChecked(t *testing.T) {
 
 func TestRestartKeepsTheImage(t *testing.T) {
 	inWorld(t, "", func(w *world) {
-		w.requested = func(*cluster.RunRequest) error { return nil }
+		w.requested = func(*cluster.TagRequest) error { return nil }
 		r := newMovingRegistry(w)
 		r.release(1)
 		r.expect("before", 1, 1)

@@ -67,14 +67,13 @@ type Snapshot interface {
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
 	Backups() []cluster.Backup
-	// Witness returns the records that decide whether a volume may be created.
-	Witness(view *cluster.View, now time.Time) *cluster.Witness
+	cluster.WitnessState
 	// HadCommit reports whether the raft log has ever contained a commit.
 	HadCommit(id signing.Hash) (bool, error)
-	// RunRequest returns the run or backup tag with the given ID.
-	RunRequest(id cluster.RunID) (cluster.RunRequest, bool)
-	// RunRequests lists the run and backup tags, oldest first.
-	RunRequests() []cluster.RunRequest
+	// TagRequest returns the run or backup tag with the given ID.
+	TagRequest(id cluster.RunID) (cluster.TagRequest, bool)
+	// TagRequests lists the run and backup tags, oldest first.
+	TagRequests() []cluster.TagRequest
 	// BackupResults lists the outcomes of unscheduled backups.
 	BackupResults() []cluster.BackupResult
 	// Services lists the scheduler's service records.
@@ -144,10 +143,10 @@ type Deps struct {
 	Reporter Reporter
 	// VerifyTag verifies a git tag that requests a job run, a backup, a restart or a retry, against
 	// the trust policy that this node has accepted. By default, every tag is refused.
-	VerifyTag func(*cluster.RunRequest) error
+	VerifyTag func(*cluster.TagRequest) error
 	// VerifyCommand verifies the tags that request and approve a one-off command. It returns the
 	// signed command, and the tags that counted. Commands run only if StartedCommands is also set.
-	VerifyCommand   func(request *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []cluster.RunID, error)
+	VerifyCommand   func(request *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error)
 	StartedCommands StartedCommands
 	// Gate delays container starts until their mesh networks are ready.
 	Gate Gate
@@ -314,7 +313,7 @@ func New(deps Deps, cfg Config) (*Agent, error) {
 		return nil, errors.New("agent: a required field of Deps is nil")
 	}
 	if deps.VerifyTag == nil {
-		deps.VerifyTag = func(*cluster.RunRequest) error { return errors.New("this node cannot verify tags") }
+		deps.VerifyTag = func(*cluster.TagRequest) error { return errors.New("this node cannot verify tags") }
 	}
 	a := &Agent{Deps: deps, cfg: cfg, commands: commandHistory{store: deps.StartedCommands}}
 	a.checkEngine, a.checkDisk = make(chan struct{}, 1), make(chan struct{}, 1)

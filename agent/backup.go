@@ -115,7 +115,7 @@ func (k *backupKeeper) finish(ctx context.Context, r *backupRun, b cluster.Backu
 	if b.Problem+b.Unproved != "" {
 		k.Log.Error("backup failed", "volume", r.name.String(), "target", r.target.Name, "problem", b.Problem, "unproved", b.Unproved)
 	}
-	report := &cluster.ReportBackup{Node: k.cfg.Node, Engine: r.engine, Backup: b}
+	report := &cluster.ReportBackup{Node: k.cfg.Node, DockerName: r.engine, Backup: b}
 	if k.State.Read().Format() < cluster.FormatLineage {
 		report.Backup = b.WithoutDetails()
 	}

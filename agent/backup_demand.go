@@ -39,7 +39,7 @@ type demandAttempt struct {
 // result could not be reported yet.
 type demands struct {
 	node     string
-	verify   func(*cluster.RunRequest) error
+	verify   func(*cluster.TagRequest) error
 	reporter Reporter
 	changed  chan struct{} // signalled when there is a new result
 
@@ -57,7 +57,7 @@ func newDemands(a *Agent) *demands {
 // demand is a request for an unscheduled backup that has not succeeded yet.
 type demand struct {
 	cause cluster.BackupCause
-	tag   *cluster.RunRequest // the requesting tag; nil if before_update requested the backup
+	tag   *cluster.TagRequest // the requesting tag; nil if before_update requested the backup
 }
 
 // openDemands lists the unscheduled backups that each volume still needs. A before_update backup is
@@ -70,7 +70,7 @@ func openDemands(snapshot Snapshot, holds map[string]*cluster.BackupHold, result
 			open[DataName{Deployment: deployment, Volume: b.Volume}] = []demand{{cause: cluster.BackupCause{Revision: hold.Revision}}}
 		}
 	}
-	for _, q := range snapshot.RunRequests() {
+	for _, q := range snapshot.TagRequests() {
 		if !q.IsBackup() || !q.Waits(now) {
 			continue
 		}
@@ -153,7 +153,7 @@ func (d *demands) finish(r *backupRun, b *cluster.Backup) {
 // failure.
 func (d *demands) recordLocked(key demandKey, engineName string, result cluster.BackupResult) *demandAttempt {
 	result.DataName, result.BackupCause, result.Node = key.name, key.cause, d.node
-	attempt := &demandAttempt{report: cluster.ReportBackupResult{Engine: engineName, Result: result}}
+	attempt := &demandAttempt{report: cluster.ReportBackupResult{DockerName: engineName, Result: result}}
 	last := d.attempts[key]
 	if !result.Done() {
 		if last != nil {

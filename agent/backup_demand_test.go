@@ -15,13 +15,13 @@ import (
 // fakeDemands is the part of the state that requests backups. Its slices are never modified in
 // place.
 type fakeDemands struct {
-	tags     []cluster.RunRequest
+	tags     []cluster.TagRequest
 	results  []cluster.BackupResult
 	services []cluster.Service
 	refuse   error // returned by BackupResult
 }
 
-func (d fakeDemands) RunRequests() []cluster.RunRequest     { return d.tags }
+func (d fakeDemands) TagRequests() []cluster.TagRequest     { return d.tags }
 func (d fakeDemands) BackupResults() []cluster.BackupResult { return d.results }
 func (d fakeDemands) Services() []cluster.Service           { return d.services }
 
@@ -47,7 +47,7 @@ func withDemands(t *testing.T, change func(*desired.VolumeBackup), scenario func
 	withBackups(t, rarelyBackedUp(change), func(w *world) {
 		w.kill()
 		w.state.format = cluster.FormatLineage
-		w.requested = func(q *cluster.RunRequest) error {
+		w.requested = func(q *cluster.TagRequest) error {
 			if q.Signer != "alice" {
 				return errors.New("unknown signer")
 			}
@@ -75,7 +75,7 @@ func (w *world) changeState(change func(*fakeState)) {
 
 func (w *world) pushTag(name, signer string) {
 	w.changeState(func(s *fakeState) {
-		s.demanded.tags = append(slices.Clone(s.demanded.tags), cluster.RunRequest{
+		s.demanded.tags = append(slices.Clone(s.demanded.tags), cluster.TagRequest{
 			ID: cluster.RunID{byte(1 + len(s.demanded.tags))}, Tag: name, Deployment: "shop", Volumes: []string{"data"}, Signer: signer, SignedAt: time.Now(),
 		})
 	})
@@ -171,7 +171,7 @@ func TestBackupBeforeUpdate(t *testing.T) {
 		w.archive.write("jaco_shop_data", "garbage")
 		w.changeState(func(s *fakeState) {
 			v := s.volumes["jaco_shop_data"]
-			v.Begun, v.Branch = true, 7
+			v.HasData, v.Branch = true, 7
 			s.volumes["jaco_shop_data"] = v
 			s.demanded.services = []cluster.Service{{Deployment: "shop", Name: "web", Rollout: cluster.Rollout{SpecHash: running.Desired.Services[0].SpecHash}}}
 		})

@@ -120,7 +120,7 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	view := backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 2 })
 	withBackupDetails(t, view, func(w *world) {
 		former, now := DataName{Deployment: "store", Volume: "data"}, time.Now()
-		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", Engine: "jaco_shop_data"}})
+		w.state.Backup(t.Context(), &cluster.ReportBackup{DockerName: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", DockerName: "jaco_shop_data"}})
 		w.store("oldest", 3*time.Hour, BackupInfo{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.store("renamed", 2*time.Hour, BackupInfo{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
@@ -170,7 +170,7 @@ func TestRestoreIgnoresBackupsAfterItsApproval(t *testing.T) {
 		a.Revision, a.RestoreLimits = rev2, map[string]time.Time{restored: time.Now().Add(-2 * time.Hour)}
 		a.Desired.Volumes[0].Restore, a.Desired.Volumes[0].Engine, a.Desired.Services[0].SpecHash = &desired.VolumeRestore{Volume: "billing/data"}, restored, "hash-2"
 		w.state.mu.Lock()
-		w.state.volumes[restored] = cluster.Volume{Node: "node-1", Engine: restored, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+		w.state.volumes[restored] = cluster.Volume{Node: "node-1", DockerName: restored, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 		w.state.mu.Unlock()
 		w.state.accept(view)
 		w.state.stop("a")
@@ -443,7 +443,7 @@ func TestRecordOfAnotherVolumeIsIgnored(t *testing.T) {
 		w.kill()
 		w.advance(time.Hour)
 		now := time.Now()
-		w.state.Backup(t.Context(), &cluster.ReportBackup{Engine: "other", Backup: cluster.Backup{Deployment: "shop", Volume: "data", Engine: "other", Began: now, Ended: now, Saved: now}})
+		w.state.Backup(t.Context(), &cluster.ReportBackup{DockerName: "other", Backup: cluster.Backup{Deployment: "shop", Volume: "data", DockerName: "other", Began: now, Ended: now, Saved: now}})
 		w.start()
 		w.advance(time.Minute)
 		w.expectStored("3 orders:read-back")

@@ -186,7 +186,7 @@ func TestRestore(t *testing.T) {
 				d.Volumes[0].Restore, d.Volumes[0].Engine, d.Services[0].SpecHash = &desired.VolumeRestore{}, "jaco_shop_data.latest", "hash-2"
 				view.Deployments["shop"].Revision = rev2
 				w.state.mu.Lock()
-				w.state.volumes["jaco_shop_data.latest"] = cluster.Volume{Node: "node-1", Engine: "jaco_shop_data.latest", Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+				w.state.volumes["jaco_shop_data.latest"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data.latest", Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 				w.state.mu.Unlock()
 				w.state.accept(view)
 				w.state.stop("a")
@@ -247,9 +247,9 @@ func TestRestoreIsNotDisturbed(t *testing.T) {
 		c := &reader.Services[0].Container
 		c.Mounts[0].ReadOnly, c.Networks, c.Isolation.Network = true, nil, desired.NoNetwork
 		view.Deployments["reader"] = &cluster.Accepted{Name: "reader", Revision: rev2, Desired: reader}
-		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent})
 		w.state.mu.Lock()
-		w.state.volumes[latest] = cluster.Volume{Node: "node-1", Engine: latest, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+		w.state.volumes[latest] = cluster.Volume{Node: "node-1", DockerName: latest, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 		w.state.mu.Unlock()
 		w.state.accept(view)
 		w.state.stop("a")
@@ -291,10 +291,10 @@ func TestPartialRestoreIsDiscarded(t *testing.T) {
 		w.state.accept(backedUp(nil))
 		w.start()
 		w.advance(time.Minute)
-		if v := w.recorded(); v.Engine != "" {
+		if v := w.recorded(); v.DockerName != "" {
 			t.Errorf("the cluster has a record of the volume: %+v", v)
 		}
-		w.record(cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned})
+		w.record(cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned})
 		w.state.assign(assigned("a")...)
 		w.advance(10 * time.Second)
 		w.expect("a=Running")
@@ -314,7 +314,7 @@ func TestRestoreWithoutBackup(t *testing.T) {
 		w.kill()
 		w.archive = newFakeArchive()
 		w.state.format = cluster.FormatBackups
-		w.state.volumes["jaco_shop_data.x"] = cluster.Volume{Node: "node-1", Engine: "jaco_shop_data.x", State: cluster.VolumePlanned}
+		w.state.volumes["jaco_shop_data.x"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data.x", State: cluster.VolumePlanned}
 		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetUnavailable))
 		w.state.accept(view)
 		w.start()
@@ -340,7 +340,7 @@ func TestDueBackups(t *testing.T) {
 		}
 		return noon.Truncate(24 * time.Hour).Add(v.Sub(v.Truncate(24 * time.Hour)))
 	}
-	held := cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", State: cluster.VolumeHeld, CreatedAt: at("09:30:00"), UsedAt: at("09:30:00")}
+	held := cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent, CreatedAt: at("09:30:00"), UsedAt: at("09:30:00")}
 	later := held
 	later.CreatedAt = at("14:00:00")
 	elsewhere := held

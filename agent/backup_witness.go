@@ -60,7 +60,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 	if snapshot.Format() < cluster.FormatChanges {
 		return ""
 	}
-	name, w := DataName{Deployment: deployment, Volume: v.Name}, snapshot.Witness(view, time.Now())
+	name, w := DataName{Deployment: deployment, Volume: v.Name}, cluster.NewWitness(snapshot, view, time.Now())
 	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
 		v = newest // its settings may have changed without a new replica
 	}
@@ -155,7 +155,7 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 // of that volume.
 func copyRank(backups []cluster.CopyBackup, engine string) (rank uint64) {
 	for _, b := range backups {
-		if b.Engine == engine {
+		if b.DockerName == engine {
 			rank = max(rank, b.Generation+1)
 		}
 	}
@@ -183,7 +183,7 @@ func (r recentListing) complete() *cluster.ReportBackupList {
 
 // readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
 func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
-	report := &cluster.ReportBackupList{Node: l.node, Name: name, Engine: engine, Target: target.Name}
+	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engine, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
 		err = nil
@@ -212,10 +212,10 @@ func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, targe
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
 			b.completeFrom(&known)
-			own = append(own, cluster.CopyBackup{At: b.At, Engine: b.Engine, Generation: b.Generation, Branch: b.Branch})
+			own = append(own, cluster.CopyBackup{At: b.At, DockerName: b.Engine, Generation: b.Generation, Branch: b.Branch})
 		}
 		e := b.entry(name, l.cluster)
-		e.Engine = b.Engine
+		e.DockerName = b.Engine
 		all = append(all, e)
 	}
 	var limited cluster.Backup
@@ -229,7 +229,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, targe
 func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupList, era cluster.Era) error {
 	record, _ := l.state.Read().Backup(report.Name.Deployment, report.Name.Volume)
 	old, now := record.Listing, report.Listing
-	current := old.At.After(era.Since) && record.Describes(report.Engine)
+	current := old.At.After(era.Since) && record.Describes(report.DockerName)
 	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
 	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
 		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && record.Target == report.Target && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
@@ -264,7 +264,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 				claim, next = view.Claim, nil
 			}
 			var at time.Time
-			if next, at = l.listLost(ctx, l.state.Read().Witness(view, time.Now()), next); !at.IsZero() {
+			if next, at = l.listLost(ctx, cluster.NewWitness(l.state.Read(), view, time.Now()), next); !at.IsZero() {
 				wake = time.After(time.Until(at))
 			}
 		}

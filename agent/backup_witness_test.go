@@ -49,7 +49,7 @@ func TestFoundCopyDoesNotAllowAnEmptyStart(t *testing.T) {
 		w.plan("jaco_shop_data")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
-		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumeHeld, Begun: true, Lineage: cluster.Lineage{Origin: cluster.OriginFound}})
+		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumePresent, HasData: true, Lineage: cluster.Lineage{Origin: cluster.OriginFound}})
 		w.advance(time.Minute)
 		w.wantWait("jaco_shop_data", "x-jaco-home: node-2")
 	})
@@ -110,7 +110,7 @@ func TestLongestDueBackupRunsFirst(t *testing.T) {
 	saved := map[string]time.Time{"shop": noon.Add(-time.Hour), "wiki": noon.Add(-5 * time.Hour)}
 	due, _ := dueBackups(backupInput{
 		node: "node-1", now: noon.Add(time.Minute), view: view, last: func(n DataName) cluster.Backup { return cluster.Backup{Saved: saved[n.Deployment]} },
-		volumes: []cluster.Volume{{Node: "node-1", Engine: "jaco_shop_data", State: cluster.VolumeHeld}, {Node: "node-1", Engine: "jaco_wiki_data", State: cluster.VolumeHeld}},
+		volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent}, {Node: "node-1", DockerName: "jaco_wiki_data", State: cluster.VolumePresent}},
 	})
 	if len(due) != 2 || due[0].name.Deployment != "wiki" {
 		t.Errorf("due: %+v", due)

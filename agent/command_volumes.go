@@ -64,7 +64,7 @@ func (x *executor) findCommandVolumes(ctx context.Context, a *action, volumes []
 			continue
 		}
 		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
-		if errors.Is(err, engine.ErrNotFound) || record == nil || !record.Binds() {
+		if errors.Is(err, engine.ErrNotFound) || record == nil || !record.PinsService() {
 			return x.retryLater(fmt.Errorf("this node does not have the live copy of volume %s", v.Name))
 		}
 		if err != nil {

@@ -76,8 +76,8 @@ func (k *copyKeeper) run(ctx context.Context) error {
 	for {
 		state, views := k.State.Changed(), k.Views.Changed()
 		for _, v := range k.State.Read().VolumesOnNode(k.cfg.Node) {
-			if v.Follows() && k.incomingRecord(v.Engine) != nil {
-				k.startCopy(ctx, v.Engine)
+			if v.IsFollowing() && k.incomingRecord(v.DockerName) != nil {
+				k.startCopy(ctx, v.DockerName)
 			}
 		}
 		select {
@@ -111,7 +111,7 @@ func (k *copyKeeper) startCopy(ctx context.Context, engineName string) {
 func (k *copyKeeper) incomingRecord(engineName string) *cluster.Volume {
 	snapshot := k.State.Read()
 	for _, v := range snapshot.VolumesOnNode(k.cfg.Node) {
-		if v.Engine == engineName && v.Follows() && movesTo(k.Views.View().InForce(snapshot.DeploymentStatuses()), &v, k.cfg.Node) {
+		if v.DockerName == engineName && v.IsFollowing() && movesTo(k.Views.View().InForce(snapshot.DeploymentStatuses()), &v, k.cfg.Node) {
 			return &v
 		}
 	}
@@ -169,7 +169,7 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 	if v.Source != f.source {
 		f.copier, f.source, f.passes = nil, v.Source, 0
 	}
-	r := &cluster.ReportCopy{Node: f.cfg.Node, Engine: f.engine, Generation: v.Generation, Copied: v.Copied, Size: v.Size}
+	r := &cluster.ReportCopy{Node: f.cfg.Node, DockerName: f.engine, Generation: v.Generation, Copied: v.Copied, Size: v.Size}
 	began, last := time.Now(), v.Step == cluster.CopyLast
 	size, err := f.pass(ctx, v)
 	f.passes++
@@ -206,11 +206,11 @@ func (k *copyKeeper) sendReport(ctx context.Context, r *cluster.ReportCopy) bool
 	ctx, cancel := context.WithTimeout(ctx, k.cfg.CallTimeout)
 	defer cancel()
 	if r.Problem != "" {
-		k.Log.Warn("cannot copy a volume to this node", "volume", r.Engine, "error", r.Problem)
+		k.Log.Warn("cannot copy a volume to this node", "volume", r.DockerName, "error", r.Problem)
 	}
 	err := k.Reporter.Copy(ctx, r)
 	if err != nil && !errors.Is(err, cluster.ErrConflict) { // a conflict means that a newer attempt has begun
-		k.Log.Warn("cannot report the progress of a volume copy to the cluster", "volume", r.Engine, "error", err)
+		k.Log.Warn("cannot report the progress of a volume copy to the cluster", "volume", r.DockerName, "error", err)
 	}
 	return err == nil
 }
@@ -222,13 +222,13 @@ func (f *volumeCopy) ensureTarget(ctx context.Context, v *cluster.Volume) error 
 	if err != nil {
 		return err
 	}
-	if err := f.checkTarget(ctx, v.Engine); err != nil {
+	if err := f.checkTarget(ctx, v.DockerName); err != nil {
 		return err
 	}
 	made.Labels[engine.LabelCopy] = v.Source
 	made.Mark = engine.EffectiveMark(made.Labels, made.Mark)
 	if err := f.Engine.EnsureVolume(ctx, made); err != nil {
-		return fmt.Errorf("create volume %s: %w", v.Engine, err)
+		return fmt.Errorf("create volume %s: %w", v.DockerName, err)
 	}
 	// Notify the loop of the new volume now. A small volume may be copied completely before the
 	// next volume listing, and the loop would then report it as missing.
@@ -236,11 +236,11 @@ func (f *volumeCopy) ensureTarget(ctx context.Context, v *cluster.Volume) error 
 	if f.copier != nil {
 		return nil
 	}
-	path, err := f.Data.VolumePath(ctx, v.Engine)
+	path, err := f.Data.VolumePath(ctx, v.DockerName)
 	if err != nil {
-		return fmt.Errorf("volume %s: %w", v.Engine, err)
+		return fmt.Errorf("volume %s: %w", v.DockerName, err)
 	}
-	f.copier = f.Copies.NewCopier(v.Source, v.Engine, path)
+	f.copier = f.Copies.NewCopier(v.Source, v.DockerName, path)
 	return nil
 }
 
@@ -249,7 +249,7 @@ func (f *volumeCopy) ensureTarget(ctx context.Context, v *cluster.Volume) error 
 func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 	r := cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}
 	if v.Unnamed() {
-		made := engine.Volume{Name: v.Engine, Labels: volumeLabels(k.cfg.Cluster, r)}
+		made := engine.Volume{Name: v.DockerName, Labels: volumeLabels(k.cfg.Cluster, r)}
 		made.Labels[engine.LabelTarget] = v.Target
 		return made, nil
 	}
@@ -259,18 +259,18 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 		for i := 0; a != nil && a.Desired != nil && i < len(a.Desired.Services); i++ {
 			r.Deployment = name
 			volumes := volumesOf(k.cfg.Cluster, r, a, &a.Desired.Services[i])
-			if at := slices.IndexFunc(volumes, func(o replicaVolume) bool { return o.Name == v.Engine && (name == v.Deployment || !o.External) }); at >= 0 {
+			if at := slices.IndexFunc(volumes, func(o replicaVolume) bool { return o.Name == v.DockerName && (name == v.Deployment || !o.External) }); at >= 0 {
 				return volumes[at].Volume, nil
 			}
 		}
 	}
-	return engine.Volume{}, fmt.Errorf("no accepted revision declares volume %s", v.Engine)
+	return engine.Volume{}, fmt.Errorf("no accepted revision declares volume %s", v.DockerName)
 }
 
 // prepareTarget creates or checks the target volume and marks it as incomplete. It holds the
 // volume's lock, so that no replica starts between the check and the mark.
 func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark engine.CopyMark) error {
-	unlock, err := f.volumes.lock(ctx, []string{v.Engine})
+	unlock, err := f.volumes.lock(ctx, []string{v.DockerName})
 	if err != nil {
 		return err
 	}
@@ -278,8 +278,8 @@ func (f *volumeCopy) prepareTarget(ctx context.Context, v *cluster.Volume, mark 
 	if err := f.ensureTarget(ctx, v); err != nil {
 		return err
 	}
-	if err := f.Data.MarkVolume(ctx, v.Engine, mark); err != nil {
-		return fmt.Errorf("mark volume %s as an incomplete copy: %w", v.Engine, err)
+	if err := f.Data.MarkVolume(ctx, v.DockerName, mark); err != nil {
+		return fmt.Errorf("mark volume %s as an incomplete copy: %w", v.DockerName, err)
 	}
 	return nil
 }
@@ -302,8 +302,8 @@ func (f *volumeCopy) pass(ctx context.Context, v *cluster.Volume) (int64, error)
 		return size, err
 	}
 	mark.Copied = true
-	if err := f.Data.MarkVolume(ctx, v.Engine, mark); err != nil {
-		return 0, fmt.Errorf("mark volume %s as complete: %w", v.Engine, err)
+	if err := f.Data.MarkVolume(ctx, v.DockerName, mark); err != nil {
+		return 0, fmt.Errorf("mark volume %s as complete: %w", v.DockerName, err)
 	}
 	return size, nil
 }
@@ -323,7 +323,7 @@ func (k *copyKeeper) reportProgress(ctx context.Context, v *cluster.Volume, done
 		case <-ticker.C:
 		}
 		if all.Load() > 0 {
-			k.sendReport(ctx, &cluster.ReportCopy{Node: k.cfg.Node, Engine: v.Engine, Generation: v.Generation, Copied: done.Load(), Size: all.Load()})
+			k.sendReport(ctx, &cluster.ReportCopy{Node: k.cfg.Node, DockerName: v.DockerName, Generation: v.Generation, Copied: done.Load(), Size: all.Load()})
 		}
 	}
 }
@@ -341,8 +341,8 @@ func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
 			owns := v.Unnamed() && name == v.Deployment && s.Name == v.Service &&
-				v.Engine == unnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
-			if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.Node == node && (owns || u.Engine == v.Engine) }) {
+				v.DockerName == unnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
+			if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
 				return true
 			}
 		}
@@ -356,7 +356,7 @@ func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
 	found := map[imageKey]bool{}
 	for i := range in.records {
 		v := &in.records[i]
-		if !v.Follows() {
+		if !v.IsFollowing() {
 			continue
 		}
 		for _, a := range view.Deployments {
@@ -365,7 +365,7 @@ func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
 			}
 			for k := range a.Desired.Services {
 				s := &a.Desired.Services[k]
-				if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.Engine == v.Engine }) {
+				if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.DockerName == v.DockerName }) {
 					found[in.history.imageKey(a.Name, a.RevisionOf(s.Name), s)] = true
 				}
 			}

@@ -101,13 +101,13 @@ func (a *Agent) authorizeCopy(node, engineName string, generation uint64, last b
 		view = view.InForce(snapshot.DeploymentStatuses())
 	}
 	for _, v := range snapshot.Volumes() {
-		if v.Node != node || v.Engine != engineName {
+		if v.Node != node || v.DockerName != engineName {
 			continue
 		}
 		switch {
 		case !movesTo(view, &v, node):
 			return fmt.Errorf("refusing to send volume %s to node %s: %w", engineName, node, ErrMoveNotAccepted)
-		case !v.Follows() || v.Source != a.cfg.Node || v.Generation != generation || last && v.Step != cluster.CopyLast:
+		case !v.IsFollowing() || v.Source != a.cfg.Node || v.Generation != generation || last && v.Step != cluster.CopyLast:
 			return fmt.Errorf("copy %d of volume %s to node %s is no longer in progress", generation, engineName, node)
 		}
 		return nil
@@ -176,13 +176,13 @@ func (x *executor) movedAway(volumes []string) string {
 	}
 	for _, v := range x.state.Read().Volumes() {
 		switch here := v.Node == x.cfg.Node; {
-		case !named[v.Engine]:
+		case !named[v.DockerName]:
 		case here && (v.State == cluster.VolumeSuperseded || v.FailingOver()):
-			return fmt.Sprintf("volume %s on this node is not the live copy", v.Engine)
+			return fmt.Sprintf("volume %s on this node is not the live copy", v.DockerName)
 		case here && v.State == cluster.VolumeCopying:
-			return fmt.Sprintf("volume %s is incomplete: it is still being copied to this node", v.Engine)
-		case v.Follows() && v.Source == x.cfg.Node && (v.Step == cluster.CopyLast || v.Step == cluster.CopyWhole):
-			return fmt.Sprintf("volume %s is being moved to node %s", v.Engine, v.Node)
+			return fmt.Sprintf("volume %s is incomplete: it is still being copied to this node", v.DockerName)
+		case v.IsFollowing() && v.Source == x.cfg.Node && (v.Step == cluster.CopyLast || v.Step == cluster.CopyWhole):
+			return fmt.Sprintf("volume %s is being moved to node %s", v.DockerName, v.Node)
 		}
 	}
 	return ""

@@ -42,7 +42,7 @@ func (a *Agent) checkTarget(ctx context.Context, engineName string) error {
 			return nil
 		}
 	}
-	existing := cluster.Volume{Node: a.cfg.Node, Engine: engineName}
+	existing := cluster.Volume{Node: a.cfg.Node, DockerName: engineName}
 	return fmt.Errorf("volume %s on node %s holds data that was never moved away, and the move would overwrite it: to discard that data, %s",
-		engineName, a.cfg.Node, existing.GiveUpAdvice(a.Views.View()))
+		engineName, a.cfg.Node, cluster.GiveUpAdvice(&existing, a.Views.View()))
 }

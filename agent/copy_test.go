@@ -54,16 +54,16 @@ func (s *fakeState) Copy(_ context.Context, r *cluster.ReportCopy) error {
 	if err := s.faultLocked(); err != nil {
 		return err
 	}
-	v, known := s.volumes[r.Engine]
-	if !known || !v.Follows() || v.Generation != r.Generation || r.Step == cluster.CopyWhole && v.Step != cluster.CopyLast {
+	v, known := s.volumes[r.DockerName]
+	if !known || !v.IsFollowing() || v.Generation != r.Generation || r.Step == cluster.CopyWhole && v.Step != cluster.CopyLast {
 		return cluster.ErrConflict
 	}
-	s.log.print("state", fmt.Sprintf("copy %d of %s: step %q, %d of %d %q", r.Generation, r.Engine, r.Step, r.Copied, r.Size, r.Problem))
+	s.log.print("state", fmt.Sprintf("copy %d of %s: step %q, %d of %d %q", r.Generation, r.DockerName, r.Step, r.Copied, r.Size, r.Problem))
 	if v.Step != r.Step {
 		v.Step, v.SteppedAt = r.Step, time.Now()
 	}
 	v.Copied, v.Size, v.Problem = r.Copied, r.Size, r.Problem
-	s.volumes[r.Engine] = v
+	s.volumes[r.DockerName] = v
 	s.changedLocked()
 	return nil
 }
@@ -78,7 +78,7 @@ func shopOn(node string) *cluster.View {
 const movedVolume = "jaco_shop_data"
 
 func (w *world) record(v cluster.Volume) {
-	v.Engine, v.Deployment, v.Name, v.Service, v.Slot = movedVolume, "shop", "data", "web", 1
+	v.DockerName, v.Deployment, v.Name, v.Service, v.Slot = movedVolume, "shop", "data", "web", 1
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
 	w.state.volumes[strings.TrimSuffix(movedVolume+"@"+v.Node, "@node-1")] = v // another node's record gets its own key
@@ -130,7 +130,7 @@ func TestIncomingCopy(t *testing.T) {
 		if v := w.recorded(); v.Step != cluster.CopyWhole || w.copies.passes[len(w.copies.passes)-1] != "last" {
 			t.Errorf("after the last pass: %+v", v)
 		}
-		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent, HasData: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
 		w.advance(time.Minute)
 		w.expect("a=Running")
 		if mark := w.engine.volumes[movedVolume].Mark; mark != (engine.CopyMark{Generation: 7}) {
@@ -143,7 +143,7 @@ func TestCopyAfterRename(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.changeState(func(s *fakeState) {
 			target := copying(cluster.CopyRuns, 7)
-			target.Engine, target.Deployment, target.Name, target.Service, target.Slot = movedVolume, "former", "data", "web", 1
+			target.DockerName, target.Deployment, target.Name, target.Service, target.Slot = movedVolume, "former", "data", "web", 1
 			s.volumes[movedVolume] = target
 		})
 		w.advance(time.Minute)
@@ -160,9 +160,9 @@ func TestCopyIsNotMissed(t *testing.T) {
 		w.advance(time.Second) // the first listing is done
 		w.record(copying(cluster.CopyLast, 7))
 		w.advance(2 * time.Second)
-		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent, HasData: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
 		w.advance(time.Minute)
-		if v := w.recorded(); v.State != cluster.VolumeHeld {
+		if v := w.recorded(); v.State != cluster.VolumePresent {
 			t.Errorf("the volume is %s, want held", v.State)
 		}
 	})
@@ -193,7 +193,7 @@ func TestNoStartOnIncompleteCopy(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.record(copying(cluster.CopyRuns, 7))
 		w.advance(5 * time.Second)
-		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent, HasData: true, VolumeCopy: cluster.VolumeCopy{Generation: 7}})
 		w.state.assign(assignmentOf("web", "a", 1))
 		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is an incomplete copy") {

@@ -123,10 +123,10 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 		case actMeasure:
 			d = x.measure(ctx, a)
 		case actDiscard:
-			d.err = x.discard(ctx, a.volume.Engine)
+			d.err = x.discard(ctx, a.volume.DockerName)
 		case actRemoveVolume:
 			d.err = x.others.do(ctx, a.volume.Deployment, func() error {
-				return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.RemoveVolume(ctx, a.volume.Engine) })
+				return x.do(ctx, 0, func(ctx context.Context) error { return x.engine.RemoveVolume(ctx, a.volume.DockerName) })
 			})
 		}
 		d.action, d.cancelled = a, ctx.Err() != nil

@@ -94,7 +94,7 @@ type fakeSnapshot struct {
 	forgotten map[signing.Hash]bool
 	// elsewhere is the result of UnnamedElsewhere.
 	elsewhere string
-	requests  map[cluster.RunID]cluster.RunRequest
+	requests  map[cluster.RunID]cluster.TagRequest
 	backups   map[DataName]cluster.Backup
 	arriving  []cluster.Service // the result of MovesTo
 	statuses  []cluster.DeploymentStatus
@@ -120,9 +120,9 @@ func (s fakeSnapshot) Backup(deployment, volume string) (cluster.Backup, bool) {
 func (s fakeSnapshot) Backups() []cluster.Backup               { return slices.Collect(maps.Values(s.backups)) }
 func (s fakeSnapshot) HasInventory(string) bool                { return s.told }
 func (s fakeSnapshot) HadCommit(id signing.Hash) (bool, error) { return !s.forgotten[id], nil }
-func (s fakeSnapshot) RunRequest(id cluster.RunID) (cluster.RunRequest, bool) {
-	if i := slices.IndexFunc(s.RunRequests(), func(q cluster.RunRequest) bool { return q.ID == id }); i >= 0 {
-		return s.RunRequests()[i], true
+func (s fakeSnapshot) TagRequest(id cluster.RunID) (cluster.TagRequest, bool) {
+	if i := slices.IndexFunc(s.TagRequests(), func(q cluster.TagRequest) bool { return q.ID == id }); i >= 0 {
+		return s.TagRequests()[i], true
 	}
 	q, found := s.requests[id]
 	return q, found
@@ -277,19 +277,19 @@ func (s *fakeState) Volumes(_ context.Context, r *cluster.ReportVolumes) error {
 	s.log.print("state", "volumes "+volumesString(r))
 	told := map[string]bool{}
 	for _, v := range r.Volumes {
-		told[v.Engine] = true
-		record, known := s.volumes[v.Engine]
+		told[v.DockerName] = true
+		record, known := s.volumes[v.DockerName]
 		if !known {
-			record = cluster.Volume{Node: r.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Target: v.Target, CreatedAt: time.Now()}
+			record = cluster.Volume{Node: r.Node, DockerName: v.DockerName, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Target: v.Target, CreatedAt: time.Now()}
 		}
-		record.State, record.Size = cluster.VolumeHeld, v.Size
+		record.State, record.Size = cluster.VolumePresent, v.Size
 		if v.Partial {
 			record.State = cluster.VolumeCopying
 		}
-		s.volumes[v.Engine] = record
+		s.volumes[v.DockerName] = record
 	}
 	for name, record := range s.volumes {
-		if r.Complete && !told[name] && record.State == cluster.VolumeHeld {
+		if r.Complete && !told[name] && record.State == cluster.VolumePresent {
 			record.State = cluster.VolumeMissing
 			s.volumes[name] = record
 		}
@@ -323,7 +323,7 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 	}
 	b := r.Backup
 	if s.format >= cluster.FormatChanges && r.Node != "" {
-		b.Node, b.Engine = r.Node, r.Engine
+		b.Node, b.DockerName = r.Node, r.DockerName
 	}
 	s.backups[DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
 	s.changedLocked()

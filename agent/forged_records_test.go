@@ -65,7 +65,7 @@ func TestNoStartOnIncompleteCopyOfGenerationZero(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		w.record(copying(cluster.CopyRuns, 0))
 		w.advance(5 * time.Second)
-		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, Begun: true})
+		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent, HasData: true})
 		w.state.assign(assignmentOf("web", "a", 1))
 		w.advance(time.Minute)
 		if r := w.state.get("a"); r.Phase != cluster.Preparing || !strings.Contains(r.Reason, "is an incomplete copy") {
@@ -142,7 +142,7 @@ func TestRecordCannotMountAnotherVolume(t *testing.T) {
 			w.advance(time.Minute)
 			w.state.mu.Lock()
 			w.state.volumes[victim] = cluster.Volume{
-				Node: "node-1", Engine: victim, Deployment: "shop", Service: "web", Slot: 1, Target: "/cache", State: cluster.VolumeHeld,
+				Node: "node-1", DockerName: victim, Deployment: "shop", Service: "web", Slot: 1, Target: "/cache", State: cluster.VolumePresent,
 			}
 			w.state.mu.Unlock()
 			w.state.assign(assignmentOf("web", "a", 1))
@@ -175,7 +175,7 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 	t.Run("retention", func(t *testing.T) {
 		withBackupDetails(t, keepOne(nil), func(w *world) {
 			w.store("accounts", time.Hour, BackupInfo{Name: bank, Engine: "jaco_bank_data", Verification: cluster.VerifiedReadBack})
-			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", Engine: "jaco_shop_data"})
+			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", DockerName: "jaco_shop_data"})
 			w.advance(time.Hour)
 			w.expectStored("accounts:read-back", "3 orders:read-back")
 		})
@@ -184,7 +184,7 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 		withRestore(t, restoresLatest, func(w *world) {
 			w.store("3 orders", 2*time.Hour, BackupInfo{})
 			w.store("accounts", time.Hour, BackupInfo{Name: bank})
-			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", Engine: "jaco_shop_data"})
+			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", DockerName: "jaco_shop_data"})
 			w.plan(latestVolume)
 			w.state.assign(assigned("a")...)
 			w.advance(time.Minute)

@@ -150,7 +150,7 @@ func (h *imageHistory) observe(in *input) {
 		return
 	}
 	sameOutcome := func(a, b cluster.DeploymentStatus) bool {
-		return a.Converged == b.Converged && a.TakenBack == b.TakenBack
+		return a.Converged == b.Converged && a.RolledBack == b.RolledBack
 	}
 	if in.view != h.lastView || !slices.EqualFunc(in.deployments, h.lastStatuses, sameOutcome) {
 		h.lastView, h.lastStatuses = in.view, in.deployments

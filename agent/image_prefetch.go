@@ -71,7 +71,7 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 			wanted[in.history.imageKey(r.Deployment, inForce.Deployments[r.Deployment].RevisionOf(r.Service), s)] = false
 		}
 	}
-	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.Follows() }) {
+	if slices.ContainsFunc(in.records, func(v cluster.Volume) bool { return v.IsFollowing() }) {
 		if inForce == nil {
 			inForce = in.viewToPrefetch()
 		}

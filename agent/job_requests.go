@@ -35,7 +35,7 @@ func (l *loop) refusedRuns(snapshot Snapshot, in *input, present map[string]bool
 		switch {
 		case s == nil || !s.Triggered() || cluster.IsExecService(r.Service): // verifyActions checks commands
 		case r.Request != cluster.RunID{}:
-			request, found := snapshot.RunRequest(r.Request)
+			request, found := snapshot.TagRequest(r.Request)
 			if !found || request.Deployment != r.Deployment || request.Job != r.Service {
 				refused[r.ID] = refusedRun{reason: "no tag requests this run of job " + job, misbehaviour: true}
 			} else if err := l.VerifyTag(&request); err != nil {

@@ -14,11 +14,11 @@ import (
 // job without a schedule runs only for a tag that this node has verified.
 func TestUnrequestedRunsAreRejected(t *testing.T) {
 	good, bad, other, early := cluster.RunID{1}, cluster.RunID{2}, cluster.RunID{3}, cluster.RunID{4}
-	snapshot := fakeSnapshot{requests: map[cluster.RunID]cluster.RunRequest{
+	snapshot := fakeSnapshot{requests: map[cluster.RunID]cluster.TagRequest{
 		good: {Deployment: "shop", Job: "web", Signer: "alice"}, bad: {Deployment: "shop", Job: "web", Signer: "mallory", Tag: "run/shop/web/1"},
 		other: {Deployment: "shop", Job: "db", Signer: "alice"}, early: {Deployment: "shop", Job: "web", Signer: "bob"},
 	}}
-	agent := &Agent{Deps: Deps{VerifyTag: func(q *cluster.RunRequest) error {
+	agent := &Agent{Deps: Deps{VerifyTag: func(q *cluster.TagRequest) error {
 		if q.Signer == "bob" {
 			return fmt.Errorf("%w: it is from tomorrow", ErrTooEarly)
 		}

@@ -176,7 +176,7 @@ func (l *loop) gatherInput(now time.Time) *input {
 		l.statuses.setView(in.view)
 	}
 	if l.statuses.anyRolledBack {
-		in.retries = in.view.WaitingRetries(snapshot.RunRequests(), now)
+		in.retries = in.view.WaitingRetries(snapshot.TagRequests(), now)
 	}
 	in.nextClaim = nextClaimIndex(snapshot, in.view.Claim)
 	present, looked := map[string]bool{}, map[string]bool{}
@@ -355,7 +355,7 @@ func (l *loop) onActionResult(d actionResult) {
 		l.inspect.request(d.touched)
 	}
 	if d.action.kind == actMeasure {
-		l.onMeasured(d.action.volume.Engine, d.size, d.took)
+		l.onMeasured(d.action.volume.DockerName, d.size, d.took)
 	}
 	m := l.memory[d.action.key]
 	// Inspect the container again if an event arrived after the action's last inspection. The
@@ -431,12 +431,12 @@ func (l *loop) auditUnconfirmedStop(d actionResult) {
 
 // onVolumePruned forgets a removed volume and records an audit event.
 func (l *loop) onVolumePruned(p cluster.PrunedVolume) {
-	delete(l.volumes, p.Engine)
-	l.Log.Info("volume pruned", "volume", p.Engine, "deployment", p.Deployment)
+	delete(l.volumes, p.DockerName)
+	l.Log.Info("volume pruned", "volume", p.DockerName, "deployment", p.Deployment)
 	l.events = append(l.events, cluster.Event{
 		Type: cluster.EventVolumePruned, Node: l.cfg.Node, Deployment: p.Deployment, Revision: p.Revision,
 		Message: fmt.Sprintf("volume %s of deployment %s was deleted from node %s: commit %s removed it, and it had x-jaco-prune: true",
-			p.Engine, p.Deployment, l.cfg.Node, p.Revision.Short()),
+			p.DockerName, p.Deployment, l.cfg.Node, p.Revision.Short()),
 	})
 }
 

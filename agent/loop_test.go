@@ -435,7 +435,7 @@ func TestLoopPrunesVolumes(t *testing.T) {
 		w.state.drop("a")
 		w.state.accept(&cluster.View{
 			Claim: 2, Deployments: map[string]*cluster.Accepted{},
-			Prune: []cluster.PrunedVolume{{Deployment: "shop", Volume: "data", Engine: "jaco_shop_data", Revision: rev2}},
+			Prune: []cluster.PrunedVolume{{Deployment: "shop", Volume: "data", DockerName: "jaco_shop_data", Revision: rev2}},
 		})
 		w.advance(time.Second)
 		if len(w.engine.volumes) != 0 {

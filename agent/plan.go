@@ -21,7 +21,7 @@ type input struct {
 	view          *cluster.View
 	networks      *declaredNetworks // may be nil
 	deployments   []cluster.DeploymentStatus
-	retries       map[string]*cluster.RunRequest // the waiting retry tags, by deployment
+	retries       map[string]*cluster.TagRequest // the waiting retry tags, by deployment
 	lastConverged convergedClaims
 	history       *imageHistory     // only for prefetching
 	assigned      []cluster.Replica // this node's assignments
@@ -258,7 +258,7 @@ func reportString(r cluster.ReplicaReport) string {
 func volumesString(r *cluster.ReportVolumes) string {
 	parts := make([]string, len(r.Volumes))
 	for i, v := range r.Volumes {
-		parts[i] = v.Engine
+		parts[i] = v.DockerName
 	}
 	if r.Complete {
 		parts = append(parts, "and no others")

@@ -75,7 +75,7 @@ func drawVolumes(t *rapid.T, in *input) {
 			in.volumes[engineName] = engine.Volume{Name: engineName, Labels: map[string]string{engine.LabelDeployment: owner, engine.LabelVolume: name}}
 		}
 		if in.view != nil && rapid.Bool().Draw(t, "given up") {
-			in.view.Prune = append(in.view.Prune, cluster.PrunedVolume{Deployment: "shop", Volume: name, Engine: engineName})
+			in.view.Prune = append(in.view.Prune, cluster.PrunedVolume{Deployment: "shop", Volume: name, DockerName: engineName})
 		}
 	}
 }
@@ -119,7 +119,7 @@ func TestDiffKeepsItsRules(t *testing.T) {
 			case actRemove, actDrain:
 				checkRemoval(t, in, a)
 			case actRemoveVolume:
-				v, given := in.volumes[a.volume.Engine], slices.Contains(in.view.Prune, a.volume)
+				v, given := in.volumes[a.volume.DockerName], slices.Contains(in.view.Prune, a.volume)
 				if !given || v.Labels[engine.LabelDeployment] != a.volume.Deployment || a.volume.Volume == "data" {
 					t.Fatalf("removed a volume that was not given up:\n%s", p)
 				}

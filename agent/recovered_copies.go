@@ -59,9 +59,9 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 	}
 	snapshot := c.lister.state.Read()
 	era := snapshot.Era()
-	record := cluster.Volume{Node: c.lister.node, Engine: engineName, State: cluster.VolumePlanned}
+	record := cluster.Volume{Node: c.lister.node, DockerName: engineName, State: cluster.VolumePlanned}
 	for _, v := range snapshot.VolumesOnNode(record.Node) {
-		if v.Engine == engineName {
+		if v.DockerName == engineName {
 			record = v
 		}
 	}
@@ -100,7 +100,7 @@ func (c *copyChecker) checkCopy(ctx context.Context, engineName string) error {
 func (c *copyChecker) checkFailover(ctx context.Context, engineName string) error {
 	snapshot := c.lister.state.Read()
 	for _, lost := range snapshot.Volumes() {
-		if era := snapshot.Era(); era.Recovered && lost.Engine == engineName && lost.FailingOver() && !era.Created(&lost) {
+		if era := snapshot.Era(); era.Recovered && lost.DockerName == engineName && lost.FailingOver() && !era.Created(&lost) {
 			_, err := c.compareWithBackups(ctx, snapshot, &lost)
 			return err
 		}
@@ -124,7 +124,7 @@ func (c *copyChecker) readMark(ctx context.Context, engineName string) (engine.C
 // result compared is false if the volume has no x-jaco-backup.
 func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot, held *cluster.Volume) (compared bool, err error) {
 	view := c.lister.views.View()
-	deployment, v := backedUpVolume(view, held.Engine)
+	deployment, v := backedUpVolume(view, held.DockerName)
 	if v == nil {
 		return false, nil
 	}
@@ -132,11 +132,11 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	if err != nil {
 		return false, nil //nolint:nilerr // status reports the unknown target
 	}
-	w := snapshot.Witness(view, time.Now())
+	w := cluster.NewWitness(snapshot, view, time.Now())
 	if !v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second)) {
 		return true, nil
 	}
-	listed := c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	listed := c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	why := w.CopyObjection(deployment, v, held, &listed.report.Listing, listed.own)
 	if why == "" && held.Node == c.lister.node {
 		why = c.revertedObjection(ctx, w, deployment, v, held, listed.own)

@@ -103,7 +103,7 @@ func TestOutdatedCopyNamesTheLaterCopy(t *testing.T) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {
 		at := w.store("4 orders", time.Minute, BackupInfo{Engine: movedVolume, Generation: 1})
 		w.recoverCluster()
-		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumeHeld, VolumeCopy: cluster.VolumeCopy{Generation: 1}})
+		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumePresent, VolumeCopy: cluster.VolumeCopy{Generation: 1}})
 		w.replaceReplica("a", "b")
 		w.wantBlocked("b", "x-jaco-home: node-2", restoreLine(at))
 	})
@@ -217,7 +217,7 @@ func TestRecordFromAfterRecovery(t *testing.T) {
 		withBackupDetails(t, backedUp(nil), func(w *world) {
 			w.archive.breaks("main", ErrTargetUnavailable)
 			w.recoverCluster()
-			record := cluster.Volume{Node: "node-1", State: cluster.VolumeHeld, CreatedAt: time.Now(), Lineage: cluster.Lineage{Origin: origin}}
+			record := cluster.Volume{Node: "node-1", State: cluster.VolumePresent, CreatedAt: time.Now(), Lineage: cluster.Lineage{Origin: origin}}
 			if origin == cluster.OriginMove {
 				record.Generation = w.state.Read().Era().FirstGeneration() + 1
 			}

@@ -31,7 +31,7 @@ func unused(record *cluster.Volume) bool {
 // recordOf returns the current record of one of this node's volumes, or nil.
 func (x *executor) recordOf(name string) *cluster.Volume {
 	for _, v := range x.state.Read().VolumesOnNode(x.cfg.Node) {
-		if v.Engine == name {
+		if v.DockerName == name {
 			return &v
 		}
 	}
@@ -56,8 +56,8 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaV
 	}
 	a.records = maps.Clone(a.records)
 	for _, v := range x.state.Read().VolumesOnNode(x.cfg.Node) {
-		if slices.Contains(names, v.Engine) {
-			a.records[v.Engine] = &v
+		if slices.Contains(names, v.DockerName) {
+			a.records[v.DockerName] = &v
 		}
 	}
 	return unlock, nil

@@ -88,7 +88,7 @@ type backupChoice struct {
 func (c *backupChoices) of(record *cluster.Volume) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if choice := c.chosen[record.Engine]; choice.record == record.CreateIndex && choice.at.Equal(record.AsOf) {
+	if choice := c.chosen[record.DockerName]; choice.record == record.CreateIndex && choice.at.Equal(record.AsOf) {
 		return choice.id
 	}
 	return ""
@@ -100,7 +100,7 @@ func (c *backupChoices) remember(record *cluster.Volume, saved *BackupInfo) {
 	if c.chosen == nil {
 		c.chosen = map[string]backupChoice{}
 	}
-	c.chosen[record.Engine] = backupChoice{saved.ID, record.CreateIndex, saved.At}
+	c.chosen[record.DockerName] = backupChoice{saved.ID, record.CreateIndex, saved.At}
 }
 
 func (c *backupChoices) forget(engine string) {
@@ -116,7 +116,7 @@ func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.
 	if a.format < cluster.FormatChanges || record.AsOf.Equal(saved.At) && record.Parent == parent {
 		return nil
 	}
-	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, Engine: record.Engine, Parent: parent, AsOf: saved.At})
+	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, Engine: record.DockerName, Parent: parent, AsOf: saved.At})
 }
 
 // parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.
@@ -181,7 +181,7 @@ func (x *executor) listCandidates(ctx context.Context, view *cluster.View, targe
 // backup, or found the planned backup to be damaged.
 func (x *executor) chooseForFailover(entries []cluster.BackupEntry, f *desired.VolumeFailover, record *cluster.Volume) (int, error) {
 	all := x.state.Read().Volumes()
-	at := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.Engine == record.Engine && v.FailingOver() })
+	at := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.DockerName == record.DockerName && v.FailingOver() })
 	if at < 0 {
 		return -1, errors.New("the failover was cancelled")
 	}

@@ -45,7 +45,7 @@ func (x *executor) dropPartialRestore(ctx context.Context, name string) error {
 // a failover that was cancelled.
 func abandonedRestore(mark engine.CopyMark, record *cluster.Volume) bool {
 	switch {
-	case record == nil || record.Follows():
+	case record == nil || record.IsFollowing():
 		return false
 	case record.State == cluster.VolumePlanned:
 		return mark.Restoring
@@ -64,7 +64,7 @@ func (d *differ) planRestoreCleanup() {
 		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool {
 			return !r.Phase.Final() && slices.Contains(d.view.EngineVolumes(&r), name)
 		}) {
-			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{Engine: name}, why: "its restore was abandoned"})
+			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{DockerName: name}, why: "its restore was abandoned"})
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (w *world) store(text string, age time.Duration, s BackupInfo) time.Time {
 func (w *world) plan(engineName string) {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
-	w.state.volumes[engineName] = cluster.Volume{Node: "node-1", Engine: engineName, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+	w.state.volumes[engineName] = cluster.Volume{Node: "node-1", DockerName: engineName, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 	w.state.changedLocked()
 }
 
@@ -58,7 +58,7 @@ func (w *world) plan(engineName string) {
 // replaces it.
 func (w *world) planFailover(from time.Time) {
 	w.record(cluster.Volume{
-		Node: "node-2", State: cluster.VolumeHeld, Lineage: cluster.Lineage{Branch: 7},
+		Node: "node-2", State: cluster.VolumePresent, Lineage: cluster.Lineage{Branch: 7},
 		VolumeCopy: cluster.VolumeCopy{Step: cluster.CopyLost, SteppedAt: time.Now(), Restored: from},
 	})
 	w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePlanned, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: from}})

@@ -38,7 +38,7 @@ func (c *copyChecker) checkBeforeStart(ctx context.Context, engineName string) e
 	if c == nil {
 		return nil
 	}
-	if c.fetch != nil && !c.syncedAt(ctx, &cluster.Volume{Engine: engineName}).IsZero() {
+	if c.fetch != nil && !c.syncedAt(ctx, &cluster.Volume{DockerName: engineName}).IsZero() {
 		c.fetched.Do(func() {
 			ctx, cancel := context.WithTimeout(ctx, revertCheckTimeout)
 			defer cancel()
@@ -83,8 +83,8 @@ func (c *copyChecker) checkBeforeBackup(ctx context.Context, engineName string) 
 // unreadable target is no error, because a restart must not depend on it.
 func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
 	view := c.lister.views.View()
-	deployment, v := backedUpVolume(view, held.Engine)
-	if v == nil || c.targetCheck(held.Engine) != targetNotChecked {
+	deployment, v := backedUpVolume(view, held.DockerName)
+	if v == nil || c.targetCheck(held.DockerName) != targetNotChecked {
 		return nil
 	}
 	target, err := backupTargetOf(view, v)
@@ -93,27 +93,27 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	}
 	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
 	defer cancel()
-	w := snapshot.Witness(view, time.Now())
-	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+	w := cluster.NewWitness(snapshot, view, time.Now())
+	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	why := c.revertedObjection(ctx, w, deployment, v, held, listed.own)
 	for _, r := range listed.locked {
 		// Another cluster that shares the target keeps changing its repository.
-		if why == "" && (isRotating(snapshot, view) || c.wasLocked(held.Engine, false)) && r.Changed.After(c.syncedAt(ctx, held)) && r.Changed.Before(c.started) {
+		if why == "" && (isRotating(snapshot, view) || c.wasLocked(held.DockerName, false)) && r.Changed.After(c.syncedAt(ctx, held)) && r.Changed.Before(c.started) {
 			why = w.LockedObjection(deployment, v, held, target.Name, cluster.BackupListing{Locked: r.Folder, LockedAt: r.Changed})
-			c.wasLocked(held.Engine, true)
+			c.wasLocked(held.DockerName, true)
 		}
 	}
 	if why != "" {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.unchecked, held.Engine)
+		delete(c.unchecked, held.DockerName)
 		return errors.New(why)
 	}
 	result := targetChecked
 	if listed.report.Listing.At.IsZero() {
 		result = targetUnread
 	}
-	c.setTargetCheck(held.Engine, result)
+	c.setTargetCheck(held.DockerName, result)
 	return ctx.Err()
 }
 
@@ -139,14 +139,14 @@ func isRotating(snapshot Snapshot, view *cluster.View) bool {
 // revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
 func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
 	synced := c.syncedAt(ctx, held)
-	onDisk, _ := c.readMark(ctx, held.Engine) // x-jaco-home gives a copy a new generation, which the disk gets at its start
+	onDisk, _ := c.readMark(ctx, held.DockerName) // x-jaco-home gives a copy a new generation, which the disk gets at its start
 	// Each replica of a service has its own copy, and only one of them is backed up.
 	hasPeer := slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
-		return o.Engine == held.Engine && o.Node != held.Node && o.State == cluster.VolumeHeld && o.Generation == held.Generation
+		return o.DockerName == held.DockerName && o.Node != held.Node && o.State == cluster.VolumePresent && o.Generation == held.Generation
 	})
 	for _, b := range slices.Backward(own) {
 		ofThisCopy := b.Generation > held.Generation || (b.Generation == held.Generation || b.Generation == onDisk.Generation) && (!hasPeer || b.Branch == held.Branch)
-		if b.Engine == held.Engine && ofThisCopy && !synced.IsZero() && b.At.After(synced) {
+		if b.DockerName == held.DockerName && ofThisCopy && !synced.IsZero() && b.At.After(synced) {
 			return w.RevertedObjection(deployment, v, held, synced, b.At)
 		}
 	}

@@ -32,7 +32,7 @@ func (c *copyChecker) markStarted(ctx context.Context, engineName string, record
 	if record != nil {
 		arrived = record.AsOf
 	}
-	if synced := c.syncedAt(ctx, &cluster.Volume{Engine: engineName}); synced.IsZero() || synced.Before(arrived) {
+	if synced := c.syncedAt(ctx, &cluster.Volume{DockerName: engineName}); synced.IsZero() || synced.Before(arrived) {
 		c.setMark(ctx, engineName, latest(time.Now(), arrived))
 	}
 }
@@ -68,15 +68,15 @@ func (c *copyChecker) setMark(ctx context.Context, engineName string, at time.Ti
 
 // checkArrived returns an error if the disk predates the end of the move or restore that brought a copy to this node.
 func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
-	if held.State != cluster.VolumeHeld || held.AsOf.IsZero() || !held.Begun {
+	if held.State != cluster.VolumePresent || held.AsOf.IsZero() || !held.HasData {
 		return nil
 	}
-	mark, err := c.readMark(ctx, held.Engine)
+	mark, err := c.readMark(ctx, held.DockerName)
 	incomplete := mark.Partial && (!mark.Copied || mark.Generation != held.Generation)
 	if synced := c.syncedAt(ctx, held); err != nil || !incomplete && (mark.Generation >= held.Generation || synced.IsZero() || !synced.Before(held.AsOf)) {
 		return err
 	}
-	if why := snapshot.Witness(c.lister.views.View(), time.Now()).ArrivalObjection(held, incomplete); why != "" {
+	if why := cluster.NewWitness(snapshot, c.lister.views.View(), time.Now()).ArrivalObjection(held, incomplete); why != "" {
 		return errors.New(why)
 	}
 	return nil
@@ -85,7 +85,7 @@ func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held 
 // syncedAt returns the time of a copy's mark, or zero if the copy has no readable mark.
 func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) (at time.Time) {
 	if c.marks != nil {
-		at, _ = c.marks.SyncMark(ctx, held.Engine)
+		at, _ = c.marks.SyncMark(ctx, held.DockerName)
 	}
 	return at
 }
@@ -94,7 +94,7 @@ func (c *copyChecker) syncedAt(ctx context.Context, held *cluster.Volume) (at ti
 // zero unless the given copy made the record's last backup.
 func newestBackupOf(snapshot Snapshot, node, engineName string, matches func(*cluster.BackupEntry) bool) time.Time {
 	for _, record := range snapshot.Backups() {
-		if record.Node != node || record.Engine != engineName {
+		if record.Node != node || record.DockerName != engineName {
 			continue
 		}
 		for _, e := range record.Listed() {
@@ -109,7 +109,7 @@ func newestBackupOf(snapshot Snapshot, node, engineName string, matches func(*cl
 // checkReverted returns an error if the cluster has recorded a backup of a copy that is newer than the
 // copy. It reads the target only for the advice in that error.
 func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held *cluster.Volume) error {
-	newest := newestBackupOf(snapshot, held.Node, held.Engine, func(e *cluster.BackupEntry) bool { return e.Branch == held.Branch })
+	newest := newestBackupOf(snapshot, held.Node, held.DockerName, func(e *cluster.BackupEntry) bool { return e.Branch == held.Branch })
 	if newest.IsZero() {
 		return nil
 	}
@@ -118,13 +118,13 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 		return nil
 	}
 	view := c.lister.views.View()
-	deployment, v := backedUpVolume(view, held.Engine)
+	deployment, v := backedUpVolume(view, held.DockerName)
 	if v == nil {
 		return nil
 	}
-	w := snapshot.Witness(view, time.Now())
+	w := cluster.NewWitness(snapshot, view, time.Now())
 	if target, err := backupTargetOf(view, v); err == nil {
-		c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.Engine)
+		c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	}
 	if why := w.RevertedObjection(deployment, v, held, synced, newest); why != "" {
 		return errors.New(why)
@@ -140,14 +140,14 @@ func checkReplaced(snapshot Snapshot, view *cluster.View, node string, r *backup
 	record, _ := snapshot.Backup(r.name.Deployment, r.name.Volume)
 	known := latest(record.Saved, r.volume.IgnoreBackups.Add(time.Second))
 	for i := range volumes {
-		if v := &volumes[i]; v.Node == node && v.Engine == r.engine {
+		if v := &volumes[i]; v.Node == node && v.DockerName == r.engine {
 			known = latest(known, v.CreatedAt)
 		}
 	}
 	for _, b := range own {
 		moved := b.Engine == r.engine && b.Generation > r.generation
 		restored := b.Engine != r.engine && b.Engine != "" &&
-			!slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.Engine == b.Engine }) &&
+			!slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.DockerName == b.Engine }) &&
 			!slices.ContainsFunc(view.GiveUps, func(g cluster.GiveUp) bool { return g.Volume == b.Engine })
 		if (moved || restored) && b.At.After(known) {
 			return errors.New("the backup was discarded, because another copy has replaced this node's copy, and was backed up at " + b.At.UTC().Format(time.RFC3339))

@@ -171,7 +171,7 @@ func TestRevertBeforeMoveBack(t *testing.T) {
 	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 		w.changeState(func(s *fakeState) {
 			v := s.volumes[movedVolume]
-			v.Generation, v.Origin, v.AsOf, v.Begun = v.Generation+2, cluster.OriginMove, time.Now(), true
+			v.Generation, v.Origin, v.AsOf, v.HasData = v.Generation+2, cluster.OriginMove, time.Now(), true
 			s.volumes[movedVolume] = v
 		})
 		w.replaceReplica("b", "c")
@@ -185,7 +185,7 @@ func TestRevertDuringMoveLeavesNoSource(t *testing.T) {
 	withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 		w.changeState(func(s *fakeState) {
 			v := s.volumes[movedVolume]
-			v.Origin, v.AsOf, v.Begun = cluster.OriginMove, time.Now(), true
+			v.Origin, v.AsOf, v.HasData = cluster.OriginMove, time.Now(), true
 			s.volumes[movedVolume] = v
 		})
 		if err := w.agent.Data.MarkVolume(t.Context(), movedVolume, engine.CopyMark{Partial: true}); err != nil {
@@ -268,7 +268,7 @@ func TestListingPrefersTheCurrentCopy(t *testing.T) {
 		w.archive.set(func() { w.archive.saved["second"], w.archive.saved["main"] = w.archive.saved["main"], nil })
 		w.store("replaced", time.Minute, BackupInfo{Engine: movedVolume})
 		w.recoverCluster()
-		listed := w.agent.lister.read(w.t.Context(), w.state.Read().Witness(view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
+		listed := w.agent.lister.read(w.t.Context(), cluster.NewWitness(w.state.Read(), view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
 		if listed.report.Target != "second" {
 			t.Errorf("the listing is %+v", listed.report)
 		}

@@ -67,7 +67,7 @@ func TestTimeoutAfterCommit(t *testing.T) {
 		s := newScene()
 		s.view = accepted(rev2, tt.next, accepted(rev1, tt.own, nil).Deployments["shop"])
 		if tt.rolledBack {
-			s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: rev1, TakenBack: rev2}}
+			s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: rev1, RolledBack: rev2}}
 		}
 		if got := (&differ{input: &s.input}).timeoutOf(recorded()); got != tt.want {
 			t.Errorf("%s: the limit is %s, want %s", name, got, tt.want)
@@ -81,7 +81,7 @@ func TestTimeoutOutlivesRollback(t *testing.T) {
 	s, good, next := newScene(), signing.Hash{0xa}, signing.Hash{0xb}
 	failed := accepted(rev1, limited("1", time.Hour), accepted(good, limited("0", 0), nil).Deployments["shop"])
 	s.view = accepted(next, limited("2", 0), failed.Deployments["shop"])
-	s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: good, TakenBack: rev1}}
+	s.deployments = []cluster.DeploymentStatus{{Name: "shop", Converged: good, RolledBack: rev1}}
 	if got := (&differ{input: &s.input}).timeoutOf(recorded()); got != time.Hour {
 		t.Errorf("the limit is %s, want 1h", got)
 	}

@@ -137,8 +137,8 @@ func (f *fence) updateVolumes() error {
 	}
 	var volumes []string
 	for _, v := range records {
-		if v.Fenced || elsewhere[v.Engine] && v.State != cluster.VolumeSuperseded {
-			volumes = append(volumes, v.Engine)
+		if v.Fenced || elsewhere[v.DockerName] && v.State != cluster.VolumeSuperseded {
+			volumes = append(volumes, v.DockerName)
 		}
 	}
 	slices.Sort(volumes)
@@ -177,11 +177,11 @@ func (f *fence) reportFencing(ctx context.Context) {
 	for _, v := range snapshot.VolumesOnNode(f.cfg.Node) {
 		// x-jaco-home supersedes a copy at once, but its replica runs until the other node is ready.
 		writable := v.State != cluster.VolumeSuperseded || v.Fenced && slices.ContainsFunc(snapshot.ReplicasOnNode(f.cfg.Node), func(r cluster.Replica) bool {
-			return !r.Phase.Final() && slices.Contains(view.EngineVolumes(&r), v.Engine)
+			return !r.Phase.Final() && slices.Contains(view.EngineVolumes(&r), v.DockerName)
 		})
-		keeps := elsewhere[v.Engine] && writable && slices.Contains(f.volumes, v.Engine)
+		keeps := elsewhere[v.DockerName] && writable && slices.Contains(f.volumes, v.DockerName)
 		if news = news || keeps != v.Fenced; keeps {
-			r.Volumes = append(r.Volumes, v.Engine)
+			r.Volumes = append(r.Volumes, v.DockerName)
 		}
 	}
 	if !news || f.reporting || !f.persisted {

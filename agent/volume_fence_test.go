@@ -94,7 +94,7 @@ func withFailover(t *testing.T, scenario func(*world, *fakeContact)) {
 		w.kill()
 		w.archive, w.contact = newFakeArchive(), newFakeContact()
 		w.state.format = cluster.FormatNewest
-		w.state.volumes["jaco_shop_data"] = cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
+		w.state.volumes["jaco_shop_data"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePlanned}
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)

@@ -32,14 +32,14 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 		}
 		if d.pruned(name) {
 			report.Removed = append(report.Removed, name)
-		} else if r := d.recorded[name]; r.State == cluster.VolumeHeld || r.IsCopy() && !r.Follows() {
+		} else if r := d.recorded[name]; r.State == cluster.VolumePresent || r.IsCopy() && !r.IsFollowing() {
 			report.Complete = true
 		}
 	}
 	for _, name := range sortedKeys(told) {
 		v := told[name]
 		r := d.recorded[name]
-		news := r == nil || !r.IsCopy() && (r.State != cluster.VolumeHeld || v.Size != 0 && sizeDiffers(r.Size, v.Size))
+		news := r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || v.Size != 0 && sizeDiffers(r.Size, v.Size))
 		if news || report.Complete {
 			report.Volumes = append(report.Volumes, v)
 		}
@@ -72,7 +72,7 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 		}
 		slot, _ := strconv.Atoi(v.Labels[engine.LabelSlot]) // 0 if there is no label
 		report := cluster.VolumeReport{
-			Engine: name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume],
+			DockerName: name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume],
 			Service: v.Labels[engine.LabelService], Slot: max(slot, 0), Target: v.Labels[engine.LabelTarget], Size: d.sizes[name],
 		}
 		if r == nil && d.format >= cluster.FormatCopies {
@@ -89,7 +89,7 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 			}
 			if v, known := told[name]; !known || v.Deployment == "" {
 				told[name] = cluster.VolumeReport{
-					Engine: name, Deployment: slot.deployment, Service: slot.service, Slot: slot.number, Target: target, Size: d.sizes[name],
+					DockerName: name, Deployment: slot.deployment, Service: slot.service, Slot: slot.number, Target: target, Size: d.sizes[name],
 				}
 			}
 		}

@@ -17,9 +17,9 @@ func (d *differ) planVolumePruning() {
 	}
 	wanted := namedVolumes(d.view)
 	for _, p := range d.view.Prune {
-		v, present := d.volumes[p.Engine]
-		if present && !wanted[p.Engine] && d.hasSettled(p.Deployment) && d.isPruned(p, v, d.recorded[p.Engine]) {
-			d.addAction(action{kind: actRemoveVolume, key: "volume:" + p.Engine, volume: p, why: "given up, with x-jaco-prune: true"})
+		v, present := d.volumes[p.DockerName]
+		if present && !wanted[p.DockerName] && d.hasSettled(p.Deployment) && d.isPruned(p, v, d.recorded[p.DockerName]) {
+			d.addAction(action{kind: actRemoveVolume, key: "volume:" + p.DockerName, volume: p, why: "given up, with x-jaco-prune: true"})
 		}
 	}
 }
@@ -45,7 +45,7 @@ func (d *differ) isPruned(p cluster.PrunedVolume, v engine.Volume, record *clust
 func (in *input) recordsByName() map[string]*cluster.Volume {
 	out := make(map[string]*cluster.Volume, len(in.records))
 	for i := range in.records {
-		out[in.records[i].Engine] = &in.records[i]
+		out[in.records[i].DockerName] = &in.records[i]
 	}
 	return out
 }
@@ -53,7 +53,7 @@ func (in *input) recordsByName() map[string]*cluster.Volume {
 // pruned reports whether a signed commit requested the removal of a volume.
 func (in *input) pruned(engineName string) bool {
 	for _, p := range in.view.Prune {
-		if p.Engine == engineName {
+		if p.DockerName == engineName {
 			return true
 		}
 	}

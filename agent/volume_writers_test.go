@@ -350,7 +350,7 @@ func TestMissingVolumeIsNotRecreated(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
 		w.state.mu.Lock()
-		w.state.volumes["jaco_shop_data"] = cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeHeld}
+		w.state.volumes["jaco_shop_data"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent}
 		w.state.mu.Unlock()
 		w.state.assign(assignmentOf("web", "a", 1))
 		w.advance(5 * time.Second)
@@ -404,7 +404,7 @@ func TestGivenUpVolumeIsRecreated(t *testing.T) {
 		w.state.accept(accepted(rev1, onData("web"), nil))
 		w.state.mu.Lock()
 		w.state.volumes["jaco_shop_data"] = cluster.Volume{
-			Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, GivenUp: rev1,
+			Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, GivenUp: rev1,
 		}
 		w.state.mu.Unlock()
 		w.state.assign(assignmentOf("web", "a", 1))

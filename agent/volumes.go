@@ -39,7 +39,7 @@ func volumesOf(clusterID string, r cluster.Replica, a *cluster.Accepted, s *desi
 	d := a.Desired
 	var out []replicaVolume
 	for _, u := range cluster.VolumesOf(d, s) {
-		v := replicaVolume{Volume: engine.Volume{Name: u.Engine, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}}
+		v := replicaVolume{Volume: engine.Volume{Name: u.DockerName, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}}
 		for i := range d.Volumes {
 			if declared := &d.Volumes[i]; declared.Name == u.Name {
 				v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared
@@ -121,7 +121,7 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 		if found[at.slotKey] == nil {
 			found[at.slotKey] = map[string]string{}
 		}
-		newest[at], found[at.slotKey][v.Target] = v.UsedAt, v.Engine
+		newest[at], found[at.slotKey][v.Target] = v.UsedAt, v.DockerName
 	}
 	return found
 }
@@ -130,14 +130,14 @@ func (in *input) slotVolumes() map[slotKey]map[string]string {
 // to the replica slot that the record names. Without this check, a leader could mount any volume of
 // this node into a container by recording the volume for that container's slot.
 func (in *input) belongsToSlot(v *cluster.Volume) bool {
-	if !isAnonymousVolume(v.Engine) {
-		return v.Engine == unnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
+	if !isAnonymousVolume(v.DockerName) {
+		return v.DockerName == unnamedName(cluster.Replica{Deployment: v.Deployment, Service: v.Service, Slot: v.Slot}, v.Target)
 	}
 	// Earlier releases let the engine choose the name, so only a container shows the volume's
 	// owner.
 	for slot, volumes := range in.unnamed {
 		for _, name := range volumes {
-			if name == v.Engine && (slot.deployment != v.Deployment || slot.service != v.Service) {
+			if name == v.DockerName && (slot.deployment != v.Deployment || slot.service != v.Service) {
 				return false
 			}
 		}
@@ -185,7 +185,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 			restored = append(restored, v.Name)
 			x.checker.markSaved(ctx, v.Name, true)
 		}
-		if record == nil || record.State != cluster.VolumeHeld {
+		if record == nil || record.State != cluster.VolumePresent {
 			report.Volumes = append(report.Volumes, a.reportOf(v, record, saved))
 		}
 	}
@@ -196,7 +196,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 		return nil
 	}
 	if err := x.reportVolumes(ctx, report); err != nil {
-		return fmt.Errorf("report volume %s to the cluster: %w", report.Volumes[0].Engine, err)
+		return fmt.Errorf("report volume %s to the cluster: %w", report.Volumes[0].DockerName, err)
 	}
 	return x.confirmRestores(ctx, a, restored)
 }
@@ -246,7 +246,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 	}
 	err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
 	switch {
-	case errors.Is(err, engine.ErrNotFound) && record != nil && record.Binds():
+	case errors.Is(err, engine.ErrNotFound) && record != nil && record.PinsService():
 		return nil, x.retryLater(fmt.Errorf("volume %s is missing from this node, and JACO will not replace it with an empty volume: see jaco status volumes", v.Name))
 	case errors.Is(err, engine.ErrNotFound) && !v.External:
 		if why := x.mustNotCreate(a, v, record); why != "" {
@@ -269,7 +269,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 // reportOf returns the report on a volume that a start has prepared.
 func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *BackupInfo) cluster.VolumeReport {
 	r := cluster.VolumeReport{
-		Engine: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
+		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
 	}
 	if saved != nil && !record.Restored.IsZero() {
 		r.Restored = saved.At
@@ -286,7 +286,7 @@ func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *Backu
 func (x *executor) confirmRestores(ctx context.Context, a *action, restored []string) error {
 	for _, name := range restored {
 		record := x.recordOf(name)
-		if record == nil || !record.Binds() || record.Generation != a.records[name].Generation {
+		if record == nil || !record.PinsService() || record.Generation != a.records[name].Generation {
 			return x.retryLater(fmt.Errorf("the failover of volume %s was cancelled", name))
 		}
 		if err := x.markInUse(ctx, a.view, name, record); err != nil {

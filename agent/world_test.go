@@ -43,7 +43,7 @@ type world struct {
 	agent        *Agent                            // the most recently started agent
 	coming       func(*liveness.PrefetchStatus)
 	// requested verifies tags. If it is nil, all tags are refused.
-	requested func(*cluster.RunRequest) error
+	requested func(*cluster.TagRequest) error
 	// configure, if set, changes the dependencies of the next agent.
 	configure func(*Deps)
 	// turnedOff is passed to the next agent as Deps.StoppedAtShutdown.

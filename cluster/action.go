@@ -3,13 +3,14 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// A tag that requests a restart, a retry or a one-off command is stored as a RunRequest with
+// A tag that requests a restart, a retry or a one-off command is stored as a TagRequest with
 // ActionDetails. The plan that begins the action also refers to the request, in Service.Request,
 // DeploymentStatus.Request or Replica.Request. Applying that plan sets BeganAt, so a new leader
 // neither skips nor repeats the action.
@@ -26,7 +27,7 @@ const (
 	EventExecEnded EventType = "exec-ended"
 )
 
-// ActionDetails holds the fields of a RunRequest for an exec, restart or retry tag. They are written
+// ActionDetails holds the fields of a TagRequest for an exec, restart or retry tag. They are written
 // from FormatDelivery on.
 type ActionDetails struct {
 	Service string // empty for a retry
@@ -53,16 +54,16 @@ func (d *ActionDetails) hasActionDetails() bool {
 }
 
 // Action returns the action that the tag requests or approves, or "" for a run or backup tag.
-func (q *RunRequest) Action() signing.Action { return signing.ActionOf(q.Tag) }
+func (q *TagRequest) Action() signing.Action { return signing.ActionOf(q.Tag) }
 
 // Requests reports whether q is an accepted request for the action, as opposed to an approval.
-func (q *RunRequest) Requests(action signing.Action) bool {
+func (q *TagRequest) Requests(action signing.Action) bool {
 	return q.Action() == action && q.Refused == "" && !q.Revision.IsZero() && q.Approves == RunID{}
 }
 
 // Approvals returns the accepted tags among all that approve the request q.
-func (q *RunRequest) Approvals(all []RunRequest) []RunRequest {
-	var approvals []RunRequest
+func (q *TagRequest) Approvals(all []TagRequest) []TagRequest {
+	var approvals []TagRequest
 	for i := range all {
 		if all[i].Approves == q.ID && all[i].Refused == "" {
 			approvals = append(approvals, all[i])
@@ -72,7 +73,7 @@ func (q *RunRequest) Approvals(all []RunRequest) []RunRequest {
 }
 
 // Signers returns the signers of the request q and of its approvals, sorted and without duplicates.
-func (q *RunRequest) Signers(all []RunRequest) []string {
+func (q *TagRequest) Signers(all []TagRequest) []string {
 	signers := []string{q.Signer}
 	for _, approval := range q.Approvals(all) {
 		signers = append(signers, approval.Signer)
@@ -81,15 +82,8 @@ func (q *RunRequest) Signers(all []RunRequest) []string {
 	return slices.Compact(signers)
 }
 
-// Overtaken reports whether the deployment was changed or removed after the request was recorded.
-// A command or a retry then never begins. Pass the view as the node accepted it.
-func (q *RunRequest) Overtaken(v *View) bool {
-	a := v.Deployments[q.Deployment]
-	return a == nil || a.Desired == nil || a.ClaimIndex > q.CreateIndex
-}
-
 // checkAction validates an action's request that was not refused.
-func (q *RunRequest) checkAction() error {
+func (q *TagRequest) checkAction() error {
 	if q.Action() == "" || q.Revision.IsZero() || q.Job != "" || len(q.Volumes) > 0 || !q.BeganAt.IsZero() {
 		return fmt.Errorf("%w: the request is not a valid exec, restart or retry request", ErrInvalid)
 	}
@@ -101,23 +95,23 @@ func (q *RunRequest) checkAction() error {
 
 // beginRollingAction marks a restart or a retry as begun, if the record of the service or deployment
 // refers to a new request. The action also serves the earlier requests that wait for the same action.
-func (t *tx) beginRollingAction(action signing.Action, key ServiceKey, before, id RunID) error {
+func (t *applier) beginRollingAction(action signing.Action, key ServiceKey, before, id RunID) error {
 	if id == before || id == (RunID{}) {
 		return nil
 	}
-	waits := func(q *RunRequest) bool {
+	waits := func(q *TagRequest) bool {
 		return q.Requests(action) && q.Deployment == key.Deployment && q.Service == key.Service && q.BeganAt.IsZero()
 	}
-	newest := runRequests().get(t.txn, string(id[:]))
+	newest := tagRequests().get(t.txn, string(id[:]))
 	if newest == nil || !waits(newest) {
 		return fmt.Errorf("%w: no tag is waiting for this %s in deployment %s", ErrConflict, action, key.Deployment)
 	}
-	for _, q := range runRequests().list(t.txn, allRecords()) {
+	for _, q := range tagRequests().list(t.txn, allRecords()) {
 		if !waits(&q) || q.CreateIndex > newest.CreateIndex {
 			continue
 		}
 		q.BeganAt, q.ModifyIndex = t.now, t.index
-		if err := runRequests().put(t.txn, q); err != nil {
+		if err := tagRequests().put(t.txn, q); err != nil {
 			return err
 		}
 	}
@@ -127,7 +121,7 @@ func (t *tx) beginRollingAction(action signing.Action, key ServiceKey, before, i
 // beginActionReplica records a new replica that refers to the action q. A request for a command gets
 // one replica. The replicas of a restart or retry refer to the request only so that their nodes can
 // verify it.
-func (t *tx) beginActionReplica(r *Replica, q RunRequest) error {
+func (t *applier) beginActionReplica(r *Replica, q TagRequest) error {
 	if q.Action() != signing.ActionExec {
 		return nil
 	}
@@ -135,7 +129,7 @@ func (t *tx) beginActionReplica(r *Replica, q RunRequest) error {
 		return fmt.Errorf("%w: replica %s: tag %s is not waiting for this command", ErrConflict, r.ID, q.Tag)
 	}
 	q.Replica, q.BeganAt, q.ModifyIndex = r.ID, t.now, t.index
-	return runRequests().put(t.txn, q)
+	return tagRequests().put(t.txn, q)
 }
 
 // ActionsValidFrom returns the time before which request tags have no effect. The state may lack
@@ -151,17 +145,17 @@ func (m *Meta) ActionsValidFrom() time.Time {
 
 // cancelActions refuses the requests that could take effect again, and invalidates all older tags.
 // It is applied with the record of a recovery or restore.
-func (t *tx) cancelActions() error {
+func (t *applier) cancelActions() error {
 	m := *metas().get(t.txn, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
 	m.Recovered = t.needFormat(FormatChanges) == nil
-	for _, q := range runRequests().list(t.txn, allRecords()) {
+	for _, q := range tagRequests().list(t.txn, allRecords()) {
 		if q.Refused != "" || q.SignedAt.Add(RunRequestAge).Before(t.now) || !t.couldRepeat(&q) {
 			continue
 		}
 		q.Refused = "the cluster was recovered or restored, so JACO cannot tell whether the tag took effect: check, then push a new tag"
 		q.Content, q.ModifyIndex = nil, t.index
-		if err := runRequests().put(t.txn, q); err != nil {
+		if err := tagRequests().put(t.txn, q); err != nil {
 			return err
 		}
 	}
@@ -171,7 +165,7 @@ func (t *tx) cancelActions() error {
 // couldRepeat reports whether an accepted request may still take effect. After a recovery, it may
 // already have done so in the discarded log entries. Before FormatChanges, the result is false for run
 // and backup tags.
-func (t *tx) couldRepeat(q *RunRequest) bool {
+func (t *applier) couldRepeat(q *TagRequest) bool {
 	r := replicas().get(t.txn, q.Replica)
 	switch {
 	case q.Requests(q.Action()):
@@ -195,8 +189,8 @@ func (c *ApplyPlan) hasActions() bool {
 		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.Request != RunID{} })
 }
 
-func (r *AuditRecord) describeAction(q *RunRequest) {
-	r.Service, r.Revision = q.Service, revisionText(q.Revision)
+func (r *AuditRecord) describeAction(q *TagRequest) {
+	r.Service, r.Revision = q.Service, RevisionText(q.Revision)
 	kind, what := KindRequestExec, fmt.Sprintf("requested the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
 	switch {
 	case q.Refused != "":
@@ -227,4 +221,29 @@ func (r *decoder) actionDetails(m *jacov1.ActionDetails) ActionDetails {
 		Service: m.GetService(), Revision: r.hash(m.GetRevision()), Command: m.GetCommand(), Timeout: time.Duration(m.GetTimeoutNanoseconds()),
 		Need: int(m.GetNeed()), Eligible: m.GetEligible(), Approves: r.digest(m.GetApproves()), BeganAt: r.time(m.GetBeganAt()),
 	}
+}
+
+// execPrefix begins the name of such a service. A compose file cannot declare a name that starts
+// with an underscore.
+const execPrefix = "_exec-"
+
+// ExecService returns the name of the service whose replicas run the one-off commands of a service.
+func ExecService(service string) string { return execPrefix + service }
+
+// IsExecService reports whether the name is a result of ExecService.
+func IsExecService(name string) bool { return strings.HasPrefix(name, execPrefix) }
+
+// DeclaredService is the inverse of ExecService. It returns any other name unchanged.
+func DeclaredService(name string) string { return strings.TrimPrefix(name, execPrefix) }
+
+// CheckApproval returns an error unless the tag approves the command that q requests. The caller
+// must also verify the tag's signature and content.
+func (q *TagRequest) CheckApproval(tag *signing.RequestTag) error {
+	switch {
+	case tag.Approves != q.Tag || tag.Time.Before(q.SignedAt.Add(-ClockTolerance)):
+		return fmt.Errorf("tag %s is not an approval of the tag %s that was signed at %s", tag.Name, q.Tag, q.SignedAt.UTC().Format(time.RFC3339))
+	case tag.Command.Line != q.Command || tag.Command.Timeout != q.Timeout:
+		return fmt.Errorf("the command or its time limit differs from that of the tag %s: jaco status prints the approval to push", q.Tag)
+	}
+	return nil
 }

@@ -12,13 +12,13 @@ import (
 // ActionRevision checks that the deployment is in a state that allows the requested action, and
 // returns the value for q.Revision. The parameter tagged lists the accepted revisions whose content
 // equals that of the tagged commit. An error explains what to do.
-func (s *Snapshot) ActionRevision(v *View, q *RunRequest, tagged []signing.Hash) (signing.Hash, error) {
+func ActionRevision(s *Snapshot, v *View, q *TagRequest, tagged []signing.Hash) (signing.Hash, error) {
 	newest := v.Deployments[q.Deployment]
 	if newest == nil || newest.Desired == nil {
 		return signing.Hash{}, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", q.Deployment)
 	}
 	if q.Action() == signing.ActionRetry {
-		return newest.Revision, s.checkRetry(newest, tagged)
+		return newest.Revision, checkRetry(s, newest, tagged)
 	}
 	a := v.InForce(s.DeploymentStatuses()).Deployments[q.Deployment]
 	spec := a.Desired.Service(q.Service)
@@ -43,16 +43,16 @@ func (s *Snapshot) ActionRevision(v *View, q *RunRequest, tagged []signing.Hash)
 }
 
 // checkRetry returns an error unless a tag can retry revision a.
-func (s *Snapshot) checkRetry(a *Accepted, tagged []signing.Hash) error {
+func checkRetry(s *Snapshot, a *Accepted, tagged []signing.Hash) error {
 	status, _ := s.DeploymentStatus(a.Name)
 	switch {
-	case !a.TakenBack(status) && !s.HasPausedRollout(a):
+	case !a.RolledBack(status) && !HasPausedRollout(s, a):
 		return fmt.Errorf("deployment %s has no revision that was rolled back or paused", a.Name)
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
 	case a.Outdated != nil:
 		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag", a.Revision.Short(), a.Outdated.Reason)
-	case a.TakenBack(status) && !a.CanRetry(status):
+	case a.RolledBack(status) && !a.CanRetry(status):
 		return fmt.Errorf("revision %s changes or backs up a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
 			a.Revision.Short())
 	}
@@ -60,7 +60,7 @@ func (s *Snapshot) checkRetry(a *Accepted, tagged []signing.Hash) error {
 }
 
 // HasPausedRollout reports whether the rollout of a service of revision a is paused.
-func (s *Snapshot) HasPausedRollout(a *Accepted) bool {
+func HasPausedRollout(s *Snapshot, a *Accepted) bool {
 	for i := range a.Desired.Services {
 		spec := &a.Desired.Services[i]
 		if record, _ := s.Service(a.Name, spec.Name); record.Rollout.State == RolloutPaused && record.Rollout.SpecHash == spec.SpecHash {
@@ -72,29 +72,24 @@ func (s *Snapshot) HasPausedRollout(a *Accepted) bool {
 
 // WaitingRetries returns the newest waiting retry request of each deployment. Call it on the view as
 // the node accepted it.
-func (v *View) WaitingRetries(requests []RunRequest, now time.Time) map[string]*RunRequest {
-	var waiting map[string]*RunRequest
+func (v *View) WaitingRetries(requests []TagRequest, now time.Time) map[string]*TagRequest {
+	var waiting map[string]*TagRequest
 	for i := range requests {
 		q := &requests[i]
-		if !q.Requests(signing.ActionRetry) || !q.Waits(now) || q.Overtaken(v) || v.Deployments[q.Deployment].Revision != q.Revision {
+		if !q.Requests(signing.ActionRetry) || !q.Waits(now) || Overtaken(q, v) || v.Deployments[q.Deployment].Revision != q.Revision {
 			continue
 		}
 		if waiting == nil {
-			waiting = map[string]*RunRequest{}
+			waiting = map[string]*TagRequest{}
 		}
 		waiting[q.Deployment] = q
 	}
 	return waiting
 }
 
-// CheckApproval returns an error unless the tag approves the command that q requests. The caller
-// must also verify the tag's signature and content.
-func (q *RunRequest) CheckApproval(tag *signing.RequestTag) error {
-	switch {
-	case tag.Approves != q.Tag || tag.Time.Before(q.SignedAt.Add(-ClockTolerance)):
-		return fmt.Errorf("tag %s is not an approval of the tag %s that was signed at %s", tag.Name, q.Tag, q.SignedAt.UTC().Format(time.RFC3339))
-	case tag.Command.Line != q.Command || tag.Command.Timeout != q.Timeout:
-		return fmt.Errorf("the command or its time limit differs from that of the tag %s: jaco status prints the approval to push", q.Tag)
-	}
-	return nil
+// Overtaken reports whether the deployment was changed or removed after the request was recorded.
+// A command or a retry then never begins. Pass the view as the node accepted it.
+func Overtaken(q *TagRequest, v *View) bool {
+	a := v.Deployments[q.Deployment]
+	return a == nil || a.Desired == nil || a.ClaimIndex > q.CreateIndex
 }

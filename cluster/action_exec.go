@@ -2,26 +2,12 @@ package cluster
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // The one-off commands of a service run as the replicas of a separate service, which no compose
 // file declares. Rollouts, routes and replica limits therefore ignore them.
-
-// execPrefix begins the name of such a service. A compose file cannot declare a name that starts
-// with an underscore.
-const execPrefix = "_exec-"
-
-// ExecService returns the name of the service whose replicas run the one-off commands of a service.
-func ExecService(service string) string { return execPrefix + service }
-
-// IsExecService reports whether the name is a result of ExecService.
-func IsExecService(name string) bool { return strings.HasPrefix(name, execPrefix) }
-
-// DeclaredService is the inverse of ExecService. It returns any other name unchanged.
-func DeclaredService(name string) string { return strings.TrimPrefix(name, execPrefix) }
 
 // ExecSpec returns the spec for a one-off command of service s, which belongs to d. The result keeps
 // the name, spec hash and command of s. It returns nil if s is nil.

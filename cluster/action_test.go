@@ -11,7 +11,7 @@ import (
 
 // actionRequest returns an accepted request for an action in the deployment shop.
 func actionRequest(id byte, tag, service string) *RequestRun {
-	return &RequestRun{Request: RunRequest{
+	return &RequestRun{Request: TagRequest{
 		ID: RunID{id}, Tag: tag, Deployment: "shop", Signer: "alice", SignedAt: start, Content: []byte("tag"),
 		ActionDetails: ActionDetails{Service: service, Revision: testReplica(1, 1).Revision},
 	}}
@@ -64,7 +64,7 @@ func TestRecoveryCancelsActions(t *testing.T) {
 	r.must(commandPlan(3, 3, ExecService("api")))
 	r.must(&ReportReplicas{Node: "node-1", Reports: []ReplicaReport{{ID: testReplica(1, 3).ID, Phase: Running}}})
 	r.must(&RecordEvents{Events: []Event{{Type: EventRecovered, Node: "node-1", Epoch: 1}}})
-	for _, q := range r.state.Read().RunRequests() {
+	for _, q := range r.state.Read().TagRequests() {
 		if cancelled := q.Refused != "" && q.Content == nil; cancelled == strings.HasSuffix(q.Tag, "running") {
 			t.Errorf("tag %s: refused %q", q.Tag, q.Refused)
 		}

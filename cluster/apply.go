@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// tx is the write transaction that applies one log entry. The field proposed is the timestamp that
+// applier is the write transaction that applies one log entry. The field proposed is the timestamp that
 // the proposer gave the entry. The field now is the applied time: that timestamp, raised if
 // necessary so that it never decreases from one entry to the next.
-type tx struct {
-	txn      *txn
+type applier struct {
+	txn      *tables
 	objects  ObjectStore
 	segments SegmentStore
 	index    uint64
@@ -22,7 +22,7 @@ type tx struct {
 
 // apply executes the entry's command. An error for which Stops is true is fatal. Any other error
 // means that the command was refused. In both cases the caller must abort the transaction.
-func (t *tx) apply(e Entry) error {
+func (t *applier) apply(e Entry) error {
 	if e.Time.IsZero() || e.Actor.Kind == "" || e.Actor.Name == "" {
 		return fmt.Errorf("%w: an entry needs a time and an actor", ErrInvalid)
 	}
@@ -82,7 +82,7 @@ func (t *tx) apply(e Entry) error {
 }
 
 // applyBackupReport executes a node's report about backups, and refuses any other command.
-func (t *tx) applyBackupReport(command Command) error {
+func (t *applier) applyBackupReport(command Command) error {
 	switch c := command.(type) {
 	case *ReportBackup:
 		return t.reportBackup(c)
@@ -98,7 +98,7 @@ func (t *tx) applyBackupReport(command Command) error {
 
 // recordEvents only validates the events. They change no table, and are stored only in the audit
 // entry that tx.record writes.
-func (t *tx) recordEvents(c *RecordEvents) error {
+func (t *applier) recordEvents(c *RecordEvents) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (t *tx) recordEvents(c *RecordEvents) error {
 // record appends the audit entry for an applied or refused command, and stores the entry's index
 // and time as the last applied. If the state then holds too many audit entries, record moves the
 // oldest into a segment.
-func (t *tx) record(e Entry, received []byte, refusal error) error {
+func (t *applier) record(e Entry, received []byte, refusal error) error {
 	p := readPosition(t.txn)
 	if stripped := withoutBodies(e.Command); stripped != nil {
 		var err error

@@ -33,7 +33,7 @@ type AuditHead struct {
 
 func auditEntries() table[AuditEntry] {
 	return table[AuditEntry]{
-		in:  func(t *txn) *rows { return &t.auditEntries },
+		in:  func(t *tables) *rows { return &t.auditEntries },
 		key: func(e *AuditEntry) string { return numberKey(e.Number) },
 	}
 }
@@ -66,11 +66,11 @@ func (e *AuditEntry) sum() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// encode returns body followed by Hash. Snapshots, segments and bundles store entries in this form.
-func (e *AuditEntry) encode() []byte { return append(e.body(), e.Hash[:]...) }
+// Encode returns body followed by Hash. Snapshots, segments and bundles store entries in this form.
+func (e *AuditEntry) Encode() []byte { return append(e.body(), e.Hash[:]...) }
 
-// decodeAuditEntry is the inverse of encode. It does not verify the hash.
-func decodeAuditEntry(data []byte) (AuditEntry, error) {
+// DecodeAuditEntry is the inverse of encode. It does not verify the hash.
+func DecodeAuditEntry(data []byte) (AuditEntry, error) {
 	r := &byteReader{data: data}
 	e := AuditEntry{Number: r.uint64(), Index: r.uint64()}
 	seconds, nanoseconds := r.uint64(), r.uint64()
@@ -86,8 +86,8 @@ func decodeAuditEntry(data []byte) (AuditEntry, error) {
 	return e, nil
 }
 
-// checkFollows checks that e matches its hash and directly follows head in the chain.
-func (e *AuditEntry) checkFollows(head AuditHead) error {
+// CheckFollows checks that e matches its hash and directly follows head in the chain.
+func (e *AuditEntry) CheckFollows(head AuditHead) error {
 	switch {
 	case e.Hash != e.sum():
 		return fmt.Errorf("%w: audit entry %d does not match its hash", ErrCorrupt, e.Number)
@@ -132,4 +132,17 @@ func (r *byteReader) digest() [32]byte {
 		return [32]byte{}
 	}
 	return [32]byte(b)
+}
+
+// Applied returns the command in an audit entry, or nil if the command was refused or this
+// version cannot decode it.
+func (e *AuditEntry) Applied() Command {
+	if e.Outcome != "" {
+		return nil
+	}
+	entry, err := Decode(e.Received)
+	if err != nil {
+		return nil
+	}
+	return entry.Command
 }

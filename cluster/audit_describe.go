@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +51,7 @@ const listSeparator = ","
 // Describe returns a partial record together with an error.
 func Describe(e AuditEntry) (AuditRecord, error) {
 	r := AuditRecord{Number: e.Number, Index: e.Index, Time: e.Time, Outcome: describeOutcome(e.Outcome)}
-	entry, err := decodeAudited(e.Received)
+	entry, err := DecodeAudited(e.Received)
 	switch {
 	case Stops(err):
 		r.Type, r.Message = typeUnknown, "written by a newer version of jacod"
@@ -71,16 +70,16 @@ func Describe(e AuditEntry) (AuditRecord, error) {
 func (r *AuditRecord) describe(c Command) {
 	switch c := c.(type) {
 	case *InitCluster:
-		r.Node, r.Revision = c.Node.Name, revisionText(c.Meta.Anchor)
+		r.Node, r.Revision = c.Node.Name, RevisionText(c.Meta.Anchor)
 		r.Message = fmt.Sprintf("cluster %s initialized on %s: %s, branch %s, anchored at %s",
 			c.Meta.Name, c.Node.Name, c.Meta.Repo.URL, c.Meta.Repo.Branch, c.Meta.Anchor.Short())
 	case *UpdateNode:
 		r.Node = c.Node.Name
-		r.Message = withReason(fmt.Sprintf("node %s at %s is %s", c.Node.Name, c.Node.Address, c.Node.State), c.Node.Reason)
+		r.Message = WithReason(fmt.Sprintf("node %s at %s is %s", c.Node.Name, c.Node.Address, c.Node.State), c.Node.Reason)
 	case *objectDigests:
 		r.describeObjects(c)
 	case *AdvanceRevision:
-		r.Revision = revisionText(c.Claim.Commit)
+		r.Revision = RevisionText(c.Claim.Commit)
 		r.Message = fmt.Sprintf("claim %d: from %s to %s", c.Claim.Number, c.Claim.From.Short(), c.Claim.Commit.Short())
 		if len(c.Claim.Tags) > 0 {
 			r.Message += ", approved by " + ListNames(each(c.Claim.Tags, func(id signing.Hash) string { return "tag " + id.Short() }))
@@ -88,8 +87,8 @@ func (r *AuditRecord) describe(c Command) {
 	case *RecordRefusal:
 		r.describeRefusal(c.Refusal)
 	case *SetSync:
-		r.Revision = revisionText(c.Head)
-		r.Message = withReason(fmt.Sprintf("repository is %s", c.State), c.Reason)
+		r.Revision = RevisionText(c.Head)
+		r.Message = WithReason(fmt.Sprintf("repository is %s", c.State), c.Reason)
 	case *ApplyPlan:
 		r.describePlan(c)
 	case *ReportReplicas:
@@ -111,7 +110,7 @@ func (r *AuditRecord) describe(c Command) {
 		r.Message = fmt.Sprintf("node %s joined at %s with token %s", c.Node.Name, c.Node.Address, c.Token)
 	case *RemoveNode:
 		r.Node = c.Name
-		r.Message = withReason(fmt.Sprintf("node %s removed", c.Name), c.Reason)
+		r.Message = WithReason(fmt.Sprintf("node %s removed", c.Name), c.Reason)
 	case *ReportMesh:
 		r.describeMesh(c)
 	case *SetFormat:
@@ -176,47 +175,47 @@ func (r *AuditRecord) describeRefusal(f Refusal) {
 	if bad.IsZero() {
 		bad = f.Head
 	}
-	r.Revision = revisionText(bad)
-	r.Message = withReason(fmt.Sprintf("commit %s refused as %s", bad.Short(), f.Reason), f.Detail)
+	r.Revision = RevisionText(bad)
+	r.Message = WithReason(fmt.Sprintf("commit %s refused as %s", bad.Short(), f.Reason), f.Detail)
 }
 
 func (r *AuditRecord) describePlan(p *ApplyPlan) {
-	var names, serviceNames, nodeNames, revisions set
+	var names, serviceNames, nodeNames, revisions NameSet
 	for _, c := range p.Create {
-		names.add(c.Deployment)
-		serviceNames.add(c.Service)
-		nodeNames.add(c.Node)
-		revisions.add(revisionText(c.Revision))
+		names.Add(c.Deployment)
+		serviceNames.Add(c.Service)
+		nodeNames.Add(c.Node)
+		revisions.Add(RevisionText(c.Revision))
 	}
 	for _, s := range p.Services {
-		names.add(s.Deployment)
-		serviceNames.add(s.Name)
-		revisions.add(revisionText(s.Rollout.Revision))
+		names.Add(s.Deployment)
+		serviceNames.Add(s.Name)
+		revisions.Add(RevisionText(s.Rollout.Revision))
 	}
 	for _, k := range p.DropService {
-		names.add(k.Deployment)
-		serviceNames.add(k.Service)
+		names.Add(k.Deployment)
+		serviceNames.Add(k.Service)
 	}
 	for _, d := range p.Deployments {
-		names.add(d.Name)
-		revisions.add(revisionText(d.Converged))
+		names.Add(d.Name)
+		revisions.Add(RevisionText(d.Converged))
 	}
 	for _, name := range p.DropDeployments {
-		names.add(name)
+		names.Add(name)
 	}
 	for _, b := range p.Blocks {
-		nodeNames.add(b.Node)
+		nodeNames.Add(b.Node)
 	}
 	for i := range p.Volumes {
-		nodeNames.add(p.Volumes[i].Node)
+		nodeNames.Add(p.Volumes[i].Node)
 	}
 	for _, s := range p.Slices {
-		nodeNames.add(s.Node)
+		nodeNames.Add(s.Node)
 	}
 	for _, k := range p.DropSlices {
-		nodeNames.add(k.Node)
+		nodeNames.Add(k.Node)
 	}
-	r.Deployment, r.Service, r.Node, r.Revision = names.join(), serviceNames.join(), nodeNames.join(), revisions.join()
+	r.Deployment, r.Service, r.Node, r.Revision = names.Join(), serviceNames.Join(), nodeNames.Join(), revisions.Join()
 	var parts []string
 	for _, part := range []struct {
 		what  string
@@ -233,7 +232,7 @@ func (r *AuditRecord) describePlan(p *ApplyPlan) {
 		{"address blocks", each(p.Blocks, func(b NodeBlock) string { return fmt.Sprintf("%s for %s", b.Prefix, b.Node) })},
 		{"slices", each(p.Slices, func(s Slice) string { return s.String() })},
 		{"slices released", each(p.DropSlices, func(k SliceKey) string { return fmt.Sprintf("%s on %s", SliceNetwork(k.Network, k.Serial), k.Node) })},
-		{"volumes", each(p.Volumes, func(v Volume) string { return v.Engine + " on " + v.Node })},
+		{"volumes", each(p.Volumes, func(v Volume) string { return v.DockerName + " on " + v.Node })},
 		{"host paths", each(p.HostPaths, func(h HostPath) string { return h.Path + " on " + h.Node })},
 	} {
 		if len(part.names) > 0 {
@@ -256,26 +255,26 @@ func (r *AuditRecord) describeReport(c *ReportReplicas) {
 		case p.Phase == Failed && p.ExitCode == 0 && !p.StartedAt.IsZero() && !p.Drift:
 			phase = string(Complete)
 		}
-		parts[i] = withReason(p.ID+" "+phase, p.Reason)
+		parts[i] = WithReason(p.ID+" "+phase, p.Reason)
 	}
 	r.Message = c.Node + " reports " + ListNames(parts)
 }
 
 func (r *AuditRecord) describeEvents(events []Event) {
-	var types, names, serviceNames, nodeNames, revisions set
+	var types, names, serviceNames, nodeNames, revisions NameSet
 	parts := make([]string, len(events))
 	for i, e := range events {
-		types.add(string(e.Type))
-		names.add(e.Deployment)
-		serviceNames.add(e.Service)
-		nodeNames.add(e.Node)
-		revisions.add(revisionText(e.Revision))
-		parts[i] = describeEvent(e.withLegacyFields())
+		types.Add(string(e.Type))
+		names.Add(e.Deployment)
+		serviceNames.Add(e.Service)
+		nodeNames.Add(e.Node)
+		revisions.Add(RevisionText(e.Revision))
+		parts[i] = describeEvent(e.WithLegacyFields())
 	}
 	if r.Events = types; len(types) == 1 {
-		r.Type = types.join()
+		r.Type = types.Join()
 	}
-	r.Deployment, r.Service, r.Node, r.Revision = names.join(), serviceNames.join(), nodeNames.join(), revisions.join()
+	r.Deployment, r.Service, r.Node, r.Revision = names.Join(), serviceNames.Join(), nodeNames.Join(), revisions.Join()
 	r.Message = strings.Join(parts, "; ")
 }
 
@@ -292,33 +291,4 @@ func describeEvent(e Event) string {
 		return fmt.Sprintf("notified %s: %s %s", n.Receiver, n.Subject, n.Value)
 	}
 	return cmp.Or(e.Message, string(e.Type))
-}
-
-// set is a small set of non-empty strings.
-type set []string
-
-func (s *set) add(v string) {
-	if v != "" && !slices.Contains(*s, v) {
-		*s = append(*s, v)
-	}
-}
-
-func (s set) join() string {
-	slices.Sort(s)
-	return strings.Join(s, listSeparator)
-}
-
-// revisionText returns the full hash, or "" for the zero hash.
-func revisionText(h signing.Hash) string {
-	if h.IsZero() {
-		return ""
-	}
-	return h.String()
-}
-
-func withReason(text, reason string) string {
-	if reason == "" {
-		return text
-	}
-	return text + ": " + reason
 }

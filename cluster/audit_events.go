@@ -50,12 +50,12 @@ func eventsOf(e *AuditEntry) (Actor, []Event) {
 	if e.Outcome != "" {
 		return Actor{}, nil
 	}
-	entry, err := decodeAudited(e.Received)
+	entry, err := DecodeAudited(e.Received)
 	if err != nil {
 		return Actor{}, nil
 	}
 	if c, ok := entry.Command.(*RecordEvents); ok {
-		return entry.Actor, each(c.Events, Event.withLegacyFields)
+		return entry.Actor, each(c.Events, Event.WithLegacyFields)
 	}
 	return Actor{}, nil
 }

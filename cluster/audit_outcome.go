@@ -91,7 +91,7 @@ func codeOf(refusal error) refusalCode {
 
 // outcome returns the AuditEntry.Outcome for a refused command: the error's code, or the error's
 // text if the log format is older than FormatTypedReasons.
-func (t *tx) outcome(refusal error) string {
+func (t *applier) outcome(refusal error) string {
 	if t.needFormat(FormatTypedReasons) != nil {
 		return legacyOutcome(refusal)
 	}
@@ -101,5 +101,5 @@ func (t *tx) outcome(refusal error) string {
 // describeOutcome adds the explanation to an outcome that is a code. It returns the error texts of
 // older formats and unknown codes unchanged.
 func describeOutcome(outcome string) string {
-	return withReason(outcome, refusalExplanations[refusalCode(outcome)])
+	return WithReason(outcome, refusalExplanations[refusalCode(outcome)])
 }

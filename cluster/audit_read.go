@@ -68,7 +68,7 @@ const (
 // CompareAudit compares the head of another node's audit chain with this chain. It reads no segment files, so
 // the result is ChainUnknown unless this state has the entry in memory.
 func (s *Snapshot) CompareAudit(head AuditHead) ChainMatch {
-	switch own := auditEntries().get(s.tx, numberKey(head.Number)); {
+	switch own := auditEntries().get(s.tables, numberKey(head.Number)); {
 	case own == nil:
 		return ChainUnknown
 	case own.Hash == head.Hash:
@@ -95,7 +95,7 @@ func (s *Snapshot) auditPassesUntil(head AuditHead, until uint64) error {
 	if head == (AuditHead{}) {
 		return nil
 	}
-	if e := auditEntries().get(s.tx, numberKey(head.Number)); e != nil {
+	if e := auditEntries().get(s.tables, numberKey(head.Number)); e != nil {
 		return e.checkHead(head)
 	}
 	var before AuditHead // last entry of the previous segment
@@ -213,4 +213,40 @@ func (f AuditFilter) match(r AuditRecord) bool {
 		(f.Revision == "" || slices.ContainsFunc(strings.Split(r.Revision, listSeparator), func(revision string) bool {
 			return strings.HasPrefix(revision, f.Revision)
 		}))
+}
+
+// EntryProof is an audit entry and the result of checking it against the hash chain.
+type EntryProof struct {
+	Record         AuditRecord
+	Previous, Hash [32]byte
+	Size           int       // size of the log entry as received, in bytes
+	Head           AuditHead // current head of the chain
+	// Checked is the last entry up to which the chain was checked. It is Head.Number, unless the
+	// entry is more than maxProofEntries old.
+	Checked uint64
+	// Problem is set if the entry does not match its hash, or the chain from the entry to Checked
+	// is broken.
+	Problem error
+}
+
+// maxProofEntries limits how far ProveEntry follows the hash chain.
+const maxProofEntries = 16 * segmentEntries
+
+// ProveEntry checks an audit entry and the hash chain from that entry towards the head.
+func ProveEntry(s *Snapshot, number uint64) (*EntryProof, error) {
+	e, err := s.AuditEntry(number)
+	if err != nil {
+		return nil, err
+	}
+	record, _ := Describe(e) // an entry that this version cannot decode still gets a record
+	p := &EntryProof{Record: record, Previous: e.Previous, Hash: e.Hash, Size: len(e.Received), Head: s.AuditHead()}
+	if p.Checked = number + maxProofEntries; p.Checked >= s.LastSegment(AuditSegment).First {
+		p.Checked = p.Head.Number
+	}
+	if e.Hash != e.sum() {
+		p.Problem = fmt.Errorf("%w: entry %d does not match its hash", ErrCorrupt, number)
+	} else {
+		p.Problem = s.auditPassesUntil(AuditHead{Number: number, Hash: e.Hash}, p.Checked)
+	}
+	return p, nil
 }

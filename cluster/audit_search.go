@@ -53,7 +53,7 @@ func (s *Snapshot) yieldRecent(q *AuditSearch, sealed uint64, yield func(AuditEn
 		if q.NewestFirst {
 			number = last - i
 		}
-		if e := auditEntries().get(s.tx, numberKey(number)); e != nil && q.covers(e) && !yield(*e, nil) {
+		if e := auditEntries().get(s.tables, numberKey(number)); e != nil && q.covers(e) && !yield(*e, nil) {
 			return false
 		}
 	}
@@ -114,7 +114,7 @@ type segmentSearch struct {
 // plan returns the search for the segments that q needs.
 func (q *AuditSearch) plan(s *Snapshot, sealed uint64) segmentSearch {
 	search := segmentSearch{after: q.After, before: q.Before, since: q.Since}
-	if oldest := auditEntries().get(s.tx, numberKey(sealed+1)); oldest != nil && oldest.Time.Before(q.Since) {
+	if oldest := auditEntries().get(s.tables, numberKey(sealed+1)); oldest != nil && oldest.Time.Before(q.Since) {
 		search.after = sealed
 	}
 	alternatives := [][]string{q.terms()}
@@ -187,7 +187,7 @@ func (q segmentSearch) segments(s *Snapshot) iter.Seq2[Segment, error] {
 // ErrNotFound if there is no such entry.
 func (s *Snapshot) AuditEntryAt(index uint64) (AuditEntry, error) {
 	q := AuditSearch{After: s.LastSegment(AuditSegment).Last}
-	if oldest := auditEntries().get(s.tx, numberKey(q.After+1)); oldest != nil && oldest.Index > index {
+	if oldest := auditEntries().get(s.tables, numberKey(q.After+1)); oldest != nil && oldest.Index > index {
 		search := segmentSearch{matches: func(m *summary, _ bool) bool { return m.firstIndex <= index }}
 		for segment, err := range search.segments(s) {
 			if err != nil {
@@ -207,7 +207,7 @@ func (s *Snapshot) AuditEntryAt(index uint64) (AuditEntry, error) {
 
 // IsRolloutOutcome reports whether events of the type describe the outcome of a rollout.
 func (t EventType) IsRolloutOutcome() bool {
-	return slices.Contains([]EventType{EventConverged, EventTakenBack, EventDegraded, EventInvalid, EventRetried}, t)
+	return slices.Contains([]EventType{EventConverged, EventRolledBack, EventDegraded, EventInvalid, EventRetried}, t)
 }
 
 // RolloutEntries iterates over audit entries after the given number, oldest first. They include the

@@ -61,7 +61,7 @@ func searchedLog(t *testing.T, segmentCount uint64) (*Snapshot, *countedSegments
 	r := newRig(t)
 	store := &countedSegments{SegmentStore: r.audit}
 	r.state.history.store = store
-	x := &tx{txn: r.state.current().begin(), segments: store}
+	x := &applier{txn: r.state.current().begin(), segments: store}
 	var entries []AuditEntry
 	var head AuditHead
 	err := metas().put(x.txn, Meta{Format: FormatNewest})

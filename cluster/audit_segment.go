@@ -17,7 +17,7 @@ const segmentMagic = "JACO audit segment 1\n"
 
 // seal moves the oldest audit entries into a segment if the state holds more than recentAudit
 // entries. The parameter newest is the number of the newest entry.
-func (t *tx) seal(newest uint64) error {
+func (t *applier) seal(newest uint64) error {
 	if newest-lastSegment(t.txn, AuditSegment).Last <= recentAudit {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (t *tx) seal(newest uint64) error {
 func encodeSegment(entries []AuditEntry) []byte {
 	body := []byte(segmentMagic)
 	for i := range entries {
-		e := entries[i].encode()
+		e := entries[i].Encode()
 		body = binary.BigEndian.AppendUint64(body, uint64(len(e)))
 		body = append(body, e...)
 	}
@@ -55,7 +55,7 @@ func decodeSegment(s Segment, body []byte) ([]AuditEntry, error) {
 	}
 	var entries []AuditEntry
 	for len(r.data) > 0 {
-		e, err := decodeAuditEntry(r.bytes(r.uint64()))
+		e, err := DecodeAuditEntry(r.bytes(r.uint64()))
 		if err != nil {
 			return nil, fmt.Errorf("audit segment %d: %w", s.First, err)
 		}
@@ -81,7 +81,7 @@ func checkAuditSegment(s Segment, body []byte) error {
 // the parameter head, and end at the segment's last entry.
 func (s Segment) holds(entries []AuditEntry, head AuditHead) error {
 	for i := range entries {
-		if err := entries[i].checkFollows(head); err != nil {
+		if err := entries[i].CheckFollows(head); err != nil {
 			return fmt.Errorf("audit segment %d: %w", s.First, err)
 		}
 		head = AuditHead{Number: entries[i].Number, Hash: entries[i].Hash}

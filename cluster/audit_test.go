@@ -39,12 +39,12 @@ func numbers(t *testing.T, s *Snapshot, newestFirst bool) []uint64 {
 
 func TestOldEntriesBecomeSegments(t *testing.T) {
 	r := busy(t, recentAudit)
-	if got := segments(AuditSegment).list(r.state.Read().tx, allRecords()); len(got) != 0 {
+	if got := segments(AuditSegment).list(r.state.Read().tables, allRecords()); len(got) != 0 {
 		t.Fatalf("segments %v of %d entries", got, recentAudit)
 	}
 	r = busy(t, recentAudit+segmentEntries+1)
 	s := r.state.Read()
-	sealed := segments(AuditSegment).list(s.tx, allRecords())
+	sealed := segments(AuditSegment).list(s.tables, allRecords())
 	if len(sealed) != 2 || sealed[0].First != 1 || sealed[1].First != segmentEntries+1 || sealed[1].Last != 2*segmentEntries {
 		t.Fatalf("segments %+v", sealed)
 	}
@@ -54,7 +54,7 @@ func TestOldEntriesBecomeSegments(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := e.checkFollows(head); err != nil {
+		if err := e.CheckFollows(head); err != nil {
 			t.Fatal(err)
 		}
 		head = AuditHead{Number: e.Number, Hash: e.Hash}
@@ -81,7 +81,7 @@ func TestOldEntriesBecomeSegments(t *testing.T) {
 	if err := loaded.state.Load(bytes.NewReader(saved(t, r.state))); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(sealed, segments(AuditSegment).list(loaded.state.Read().tx, allRecords())); diff != "" {
+	if diff := cmp.Diff(sealed, segments(AuditSegment).list(loaded.state.Read().tables, allRecords())); diff != "" {
 		t.Error(diff)
 	}
 	// The joining node lacks the segments until it has fetched them.
@@ -161,8 +161,8 @@ func TestAuditEntryBytes(t *testing.T) {
 		{Number: 7, Index: 9, Time: start, Received: []byte{1, 2}, Outcome: "no", Previous: [32]byte{1}, Hash: [32]byte{2}},
 		{Number: 7, Time: time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)},
 	} {
-		data := e.encode()
-		got, err := decodeAuditEntry(data)
+		data := e.Encode()
+		got, err := DecodeAuditEntry(data)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,11 +170,11 @@ func TestAuditEntryBytes(t *testing.T) {
 			t.Error(diff)
 		}
 		for i := range data {
-			if _, err := decodeAuditEntry(data[:i]); !errors.Is(err, ErrCorrupt) {
+			if _, err := DecodeAuditEntry(data[:i]); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("cut at %d: %v", i, err)
 			}
 		}
-		if _, err := decodeAuditEntry(append(data, 0)); !errors.Is(err, ErrCorrupt) {
+		if _, err := DecodeAuditEntry(append(data, 0)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("with a byte more: %v", err)
 		}
 	}
@@ -260,7 +260,7 @@ func TestAuditKeepsNoBodies(t *testing.T) {
 		if bytes.Contains(e.Received, []byte(secret)) {
 			t.Errorf("entry %d holds the body", e.Number)
 		}
-		if entry, err := decodeAudited(e.Received); err == nil {
+		if entry, err := DecodeAudited(e.Received); err == nil {
 			if c, ok := entry.Command.(*objectDigests); ok && c.Objects[0].SHA256 == sha256.Sum256([]byte(secret)) && c.Objects[0].Size == uint64(len(secret)) {
 				count++
 			}

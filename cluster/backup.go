@@ -37,8 +37,8 @@ type Backup struct {
 
 	// The fields below are written from FormatLineage on.
 
-	// Engine is the Docker name of the volume that was saved. Apply sets it.
-	Engine string
+	// DockerName is the Docker name of the volume that was saved. Apply sets it.
+	DockerName string
 	// Entries lists the backups in the repository, newest first.
 	Entries []BackupEntry
 	// Repository identifies the backup target. Place is a fingerprint of the target's location.
@@ -60,7 +60,7 @@ type Backup struct {
 
 // hasDetails reports whether the record uses fields that need FormatLineage.
 func (b *Backup) hasDetails() bool {
-	return b.Engine != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != "" || len(b.Warnings) > 0
+	return b.DockerName != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != "" || len(b.Warnings) > 0
 }
 
 // KindReportBackup is the kind of ReportBackup.
@@ -73,9 +73,9 @@ const KindReportBackup CommandKind = "backup-reported"
 // Apply returns ErrInvalid for a bad name, a run that ended before it began, or a list that is too
 // long. It returns ErrConflict if the node does not have the volume.
 type ReportBackup struct {
-	Node   string
-	Engine string // the volume's name on the node's engine
-	Backup Backup
+	Node       string
+	DockerName string // the volume's name on the node's engine
+	Backup     Backup
 }
 
 // Kind implements Command.
@@ -83,7 +83,7 @@ func (*ReportBackup) Kind() CommandKind { return KindReportBackup }
 
 func backups() table[Backup] {
 	return table[Backup]{
-		in: func(t *txn) *rows { return &t.backups },
+		in: func(t *tables) *rows { return &t.backups },
 		key: func(b *Backup) string {
 			if b.Deployment == "" {
 				return ""
@@ -93,7 +93,7 @@ func backups() table[Backup] {
 	}
 }
 
-func (t *tx) reportBackup(c *ReportBackup) error {
+func (t *applier) reportBackup(c *ReportBackup) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -117,15 +117,15 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 		}
 	}
 	if t.hasLineage() {
-		b.Engine = c.Engine
+		b.DockerName = c.DockerName
 	}
 	if err := checkKey(ServiceKey{b.Deployment, b.Volume}); err != nil {
 		return fmt.Errorf("backup of a volume: %w", err)
 	}
-	if b.Began.IsZero() || b.Ended.Before(b.Began) || len(b.Kept) > maxKeptBackups || b.Size < 0 || b.Added < 0 {
+	if b.Began.IsZero() || b.Ended.Before(b.Began) || len(b.Kept) > MaxKeptBackups || b.Size < 0 || b.Added < 0 {
 		return fmt.Errorf("%w: backup of %s/%s: began %s, ended %s, %d kept", ErrInvalid, b.Deployment, b.Volume, b.Began, b.Ended, len(b.Kept))
 	}
-	if len(b.Entries) > maxKeptBackups+maxForeignBackups || len(b.Warnings) > maxBackupWarnings {
+	if len(b.Entries) > MaxKeptBackups+maxForeignBackups || len(b.Warnings) > maxBackupWarnings {
 		return fmt.Errorf("%w: backup of %s/%s: %d entries, %d warnings", ErrInvalid, b.Deployment, b.Volume, len(b.Entries), len(b.Warnings))
 	}
 	if b.Deployment == StateBackup {
@@ -133,11 +133,11 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
 		}
 	} else if t.hasLineage() {
-		if err := t.checkBackupOwner(c.Node, c.Engine, DataName{b.Deployment, b.Volume}); err != nil {
+		if err := t.checkBackupOwner(c.Node, c.DockerName, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}
-	} else if v := volumes().get(t.txn, VolumeKey(c.Node, c.Engine)); v == nil || v.State != VolumeHeld || v.Deployment != "" && v.Deployment != b.Deployment {
-		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.Engine, b.Deployment)
+	} else if v := volumes().get(t.txn, VolumeKey(c.Node, c.DockerName)); v == nil || v.State != VolumePresent || v.Deployment != "" && v.Deployment != b.Deployment {
+		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.DockerName, b.Deployment)
 	}
 	b.Node, b.CreateIndex, b.ModifyIndex = c.Node, t.index, t.index
 	if old := backups().get(t.txn, b.Deployment+"/"+b.Volume); old != nil {
@@ -148,7 +148,7 @@ func (t *tx) reportBackup(c *ReportBackup) error {
 }
 
 // dropNodeBackups deletes the state backup record of a removed node.
-func (t *tx) dropNodeBackups(node string) error {
+func (t *applier) dropNodeBackups(node string) error {
 	return backups().drop(t.txn, StateBackup+"/"+node)
 }
 
@@ -158,7 +158,7 @@ func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 }
 
 // Backups lists the backup records by deployment and volume.
-func (s *Snapshot) Backups() []Backup { return backups().list(s.tx, allRecords()) }
+func (s *Snapshot) Backups() []Backup { return backups().list(s.tables, allRecords()) }
 
 // describe returns the audit message for a run.
 func (c *ReportBackup) describe() string {
@@ -180,7 +180,7 @@ func (w *encoder) backup(v Backup) *jacov1.Backup {
 		Deployment: w.text(v.Deployment), Volume: w.text(v.Volume), Node: v.Node, Target: w.text(v.Target), Began: w.time(v.Began), Ended: w.time(v.Ended),
 		Problem: w.text(v.Problem), Saved: w.time(v.Saved), Size: v.Size, Added: v.Added, Proved: w.time(v.Proved), Unproved: w.text(v.Unproved),
 		Kept: each(v.Kept, w.time), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
-		Engine: w.text(v.Engine), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
+		Engine: w.text(v.DockerName), Entries: each(v.Entries, w.backupEntry), Repository: w.text(v.Repository), Place: w.text(v.Place),
 		Warnings: each(v.Warnings, w.backupWarning), Folder: w.text(v.Folder), Listing: w.backupListing(v.Listing),
 	}
 }
@@ -190,7 +190,7 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		Deployment: m.GetDeployment(), Volume: m.GetVolume(), Node: m.GetNode(), Target: m.GetTarget(), Began: r.time(m.GetBegan()), Ended: r.time(m.GetEnded()),
 		Problem: m.GetProblem(), Saved: r.time(m.GetSaved()), Size: m.GetSize(), Added: m.GetAdded(), Proved: r.time(m.GetProved()), Unproved: m.GetUnproved(),
 		Kept: each(m.GetKept(), r.time), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
-		Engine: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
+		DockerName: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
 		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(), Listing: r.backupListing(m.GetListing()),
 	}
 }

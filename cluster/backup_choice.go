@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,9 +8,6 @@ import (
 
 	"github.com/jaco-sh/jaco/desired"
 )
-
-// futureSlack is how far in the future a backup's timestamp may be before it is considered wrong.
-const futureSlack = 5 * time.Minute
 
 // BackupsOf returns the record of a volume's backups. After the volume was renamed, it returns the
 // record stored under the old name until a backup exists under the new name. It ignores records
@@ -33,124 +29,12 @@ func (v *View) trusts(record *Backup, name DataName) bool {
 	return v.DeclaredVolume(name) == nil || record.Describes(v.Deployments[name.Deployment].Desired.EngineVolume(name.Volume))
 }
 
-// Listed returns the backups in the record, newest first. For a record from before FormatLineage,
-// it derives the entries from the record's timestamps.
-func (b *Backup) Listed() []BackupEntry {
-	if len(b.Entries) > 0 {
-		return b.Entries
-	}
-	times := b.Kept
-	if len(times) == 0 && !b.Saved.IsZero() {
-		times = []time.Time{b.Saved}
-	}
-	entries := make([]BackupEntry, len(times))
-	for i, at := range times {
-		entries[i].At = at
-		if at.Equal(b.Saved) {
-			entries[i].Size = b.Size
-		}
-		switch {
-		case at.Equal(b.Proved):
-			entries[i].Verification = VerifiedReadBack
-		case b.Unproved != "" && at.After(b.Proved):
-			entries[i].Verification = VerificationFailed
-		}
-	}
-	return entries
-}
-
 // RestoreSource returns the name of the volume whose backups x-jaco-restore selects from.
 func RestoreSource(deployment string, v *desired.Volume) DataName {
 	if source, volume, ok := strings.Cut(v.Restore.Volume, "/"); ok {
 		return DataName{source, volume}
 	}
 	return DataName{deployment, v.Name}
-}
-
-// ChooseRestore returns the index of the backup that x-jaco-restore selects. The entries must be
-// sorted newest first. The parameter self is this cluster's id.
-//
-// Normally, only this cluster's backups are candidates. Another cluster's backups are used if
-// x-jaco-restore names that cluster, or if all backups are from that one cluster, as happens after
-// a cluster was rebuilt.
-//
-// A backup whose verification is pending or has failed is a candidate only if x-jaco-restore names its
-// exact minute, and that minute has no good backup. A time with seconds selects the backup that started in
-// that second, if it exists.
-func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string, now time.Time) (int, error) {
-	var clusters []string
-	for _, e := range entries {
-		clusters = append(clusters, e.Cluster)
-	}
-	clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
-	from := r.Cluster
-	switch {
-	case from == self:
-		from = ""
-	case from == "" && len(clusters) == 1:
-		from = clusters[0]
-	}
-	if i := startedAt(entries, from, r.Started); i >= 0 {
-		return i, nil
-	}
-	chosen, count, failed := -1, 0, 0
-	needsGood := r.At.IsZero() || slices.ContainsFunc(entries, func(e BackupEntry) bool {
-		return e.Cluster == from && !e.Verification.Doubtful() && e.At.Truncate(time.Minute).Equal(r.At)
-	})
-	for i, e := range entries {
-		if e.Cluster != from {
-			continue
-		}
-		count++
-		switch {
-		case r.Exact, !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
-		case e.Verification.Doubtful() && (needsGood || e.At.Before(r.At)):
-			failed++
-		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
-			if chosen < 0 {
-				chosen = i // used only if no backup has a plausible time
-			}
-		default:
-			return i, nil
-		}
-	}
-	if chosen >= 0 {
-		return chosen, nil
-	}
-	text := fmt.Sprintf("none of the volume's %d backups matches %s", count, r)
-	if failed > 0 {
-		text += fmt.Sprintf(" (%d failed verification or are still being verified; name the exact minute to restore one anyway)", failed)
-	}
-	if others := slices.DeleteFunc(clusters, func(id string) bool { return id == from || id == "" }); len(others) > 0 {
-		text += "; to restore a backup of another cluster, add `cluster: ID` to x-jaco-restore, where ID is one of " + ListNames(others)
-	}
-	return -1, fmt.Errorf("%s", text)
-}
-
-// startedAt returns the index of a cluster's backup that started exactly at the given time. Failing
-// that, it returns the index of the newest backup that started in that second, or -1.
-func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
-	if at.IsZero() {
-		return -1
-	}
-	if i := slices.IndexFunc(entries, func(e BackupEntry) bool { return e.Cluster == cluster && e.At.Equal(at) }); i >= 0 {
-		return i
-	}
-	return slices.IndexFunc(entries, func(e BackupEntry) bool { return e.Cluster == cluster && e.At.Truncate(time.Second).Equal(at) })
-}
-
-// MissingBackup predicts from the record whether a restore from a target will find no matching
-// backup. It returns the restore's error if failure is certain, and nil otherwise. Failure can be
-// certain only if both of these hold:
-//   - The record lists all of this cluster's backups in the target.
-//   - The requested time precedes the newest backup, so that no future backup can match.
-func (b *Backup) MissingBackup(r *desired.VolumeRestore, target, self string, now time.Time) error {
-	complete := b.Target == target && len(b.Entries) > 0 && len(b.Kept) > 0 && len(b.Kept) < maxKeptBackups && b.Warning(BackupOlderUnlisted) == nil
-	if !complete || r.Cluster != "" && r.Cluster != self || r.At.IsZero() || !cmp.Or(r.Started, r.At).Before(b.Saved) {
-		return nil
-	}
-	_, err := ChooseRestore(b.Entries, r, self, now)
-	return err
 }
 
 // ChooseFailover returns the index of the backup from which to restore a volume whose node was
@@ -172,4 +56,80 @@ func ChooseFailover(entries []BackupEntry, lost *Volume, notBefore, now time.Tim
 		}
 		return e.Branch == lost.Branch || lost.Origin == OriginBackup && e.At.Equal(lost.AsOf)
 	})
+}
+
+// BackupNames returns the names under which the backups of a volume are stored: the current name
+// first, then the names from before a rename. A former name is omitted if a deployment still
+// declares a volume of that name, because the backups then belong to that volume.
+func (v *View) BackupNames(records []Backup, deployment, volume string) []DataName {
+	return v.backupNames(records, deployment, volume, true)
+}
+
+// SignedBackupNames is like BackupNames, but returns only the names that the compose file implies. Any
+// other name may also hold the backups of a different volume.
+func (v *View) SignedBackupNames(deployment, volume string) []DataName {
+	return v.backupNames(nil, deployment, volume, false)
+}
+
+func (v *View) backupNames(records []Backup, deployment, volume string, unsigned bool) []DataName {
+	names := []DataName{{deployment, volume}}
+	declared := v.DeclaredVolume(names[0])
+	if declared == nil {
+		return names
+	}
+	add := func(name DataName) {
+		if !slices.Contains(names, name) && v.DeclaredVolume(name) == nil {
+			names = append(names, name)
+		}
+	}
+	base := desired.BaseVolume(v.Deployments[deployment].Desired.EngineVolume(volume))
+	for i := range records {
+		if b := &records[i]; strings.HasPrefix(b.DockerName, base) && desired.BaseVolume(b.DockerName) == base {
+			add(DataName{b.Deployment, b.Volume})
+			for _, e := range b.Entries {
+				if from, name, renamed := strings.Cut(e.FormerName, "/"); renamed {
+					add(DataName{from, name})
+				}
+			}
+		}
+	}
+	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
+		add(DataName{holder, volume})
+	}
+	for _, s := range v.Skipped {
+		if unsigned && desired.BaseVolume(s.DockerName) == base {
+			add(DataName{s.Deployment, s.Volume})
+		}
+	}
+	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
+		add(DataName{from, name})
+	}
+	return names
+}
+
+// DeclaredVolume returns a volume of a deployment's current revision, or nil.
+func (v *View) DeclaredVolume(name DataName) *desired.Volume {
+	if v == nil || v.Deployments[name.Deployment] == nil || v.Deployments[name.Deployment].Desired == nil {
+		return nil
+	}
+	return v.Deployments[name.Deployment].Desired.Volume(name.Volume)
+}
+
+// BackupVolumes returns the volumes to back up when a git tag requests a backup of the deployment.
+// An error explains how to fix the problem.
+func (v *View) BackupVolumes(deployment string) ([]string, error) {
+	a := v.Deployments[deployment]
+	if a == nil || a.Desired == nil {
+		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
+	}
+	var names []string
+	for i := range a.Desired.Volumes {
+		if volume := &a.Desired.Volumes[i]; volume.Backup != nil {
+			names = append(names, volume.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", deployment)
+	}
+	return names, nil
 }

@@ -69,8 +69,8 @@ func TestBackupsFollowRenames(t *testing.T) {
 	}
 	view := &View{Deployments: map[string]*Accepted{"market": declare("market", "jaco_shop_data.latest")}}
 	records := []Backup{
-		{Deployment: "blog", Volume: "data", Engine: "jaco_blog_data", Saved: start.Add(time.Hour)},
-		{Deployment: "store", Volume: "data", Engine: "jaco_shop_data", Saved: start},
+		{Deployment: "blog", Volume: "data", DockerName: "jaco_blog_data", Saved: start.Add(time.Hour)},
+		{Deployment: "store", Volume: "data", DockerName: "jaco_shop_data", Saved: start},
 	}
 	want := []DataName{{"market", "data"}, {"store", "data"}, {"shop", "data"}}
 	if diff := cmp.Diff(want, view.BackupNames(records, "market", "data")); diff != "" {

@@ -2,11 +2,8 @@ package cluster
 
 import (
 	"hash/fnv"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -76,77 +73,20 @@ type BackupEntry struct {
 	Reason string
 	// FormerName is the DEPLOYMENT/VOLUME under which a backup from before a rename is stored.
 	FormerName string
-	// Engine is the Docker name of the volume that was saved. Only ReportBackupList sets it.
-	Engine string
-}
-
-// BackupNames returns the names under which the backups of a volume are stored: the current name
-// first, then the names from before a rename. A former name is omitted if a deployment still
-// declares a volume of that name, because the backups then belong to that volume.
-func (v *View) BackupNames(records []Backup, deployment, volume string) []DataName {
-	return v.backupNames(records, deployment, volume, true)
-}
-
-// SignedBackupNames is like BackupNames, but returns only the names that the compose file implies. Any
-// other name may also hold the backups of a different volume.
-func (v *View) SignedBackupNames(deployment, volume string) []DataName {
-	return v.backupNames(nil, deployment, volume, false)
-}
-
-func (v *View) backupNames(records []Backup, deployment, volume string, unsigned bool) []DataName {
-	names := []DataName{{deployment, volume}}
-	declared := v.DeclaredVolume(names[0])
-	if declared == nil {
-		return names
-	}
-	add := func(name DataName) {
-		if !slices.Contains(names, name) && v.DeclaredVolume(name) == nil {
-			names = append(names, name)
-		}
-	}
-	base := desired.BaseVolume(v.Deployments[deployment].Desired.EngineVolume(volume))
-	for i := range records {
-		if b := &records[i]; strings.HasPrefix(b.Engine, base) && desired.BaseVolume(b.Engine) == base {
-			add(DataName{b.Deployment, b.Volume})
-			for _, e := range b.Entries {
-				if from, name, renamed := strings.Cut(e.FormerName, "/"); renamed {
-					add(DataName{from, name})
-				}
-			}
-		}
-	}
-	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
-		add(DataName{holder, volume})
-	}
-	for _, s := range v.Skipped {
-		if unsigned && desired.BaseVolume(s.Engine) == base {
-			add(DataName{s.Deployment, s.Volume})
-		}
-	}
-	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
-		add(DataName{from, name})
-	}
-	return names
-}
-
-// DeclaredVolume returns a volume of a deployment's current revision, or nil.
-func (v *View) DeclaredVolume(name DataName) *desired.Volume {
-	if v == nil || v.Deployments[name.Deployment] == nil || v.Deployments[name.Deployment].Desired == nil {
-		return nil
-	}
-	return volumeOf(v.Deployments[name.Deployment].Desired, name.Volume)
+	// DockerName is the Docker name of the volume that was saved. Only ReportBackupList sets it.
+	DockerName string
 }
 
 func (w *encoder) backupEntry(v BackupEntry) *jacov1.BackupEntry {
 	return &jacov1.BackupEntry{
 		At: w.time(v.At), Size: v.Size, Cluster: w.text(v.Cluster), Branch: v.Branch, Verification: w.text(string(v.Verification)),
-		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName), Engine: w.text(v.Engine),
+		KeepUntil: w.time(v.KeepUntil), Reason: w.text(v.Reason), FormerName: w.text(v.FormerName), Engine: w.text(v.DockerName),
 	}
 }
 
 func (r *decoder) backupEntry(m *jacov1.BackupEntry) BackupEntry {
 	return BackupEntry{
 		At: r.time(m.GetAt()), Size: m.GetSize(), Cluster: m.GetCluster(), Branch: m.GetBranch(), Verification: Verification(m.GetVerification()),
-		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(), Engine: m.GetEngine(),
+		KeepUntil: r.time(m.GetKeepUntil()), Reason: m.GetReason(), FormerName: m.GetFormerName(), DockerName: m.GetEngine(),
 	}
 }

@@ -63,7 +63,7 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
 			continue
 		}
-		if slices.ContainsFunc(s.Statuses, func(d DeploymentStatus) bool { return d.Name == name && a.TakenBack(d) }) {
+		if slices.ContainsFunc(s.Statuses, func(d DeploymentStatus) bool { return d.Name == name && a.RolledBack(d) }) {
 			continue // an automatic rollback never waits
 		}
 		if deployed == nil {
@@ -103,24 +103,23 @@ func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
 
 // RunningView returns the desired state that the edge serves: the result of ScheduledView, with the
 // logins of the accepted revisions, and without the routes that other deployments have taken since.
-func (s *Snapshot) RunningView(accepted *View) *View {
-	return s.ScheduledView(accepted).withRoutesOf(accepted)
+func RunningView(s *Snapshot, accepted *View) *View {
+	return ScheduledView(s, accepted).withRoutesOf(accepted)
 }
 
 // ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted
 // view, and replaces each revision that was rolled back or that waits for a before_update backup.
-func (s *Snapshot) ScheduledView(accepted *View) *View {
+func ScheduledView(s *Snapshot, accepted *View) *View {
 	if accepted == nil {
 		return nil
 	}
 	var statuses []DeploymentStatus // InForce ignores converged deployments, but BackupHolds does not
 	mayHold := accepted.BacksUpBeforeUpdate()
-	deployments().walk(s.tx, func(d *DeploymentStatus) bool {
+	for d := range s.AllDeploymentStatuses() {
 		if a := accepted.Deployments[d.Name]; mayHold || a != nil && a.Revision != d.Converged {
 			statuses = append(statuses, *d)
 		}
-		return true
-	}, allRecords())
+	}
 	view := accepted.InForce(statuses)
 	if !mayHold {
 		return view
@@ -157,7 +156,7 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[ServiceKey]string) *Bac
 		}
 		engine := a.Desired.EngineVolume(v.Name)
 		// Consider copies in any state, so that the revision keeps waiting during a failover.
-		if !slices.ContainsFunc(s.Volumes, func(c Volume) bool { return c.Engine == engine && c.Begun && c.GivenUp.IsZero() }) {
+		if !slices.ContainsFunc(s.Volumes, func(c Volume) bool { return c.DockerName == engine && c.HasData && c.GivenUp.IsZero() }) {
 			continue // there is no data yet
 		}
 		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {

@@ -32,12 +32,12 @@ const (
 //
 // Apply returns ErrInvalid for a bad name or a list that is too long.
 type ReportBackupList struct {
-	Node    string
-	Name    DataName
-	Engine  string // the volume's name on the engine, according to the compose file
-	Target  string
-	Entries []BackupEntry // limited as by Backup.SetEntries
-	Listing BackupListing
+	Node       string
+	Name       DataName
+	DockerName string // the volume's name on the engine, according to the compose file
+	Target     string
+	Entries    []BackupEntry // limited as by Backup.SetEntries
+	Listing    BackupListing
 }
 
 // Kind implements Command.
@@ -45,8 +45,8 @@ func (*ReportBackupList) Kind() CommandKind { return KindReportBackupList }
 
 // Update returns a volume's backup record as the report changes it. The record may be zero.
 func (c *ReportBackupList) Update(b Backup) Backup {
-	if b.Deployment == "" || !b.Describes(c.Engine) {
-		b = Backup{Deployment: c.Name.Deployment, Volume: c.Name.Volume, Engine: desired.BaseVolume(c.Engine), CreateIndex: b.CreateIndex}
+	if b.Deployment == "" || !b.Describes(c.DockerName) {
+		b = Backup{Deployment: c.Name.Deployment, Volume: c.Name.Volume, DockerName: desired.BaseVolume(c.DockerName), CreateIndex: b.CreateIndex}
 	}
 	if c.Listing.At.IsZero() {
 		b.Listing.Problem = c.Listing.Problem
@@ -67,7 +67,7 @@ func (c *ReportBackupList) Update(b Backup) Backup {
 	return b
 }
 
-func (t *tx) reportBackupList(c *ReportBackupList) error {
+func (t *applier) reportBackupList(c *ReportBackupList) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (t *tx) reportBackupList(c *ReportBackupList) error {
 	if err := checkKey(ServiceKey{c.Name.Deployment, c.Name.Volume}); err != nil {
 		return fmt.Errorf("backups of a volume: %w", err)
 	}
-	if len(c.Entries) > maxKeptBackups+maxForeignBackups || c.Name.Deployment == StateBackup {
+	if len(c.Entries) > MaxKeptBackups+maxForeignBackups || c.Name.Deployment == StateBackup {
 		return fmt.Errorf("%w: list of %d backups of %s", ErrInvalid, len(c.Entries), c.Name)
 	}
 	b := Backup{CreateIndex: t.index}
@@ -87,19 +87,6 @@ func (t *tx) reportBackupList(c *ReportBackupList) error {
 	b = c.Update(b)
 	b.ModifyIndex, t.changed = t.index, true
 	return backups().put(t.txn, b)
-}
-
-// MayListBackups reports whether a node may send the report. An accepted revision must back up the
-// volume, and the node must be a voter or be about to create the volume.
-func (s *Snapshot) MayListBackups(view *View, c *ReportBackupList, voter bool) bool {
-	if view == nil {
-		return false
-	}
-	declared := slices.ContainsFunc(slices.Collect(view.Deployments[c.Name.Deployment].Revisions()), func(d *desired.Deployment) bool {
-		return d != nil && volumeOf(d, c.Name.Volume) != nil && volumeOf(d, c.Name.Volume).Backup != nil && d.EngineVolume(c.Name.Volume) == c.Engine
-	})
-	own, found := find(s, volumes(), VolumeKey(c.Node, c.Engine))
-	return declared && (voter || found && own.State == VolumePlanned)
 }
 
 func (c *ReportBackupList) describe() string {
@@ -127,7 +114,7 @@ type ReportBackupChoice struct {
 // Kind implements Command.
 func (*ReportBackupChoice) Kind() CommandKind { return KindReportBackupChoice }
 
-func (t *tx) reportBackupChoice(c *ReportBackupChoice) error {
+func (t *applier) reportBackupChoice(c *ReportBackupChoice) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -160,14 +147,14 @@ func (r *decoder) backupListing(m *jacov1.BackupListing) BackupListing {
 
 func (w *encoder) reportBackupList(c *ReportBackupList) *jacov1.ReportBackupList {
 	return &jacov1.ReportBackupList{
-		Node: c.Node, Deployment: w.text(c.Name.Deployment), Volume: w.text(c.Name.Volume), Engine: w.text(c.Engine), Target: w.text(c.Target),
+		Node: c.Node, Deployment: w.text(c.Name.Deployment), Volume: w.text(c.Name.Volume), Engine: w.text(c.DockerName), Target: w.text(c.Target),
 		Entries: each(c.Entries, w.backupEntry), Listing: w.backupListing(c.Listing),
 	}
 }
 
 func (r *decoder) reportBackupList(m *jacov1.ReportBackupList) *ReportBackupList {
 	return &ReportBackupList{
-		Node: m.GetNode(), Name: DataName{m.GetDeployment(), m.GetVolume()}, Engine: m.GetEngine(), Target: m.GetTarget(),
+		Node: m.GetNode(), Name: DataName{m.GetDeployment(), m.GetVolume()}, DockerName: m.GetEngine(), Target: m.GetTarget(),
 		Entries: each(m.GetEntries(), r.backupEntry), Listing: r.backupListing(m.GetListing()),
 	}
 }

@@ -17,21 +17,21 @@ func TestHoldsVolume(t *testing.T) {
 	view := &View{Deployments: map[string]*Accepted{"shop": {Name: "shop", Desired: current, Previous: &Accepted{Name: "shop", Desired: previous}}}}
 	data, old := DataName{"shop", "data"}, DataName{"shop", "old"}
 	holds := func(node, engine string, name DataName) bool {
-		return s.state.Read().HoldsVolume(view, node, engine, name)
+		return HoldsVolume(s.state.Read(), view, node, engine, name)
 	}
 
 	s.must(&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{
-		{Engine: "anything"},
-		{Engine: "labelled", Deployment: "shop", Name: "data"},
-		{Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Generation: 99},
-		{Engine: "jaco_shop_old", Deployment: "shop", Name: "old"},
+		{DockerName: "anything"},
+		{DockerName: "labelled", Deployment: "shop", Name: "data"},
+		{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", Generation: 99},
+		{DockerName: "jaco_shop_old", Deployment: "shop", Name: "old"},
 	}})
 	if holds("node-2", "anything", data) {
 		t.Error("node-2 may write the record of a volume that has no copy yet, with an unrelated volume")
 	}
 	used := func(name string) *ApplyPlan {
 		return &ApplyPlan{Volumes: []Volume{{
-			Node: "node-1", Engine: "jaco_shop_" + name, Deployment: "shop", Name: name, State: VolumeHeld, Begun: true, UsedAt: s.now,
+			Node: "node-1", DockerName: "jaco_shop_" + name, Deployment: "shop", Name: name, State: VolumePresent, HasData: true, UsedAt: s.now,
 			Lineage: Lineage{Origin: OriginEmpty, Written: true},
 		}}}
 	}

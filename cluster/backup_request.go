@@ -23,10 +23,10 @@ const (
 )
 
 // IsBackup reports whether the tag requests a backup instead of a job run.
-func (q *RunRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, signing.BackupPrefix) }
+func (q *TagRequest) IsBackup() bool { return strings.HasPrefix(q.Tag, signing.BackupPrefix) }
 
 // checkNames validates the names in a request that was not refused.
-func (q *RunRequest) checkNames() error {
+func (q *TagRequest) checkNames() error {
 	if q.hasActionDetails() {
 		return q.checkAction()
 	}
@@ -42,25 +42,6 @@ func (q *RunRequest) checkNames() error {
 		}
 	}
 	return nil
-}
-
-// BackupVolumes returns the volumes to back up when a git tag requests a backup of the deployment.
-// An error explains how to fix the problem.
-func (v *View) BackupVolumes(deployment string) ([]string, error) {
-	a := v.Deployments[deployment]
-	if a == nil || a.Desired == nil {
-		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
-	}
-	var names []string
-	for i := range a.Desired.Volumes {
-		if volume := &a.Desired.Volumes[i]; volume.Backup != nil {
-			names = append(names, volume.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", deployment)
-	}
-	return names, nil
 }
 
 // BackupCause identifies why an unscheduled backup is needed. Exactly one field is set.
@@ -105,8 +86,8 @@ func FindBackupResult(all []BackupResult, name DataName, cause BackupCause) Back
 //
 // It returns ErrConflict if the node does not have the volume or the tag does not cover the volume.
 type ReportBackupResult struct {
-	Engine string // the volume's name on the node's engine
-	Result BackupResult
+	DockerName string // the volume's name on the node's engine
+	Result     BackupResult
 }
 
 // Kind implements Command.
@@ -114,7 +95,7 @@ func (*ReportBackupResult) Kind() CommandKind { return KindReportBackupResult }
 
 func backupResults() table[BackupResult] {
 	return table[BackupResult]{
-		in:  func(t *txn) *rows { return &t.backupResults },
+		in:  func(t *tables) *rows { return &t.backupResults },
 		key: (*BackupResult).key,
 	}
 }
@@ -126,7 +107,7 @@ func (r *BackupResult) key() string {
 	return fmt.Sprintf("%s/%s/%x", r.Deployment, r.Volume, r.Request[:])
 }
 
-func (t *tx) reportBackupResult(c *ReportBackupResult) error {
+func (t *applier) reportBackupResult(c *ReportBackupResult) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -141,11 +122,11 @@ func (t *tx) reportBackupResult(c *ReportBackupResult) error {
 	if tagged != r.Revision.IsZero() || r.Done() != (r.Problem == "") {
 		return fmt.Errorf("%w: the backup result of %s/%s needs one cause and one outcome", ErrInvalid, r.Deployment, r.Volume)
 	}
-	if err := t.checkBackupOwner(r.Node, c.Engine, r.DataName); err != nil {
+	if err := t.checkBackupOwner(r.Node, c.DockerName, r.DataName); err != nil {
 		return err
 	}
 	if tagged {
-		if q := runRequests().get(t.txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
+		if q := tagRequests().get(t.txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
 			return fmt.Errorf("%w: no tag requests this backup of %s/%s", ErrConflict, r.Deployment, r.Volume)
 		}
 	}
@@ -157,20 +138,22 @@ func (t *tx) reportBackupResult(c *ReportBackupResult) error {
 }
 
 // dropRequest removes a request and its backup results.
-func (t *tx) dropRequest(q *RunRequest) error {
+func (t *applier) dropRequest(q *TagRequest) error {
 	for _, volume := range q.Volumes {
 		r := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
 		if err := backupResults().drop(t.txn, r.key()); err != nil {
 			return err
 		}
 	}
-	return runRequests().drop(t.txn, string(q.ID[:]))
+	return tagRequests().drop(t.txn, string(q.ID[:]))
 }
 
 // BackupResults lists the results of unscheduled backups, by deployment and volume.
-func (s *Snapshot) BackupResults() []BackupResult { return backupResults().list(s.tx, allRecords()) }
+func (s *Snapshot) BackupResults() []BackupResult {
+	return backupResults().list(s.tables, allRecords())
+}
 
-func (r *AuditRecord) describeBackupRequest(q *RunRequest) {
+func (r *AuditRecord) describeBackupRequest(q *TagRequest) {
 	r.Type = string(KindRequestBackup)
 	r.Message = fmt.Sprintf("%s requested a backup of %s (%s) with the tag %s", q.Signer, q.Deployment, ListNames(q.Volumes), q.Tag)
 	if q.Refused != "" {
@@ -180,7 +163,7 @@ func (r *AuditRecord) describeBackupRequest(q *RunRequest) {
 }
 
 func (r *AuditRecord) describeBackupResult(result *BackupResult) {
-	r.Deployment, r.Node, r.Revision = result.Deployment, result.Node, revisionText(result.Revision)
+	r.Deployment, r.Node, r.Revision = result.Deployment, result.Node, RevisionText(result.Revision)
 	cause := "requested by a tag"
 	if !result.Revision.IsZero() {
 		cause = "before the update to " + result.Revision.Short()

@@ -10,7 +10,7 @@ import (
 )
 
 func backupTag() *RequestRun {
-	return &RequestRun{Request: RunRequest{
+	return &RequestRun{Request: TagRequest{
 		ID: RunID{7, 7, 7}, Tag: "backup/shop/1", Deployment: "shop", Volumes: []string{"data"}, Signer: "alice", SignedAt: start, Content: []byte("tag"),
 	}}
 }
@@ -21,11 +21,11 @@ func tagResult(problem string) *ReportBackupResult {
 	if problem == "" {
 		r.Saved, r.KeepUntil = start, start.Add(100*time.Hour)
 	}
-	return &ReportBackupResult{Engine: "jaco_shop_data", Result: r}
+	return &ReportBackupResult{DockerName: "jaco_shop_data", Result: r}
 }
 
 func shopData() *ReportVolumes {
-	return &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
+	return &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
 }
 
 func TestBackupRequestsNeedFormat9(t *testing.T) {

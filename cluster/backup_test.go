@@ -14,7 +14,7 @@ func TestReportBackup(t *testing.T) {
 	s := initialized(t)
 	began := s.now
 	report := func(node, engine string, change func(*Backup)) *ReportBackup {
-		c := &ReportBackup{Node: node, Engine: engine, Backup: Backup{
+		c := &ReportBackup{Node: node, DockerName: engine, Backup: Backup{
 			Deployment: "shop", Volume: "data", Target: "main", Began: began, Ended: began.Add(time.Minute), Saved: began, Size: 5, Kept: []time.Time{began},
 		}}
 		if change != nil {
@@ -23,7 +23,7 @@ func TestReportBackup(t *testing.T) {
 		return c
 	}
 	s.must(&SetFormat{Format: FormatNewest})
-	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true})
+	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true})
 	for name, c := range map[string]struct {
 		command *ReportBackup
 		want    error
@@ -33,7 +33,7 @@ func TestReportBackup(t *testing.T) {
 		"another deployment":   {report("node-1", "jaco_shop_data", func(b *Backup) { b.Deployment = "blog" }), ErrConflict},
 		"ended before":         {report("node-1", "jaco_shop_data", func(b *Backup) { b.Ended = began.Add(-time.Hour) }), ErrInvalid},
 		"no name":              {report("node-1", "jaco_shop_data", func(b *Backup) { b.Volume = "" }), ErrInvalid},
-		"more than remembered": {report("node-1", "jaco_shop_data", func(b *Backup) { b.Kept = make([]time.Time, maxKeptBackups+1) }), ErrInvalid},
+		"more than remembered": {report("node-1", "jaco_shop_data", func(b *Backup) { b.Kept = make([]time.Time, MaxKeptBackups+1) }), ErrInvalid},
 	} {
 		if err := s.apply(c.command).Err; !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -42,7 +42,7 @@ func TestReportBackup(t *testing.T) {
 	s.must(report("node-1", "jaco_shop_data", nil))
 	got, found := s.state.Read().Backup("shop", "data")
 	want := report("node-1", "jaco_shop_data", nil).Backup
-	want.Engine = "jaco_shop_data"
+	want.DockerName = "jaco_shop_data"
 	want.Node, want.CreateIndex, want.ModifyIndex = "node-1", got.CreateIndex, got.ModifyIndex
 	if diff := cmp.Diff(want, got); !found || diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

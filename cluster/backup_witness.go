@@ -24,26 +24,19 @@ type Witness struct {
 	Now      time.Time
 }
 
-// Era describes the period for which the cluster's state is complete.
-type Era struct {
-	ID string // the cluster's id
-	// Since is when the cluster was created, switched to FormatDelivery, or last recovered or restored.
-	Since     time.Time
-	Recovered bool
+// WitnessState is the part of a cluster.Snapshot that a Witness needs.
+type WitnessState interface {
+	Node(name string) (Node, bool)
+	Backups() []Backup
+	Volumes() []Volume
+	Era() Era
+	Format() uint32
 }
 
-// Era returns the cluster's current Era. The receiver may be nil.
-func (m *Meta) Era() Era {
-	if m == nil {
-		return Era{}
-	}
-	return Era{ID: m.ID, Since: m.ActionsValidFrom(), Recovered: m.Recovered}
-}
-
-// Witness returns the Witness of the snapshot.
-func (s *Snapshot) Witness(view *View, now time.Time) *Witness {
-	isMember := func(name string) bool { _, found := find(s, nodes(), name); return found }
-	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Meta().Era(), Format: s.Format(), Now: now}
+// NewWitness returns the Witness of a snapshot.
+func NewWitness(s WitnessState, view *View, now time.Time) *Witness {
+	isMember := func(name string) bool { _, found := s.Node(name); return found }
+	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Era(), Format: s.Format(), Now: now}
 }
 
 // IsOwn reports whether data that this cluster cannot identify may be its own, or that of a cluster
@@ -59,7 +52,7 @@ func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
 	engine := v.EngineName(deployment)
 	return w.Format >= FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
 		!slices.ContainsFunc(w.Volumes, func(o Volume) bool {
-			return o.Engine == engine && (o.State == VolumeHeld && o.Binds() && !o.Found() && w.IsMember(o.Node) || o.FailingOver())
+			return o.DockerName == engine && (o.State == VolumePresent && o.PinsService() && !o.Found() && w.IsMember(o.Node) || o.FailingOver())
 		})
 }
 
@@ -102,11 +95,11 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Ba
 		candidates = append(candidates, w.View.Skipped...)
 	}
 	for _, l := range w.View.LeftVolumes {
-		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == l.Engine && o.Begun }) {
+		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.DockerName == l.DockerName && o.HasData }) {
 			continue
 		}
 		if old := w.record(DataName{l.From, l.Volume}); len(w.ownEntries(&old)) > 0 {
-			candidates = append(candidates, SkippedVolume{Deployment: l.From, Volume: l.Volume, Engine: l.Engine})
+			candidates = append(candidates, SkippedVolume{Deployment: l.From, Volume: l.Volume, DockerName: l.DockerName})
 		}
 	}
 	_, environment := w.View.Locate(deployment)
@@ -114,9 +107,9 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *Ba
 		folder, its := w.View.Locate(s.Deployment)
 		own, _ := w.View.Locate(deployment)
 		renamed := s.Volume == v.Name && w.View.Deployments[s.Deployment] == nil && (its == environment || folder == own)
-		if _, taken := w.View.nameOf(s.Engine); !taken && (renamed || s.Deployment == deployment) {
+		if _, taken := w.View.nameOf(s.DockerName); !taken && (renamed || s.Deployment == deployment) {
 			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s, whose data is in its backups; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
-				v.Name, DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.Engine)), desired.FromNothing)
+				v.Name, DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.DockerName)), desired.FromNothing)
 		}
 	}
 	return ""
@@ -139,7 +132,7 @@ func (w *Witness) formerVolumes(deployment string, v *desired.Volume) (former []
 					continue
 				}
 				if record := w.record(DataName{deployment, old.Name}); len(w.ownEntries(&record)) > 0 {
-					former = slices.Insert(former, 0, SkippedVolume{Deployment: deployment, Volume: old.Name, Engine: old.Engine})
+					former = slices.Insert(former, 0, SkippedVolume{Deployment: deployment, Volume: old.Name, DockerName: old.DockerName})
 				}
 			}
 		}
@@ -158,7 +151,7 @@ func (w *Witness) foreignStart(deployment string, v *desired.Volume, record *Bac
 	var own *Volume
 	for i := range w.Volumes {
 		o := &w.Volumes[i]
-		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.Binds() && desired.BaseVolume(o.Engine) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
+		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.PinsService() && desired.BaseVolume(o.DockerName) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
 			own = o
 		}
 	}
@@ -166,7 +159,7 @@ func (w *Witness) foreignStart(deployment string, v *desired.Volume, record *Bac
 		return ""
 	}
 	return fmt.Sprintf("volume %s would be restored from a backup of cluster %s, although its data is in %s; %s, write `%s` to continue with that data, or add `cluster: %[2]s` to x-jaco-restore",
-		v.Name, all[0].Cluster, own.Engine, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, own.Engine))
+		v.Name, all[0].Cluster, own.DockerName, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, own.DockerName))
 }
 
 // unwantedStart returns why the volume's first data would be wrong, or "". The result "newest" is the
@@ -248,10 +241,12 @@ func (w *Witness) ownEntries(record *Backup) []BackupEntry {
 // wasRestored reports whether a restored volume has existed. Its name on the engine identifies the
 // x-jaco-restore line.
 func (w *Witness) wasRestored(record *Backup, engine string) bool {
-	return record.Engine == engine ||
-		slices.ContainsFunc(w.ownEntries(record), func(e BackupEntry) bool { return e.Engine == engine }) ||
+	return record.DockerName == engine ||
+		slices.ContainsFunc(w.ownEntries(record), func(e BackupEntry) bool { return e.DockerName == engine }) ||
 		slices.ContainsFunc(w.View.GiveUps, func(g GiveUp) bool { return g.Volume == engine }) ||
-		slices.ContainsFunc(w.Volumes, func(o Volume) bool { return o.Engine == engine && (o.Begun && o.State != VolumePlanned || o.Binds()) })
+		slices.ContainsFunc(w.Volumes, func(o Volume) bool {
+			return o.DockerName == engine && (o.HasData && o.State != VolumePlanned || o.PinsService())
+		})
 }
 
 // askedAt returns the date of the oldest known revision that has had a volume's x-jaco-restore line
@@ -259,7 +254,7 @@ func (w *Witness) wasRestored(record *Backup, engine string) bool {
 func (w *Witness) askedAt(deployment string, v *desired.Volume) (asked time.Time) {
 	found := false
 	for a := w.View.Deployments[deployment]; a != nil && a.Desired != nil; a = a.Previous {
-		if o := volumeOf(a.Desired, v.Name); o != nil && o.Engine == v.Engine {
+		if o := a.Desired.Volume(v.Name); o != nil && o.Engine == v.Engine {
 			asked, found = a.RequestedAt, true
 		} else if found {
 			break
@@ -344,9 +339,9 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 // its copy. The backups do not always show which of the two copies was live last.
 func otherCopyNote(entries []BackupEntry, chosen BackupEntry, deployment string, v *desired.Volume) string {
 	for _, e := range entries {
-		selected := v.Restore != nil && e.Engine == v.EngineName(deployment)
-		if e.Engine != chosen.Engine && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
-			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.Engine)
+		selected := v.Restore != nil && e.DockerName == v.EngineName(deployment)
+		if e.DockerName != chosen.DockerName && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
+			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.DockerName)
 		}
 	}
 	return ""
@@ -357,7 +352,7 @@ func otherCopyNote(entries []BackupEntry, chosen BackupEntry, deployment string,
 // node that was cut off.
 func (w *Witness) withoutReplaced(entries []BackupEntry, deployment string, v *desired.Volume) []BackupEntry {
 	engine := v.EngineName(deployment)
-	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.Engine != engine })
+	own := slices.DeleteFunc(slices.Clone(entries), func(e BackupEntry) bool { return e.DockerName != engine })
 	if v.Restore == nil && engine == desired.BaseVolume(engine) || !slices.ContainsFunc(own, func(e BackupEntry) bool { return !e.Verification.Doubtful() }) {
 		return entries
 	}
@@ -379,7 +374,7 @@ func (w *Witness) Predates(name DataName) bool {
 func (w *Witness) withoutAbandoned(entries []BackupEntry, engine string) []BackupEntry {
 	var lost *Volume
 	for i := range w.Volumes {
-		if o := &w.Volumes[i]; o.Engine == engine && (o.State == VolumeHeld || o.State == VolumeMissing) && (lost == nil || o.UsedAt.After(lost.UsedAt)) {
+		if o := &w.Volumes[i]; o.DockerName == engine && (o.State == VolumePresent || o.State == VolumeMissing) && (lost == nil || o.UsedAt.After(lost.UsedAt)) {
 			lost = o
 		}
 	}
@@ -435,7 +430,7 @@ func (w *Witness) unknownBackups(v *desired.Volume, record *Backup) string {
 // exact time has been used, a later minute selects the same backup.
 func (w *Witness) unusedLine(engine string, own *Backup, r desired.VolumeRestore, all []BackupEntry, backup BackupEntry) string {
 	r.At, r.Started, r.Exact = backup.At.UTC().Truncate(time.Minute), ExactTime(all, backup.At), true
-	for range maxKeptBackups {
+	for range MaxKeptBackups {
 		next := r.EngineAfter(engine)
 		i, err := ChooseRestore(all, &r, w.Cluster.ID, w.Now)
 		if err == nil && all[i].At.Equal(backup.At) && !w.wasRestored(own, next) {
@@ -499,14 +494,14 @@ func (w *Witness) obstacles(v *desired.Volume) []string {
 // remedy that keeps the newest data comes first.
 func (w *Witness) LostAdvice(lost *Volume) string {
 	var restore RestoreAdvice
-	if name, found := w.View.nameOf(lost.Engine); found {
-		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.Engine && LiveCopy(w.Volumes, engine) != nil {
-			return engine + " has replaced it; to remove it from this list, " + lost.GiveUpAdvice(w.View)
+	if name, found := w.View.nameOf(lost.DockerName); found {
+		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.DockerName && LiveCopy(w.Volumes, engine) != nil {
+			return engine + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
 		}
 		restore = w.RestoreAdvice(name.Deployment, name.Volume)
 	}
-	remedies := w.recoveries(restore, lost.Engine, lost.Branch)
-	if node := w.LaterCopy(lost.Engine); node != "" {
+	remedies := w.recoveries(restore, lost.DockerName, lost.Branch)
+	if node := w.LaterCopy(lost.DockerName); node != "" {
 		remedies = slices.Insert(remedies, 0, "use the later copy with "+homeAdvice(node))
 	}
 	if w.IsMember(lost.Node) {
@@ -515,7 +510,7 @@ func (w *Witness) LostAdvice(lost *Volume) string {
 		remedies = append(remedies, "let the node join again")
 	}
 	if restore.Text == "" { // with backups, the service would still wait after a Give-Up
-		remedies = append(remedies, "to start empty, "+lost.GiveUpAdvice(w.View))
+		remedies = append(remedies, "to start empty, "+GiveUpAdvice(lost, w.View))
 	}
 	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
 }
@@ -527,14 +522,14 @@ func (w *Witness) LaterCopy(engine string) (node string) {
 	tied := false
 	for i := range w.Volumes {
 		switch o := &w.Volumes[i]; {
-		case o.Engine != engine || !o.Binds():
+		case o.DockerName != engine || !o.PinsService():
 		case newest == nil || o.Generation > newest.Generation:
 			newest, tied = o, false
 		case o.Generation == newest.Generation:
 			tied = true
 		}
 	}
-	if newest == nil || tied || newest.Generation == 0 || newest.State != VolumeHeld || !w.IsMember(newest.Node) {
+	if newest == nil || tied || newest.Generation == 0 || newest.State != VolumePresent || !w.IsMember(newest.Node) {
 		return ""
 	}
 	return newest.Node
@@ -549,7 +544,7 @@ func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64
 	}
 	text := "return to the superseded copy with " + homeAdvice(other.Node)
 	b := restore.Backup
-	leftByHome := b.Engine == engine && slices.Contains(restore.Remove, "x-jaco-home")
+	leftByHome := b.DockerName == engine && slices.Contains(restore.Remove, "x-jaco-home")
 	if restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch != other.Branch && (b.Branch == branch || leftByHome) {
 		return []string{restore.Text, text}
 	}
@@ -587,7 +582,7 @@ func (w *Witness) IsLost(deployment string, v *desired.Volume) bool {
 	lost := w.Cluster.Recovered || w.record(DataName{deployment, v.Name}).Deployment != ""
 	for i := range w.Volumes {
 		switch o := &w.Volumes[i]; {
-		case o.Engine != engine:
+		case o.DockerName != engine:
 		case o.FailingOver() && w.IsMember(o.Node):
 			return false
 		case o.State != VolumePlanned:

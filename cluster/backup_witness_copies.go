@@ -9,25 +9,10 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// FirstGeneration returns a lower limit for the generations that the scheduler assigns in this era.
-// After a recovery, it exceeds every generation in the lost part of the log, because it grows with time.
-func (e Era) FirstGeneration() uint64 {
-	if !e.Recovered {
-		return 0
-	}
-	return uint64(max(e.Since.UnixMilli(), 0))
-}
-
-// Created reports whether the cluster has created or selected a copy in this era. Such a copy cannot have
-// been replaced in the lost part of the log. The era must have begun with a recovery.
-func (e Era) Created(v *Volume) bool {
-	return v.Generation >= e.FirstGeneration() || v.CreatedAt.After(e.Since) && (v.Origin == OriginEmpty || v.Origin == OriginBackup)
-}
-
 // CopyBackup identifies the copy of a volume from which this cluster made a backup.
 type CopyBackup struct {
 	At         time.Time
-	Engine     string // "" if unknown
+	DockerName string // "" if unknown
 	Generation uint64
 	Branch     uint64 // 0 if unknown
 }
@@ -57,8 +42,8 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *Volu
 	}
 	last := later[len(later)-1]
 	problem := subject + " is out of date, because the volume was later backed up on another node"
-	if last.Engine != held.Engine {
-		problem = subject + " is out of date, because " + last.Engine + " replaced it and was backed up"
+	if last.DockerName != held.DockerName {
+		problem = subject + " is out of date, because " + last.DockerName + " replaced it and was backed up"
 	}
 	restore := w.restoreAdviceSince(deployment, v.Name, later[0].At)
 	if restore.Backup.Verification == VerificationFailed {
@@ -98,14 +83,14 @@ func (w *Witness) ArrivalObjection(held *Volume, incomplete bool) string {
 		d := w.View.Deployments[deployment].Desired
 		for i := 0; d != nil && i < len(d.Volumes); i++ {
 			v := &d.Volumes[i]
-			if v.EngineName(deployment) != held.Engine || v.External || !incomplete && !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
+			if v.EngineName(deployment) != held.DockerName || v.External || !incomplete && !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
 				continue
 			}
 			parts := []string{fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)}
 			if incomplete {
 				parts[0] = fmt.Sprintf("volume %s is an incomplete copy on node %s, %s", v.Name, held.Node, revertedCopy)
 			}
-			if before := Survivor(w.Volumes, held.Engine); before != nil && w.IsMember(before.Node) {
+			if before := Survivor(w.Volumes, held.DockerName); before != nil && w.IsMember(before.Node) {
 				parts = append(parts, "use the copy from before the arrival with "+homeAdvice(before.Node))
 			}
 			if advice := w.RestoreAdvice(deployment, v.Name); !advice.Backup.At.IsZero() {
@@ -128,7 +113,7 @@ func (w *Witness) laterBackups(deployment string, v *desired.Volume, held *Volum
 		liveAt = held.CreatedAt
 	}
 	for _, b := range backups {
-		if b.Engine != held.Engine {
+		if b.DockerName != held.DockerName {
 			continue
 		}
 		if b.At.After(liveAt) {
@@ -140,8 +125,8 @@ func (w *Witness) laterBackups(deployment string, v *desired.Volume, held *Volum
 	}
 	return slices.DeleteFunc(slices.Clone(backups), func(b CopyBackup) bool {
 		at := b.At.Truncate(time.Second)
-		moved := b.Engine == held.Engine && b.Generation > generation
-		restored := b.Engine != held.Engine && b.Engine != "" && b.At.After(liveAt) && !at.After(w.Cluster.Since)
+		moved := b.DockerName == held.DockerName && b.Generation > generation
+		restored := b.DockerName != held.DockerName && b.DockerName != "" && b.At.After(liveAt) && !at.After(w.Cluster.Since)
 		return !moved && !restored || !at.After(v.IgnoreBackups)
 	})
 }
@@ -151,8 +136,8 @@ func (w *Witness) laterCopyAdvice(held *Volume, backup CopyBackup) string {
 	var later *Volume
 	for i := range w.Volumes {
 		o := &w.Volumes[i]
-		usable := o.Engine == held.Engine && o.Node != held.Node && o.State == VolumeHeld && o.Binds() && w.IsMember(o.Node)
-		if usable && o.Engine == backup.Engine && o.Generation >= backup.Generation && (later == nil || o.Generation > later.Generation) {
+		usable := o.DockerName == held.DockerName && o.Node != held.Node && o.State == VolumePresent && o.PinsService() && w.IsMember(o.Node)
+		if usable && o.DockerName == backup.DockerName && o.Generation >= backup.Generation && (later == nil || o.Generation > later.Generation) {
 			later = o
 		}
 	}

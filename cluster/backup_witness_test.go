@@ -15,7 +15,7 @@ func TestWitnessObjects(t *testing.T) {
 	good := func(hours int) BackupEntry { return BackupEntry{At: ago(hours), Verification: VerifiedReadBack} }
 	foreign := func(hours int) BackupEntry { return BackupEntry{At: ago(hours), Cluster: "other"} }
 	line := &desired.VolumeRestore{At: ago(5)}
-	restored := BackupEntry{At: ago(1), Engine: line.EngineAfter("jaco_shop_data")}
+	restored := BackupEntry{At: ago(1), DockerName: line.EngineAfter("jaco_shop_data")}
 	for name, test := range map[string]struct {
 		entries              []BackupEntry
 		restore              *desired.VolumeRestore
@@ -48,7 +48,7 @@ func TestWitnessObjects(t *testing.T) {
 			v.Engine = v.Restore.EngineAfter("jaco_shop_data")
 		}
 		report := ReportBackupList{
-			Name: DataName{"shop", "data"}, Engine: v.EngineName("shop"), Target: "main", Entries: test.entries,
+			Name: DataName{"shop", "data"}, DockerName: v.EngineName("shop"), Target: "main", Entries: test.entries,
 			Listing: BackupListing{At: ago(-2), LockedAt: test.locked},
 		}
 		w := Witness{
@@ -75,7 +75,7 @@ func TestRestoreDoesNotReplaceOwnDataWithAnotherClusters(t *testing.T) {
 	if why := w.Objection("market", v); why != "" {
 		t.Errorf("without own data: %s", why)
 	}
-	w.Volumes = []Volume{{Node: "n1", Engine: "jaco_shop_data", Deployment: "market", Name: "data", State: VolumeHeld, Lineage: Lineage{Written: true}}}
+	w.Volumes = []Volume{{Node: "n1", DockerName: "jaco_shop_data", Deployment: "market", Name: "data", State: VolumePresent, Lineage: Lineage{Written: true}}}
 	if why := w.Objection("market", v); !strings.Contains(why, "`x-jaco-from: shop/data`") {
 		t.Errorf("with own data: %q", why)
 	}
@@ -92,8 +92,8 @@ func TestAdviceSkipsBackupsOfAnAbandonedCopy(t *testing.T) {
 		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: FormatChanges, Cluster: Era{ID: "self", Since: start}, Now: at(5),
 		Records: []Backup{{Deployment: "shop", Volume: "data", Listing: BackupListing{At: at(4)}, Entries: []BackupEntry{{At: at(2), Branch: 2}, {At: at(1), Branch: 1}}}},
 		Volumes: []Volume{
-			{Node: "n1", Engine: "jaco_shop_data", State: VolumeMissing, CreateIndex: 1, UsedAt: at(3), Lineage: Lineage{Branch: 3}},
-			{Node: "n2", Engine: "jaco_shop_data", State: VolumeSuperseded, CreateIndex: 2, Lineage: Lineage{Branch: 2}},
+			{Node: "n1", DockerName: "jaco_shop_data", State: VolumeMissing, CreateIndex: 1, UsedAt: at(3), Lineage: Lineage{Branch: 3}},
+			{Node: "n2", DockerName: "jaco_shop_data", State: VolumeSuperseded, CreateIndex: 2, Lineage: Lineage{Branch: 2}},
 		},
 	}
 	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
@@ -107,7 +107,7 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	d := &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{Name: "data", Engine: restored, Restore: &desired.VolumeRestore{}, Backup: &desired.VolumeBackup{}}}}
 	w := &Witness{
 		View: &View{Deployments: map[string]*Accepted{"shop": {Desired: d}}}, Format: FormatChanges, Cluster: Era{ID: "self", Since: start}, Now: at(5),
-		Records: []Backup{{Deployment: "shop", Volume: "data", Listing: BackupListing{At: at(4)}, Entries: []BackupEntry{{At: at(2), Engine: "jaco_shop_data"}, {At: at(1), Engine: restored}}}},
+		Records: []Backup{{Deployment: "shop", Volume: "data", Listing: BackupListing{At: at(4)}, Entries: []BackupEntry{{At: at(2), DockerName: "jaco_shop_data"}, {At: at(1), DockerName: restored}}}},
 	}
 	if got := w.RestoreAdvice("shop", "data").Backup.At; !got.Equal(at(1)) {
 		t.Errorf("the advice restores the backup of %s, want %s", got, at(1))
@@ -119,8 +119,8 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 
 func TestAdviceNamesALaterCopyFirst(t *testing.T) {
 	w := &Witness{View: &View{}, IsMember: func(string) bool { return true }, Volumes: []Volume{
-		{Node: "n1", Engine: "jaco_shop_data", State: VolumeMissing},
-		{Node: "n2", Engine: "jaco_shop_data", State: VolumeHeld, VolumeCopy: VolumeCopy{Generation: 1}},
+		{Node: "n1", DockerName: "jaco_shop_data", State: VolumeMissing},
+		{Node: "n2", DockerName: "jaco_shop_data", State: VolumePresent, VolumeCopy: VolumeCopy{Generation: 1}},
 	}}
 	if advice := w.LostAdvice(&w.Volumes[0]); !strings.HasPrefix(advice, "use the later copy with `x-jaco-home: n2`") {
 		t.Errorf("the advice is %q", advice)
@@ -142,10 +142,10 @@ func TestOnlyRecoveryStartsRecoveredEra(t *testing.T) {
 func TestNoRestoreAdviceForReplacedCopy(t *testing.T) {
 	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}, Restore: &desired.VolumeRestore{}}
 	v.Engine = v.Restore.EngineAfter("jaco_shop_data")
-	lost := Volume{Engine: "jaco_shop_data", Node: "n1", State: VolumeMissing}
+	lost := Volume{DockerName: "jaco_shop_data", Node: "n1", State: VolumeMissing}
 	w := Witness{
 		View:    &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}}},
-		Volumes: []Volume{lost, {Engine: v.Engine, Node: "n2", State: VolumeHeld}}, IsMember: func(string) bool { return true },
+		Volumes: []Volume{lost, {DockerName: v.Engine, Node: "n2", State: VolumePresent}}, IsMember: func(string) bool { return true },
 		Records: []Backup{{Deployment: "shop", Volume: "data", Entries: []BackupEntry{{At: time.Unix(1, 0), Verification: VerifiedReadBack}}}},
 	}
 	if got := w.LostAdvice(&lost); strings.Contains(got, "x-jaco-restore") || !strings.Contains(got, v.Engine+" has replaced it") {
@@ -162,7 +162,7 @@ func TestVolumeRenamedBeforeRecovery(t *testing.T) {
 		}
 		w := Witness{Cluster: Era{Since: recovery, Recovered: true}, Format: FormatChanges, View: &View{
 			Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{v}}}},
-			Skipped:     []SkippedVolume{{Deployment: "shop", Volume: "files", Engine: "jaco_shop_data"}},
+			Skipped:     []SkippedVolume{{Deployment: "shop", Volume: "files", DockerName: "jaco_shop_data"}},
 		}}
 		if got := w.Objection("shop", &v); strings.Contains(got, "`x-jaco-from: shop/data`") != waits {
 			t.Errorf("x-jaco-from: %s: the objection is %q", from, got)
@@ -177,7 +177,7 @@ func TestRenameOfVolumeThatExistsOnlyInBackups(t *testing.T) {
 	v := desired.Volume{Name: "data", Backup: &desired.VolumeBackup{}}
 	w := Witness{Format: FormatChanges, View: &View{
 		Deployments: map[string]*Accepted{"store": {Desired: &desired.Deployment{Name: "store", Volumes: []desired.Volume{v}}}},
-		LeftVolumes: []LeftVolume{{Deployment: "store", Volume: "data", From: "shop", Engine: "jaco_shop_data"}},
+		LeftVolumes: []LeftVolume{{Deployment: "store", Volume: "data", From: "shop", DockerName: "jaco_shop_data"}},
 	}}
 	if got := w.Objection("store", &v); got != "" {
 		t.Errorf("without backups, the objection is %q", got)

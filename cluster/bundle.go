@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -99,9 +98,8 @@ func (bw *bundleWriter) write(s *Snapshot, meta Meta, signer BundleSigner) error
 	if _, err := io.WriteString(bw.w, bundleMagic); err != nil {
 		return err
 	}
-	e := &encoder{}
-	body, err := marshal(e.meta(meta))
-	if err = errors.Join(e.err, err); err != nil {
+	body, err := EncodeMeta(meta)
+	if err != nil {
 		return err
 	}
 	if err := bw.record(bundleMeta, body); err != nil {
@@ -111,7 +109,7 @@ func (bw *bundleWriter) write(s *Snapshot, meta Meta, signer BundleSigner) error
 		if err != nil {
 			return err
 		}
-		if err := bw.record(bundleAudit, entry.encode()); err != nil {
+		if err := bw.record(bundleAudit, entry.Encode()); err != nil {
 			return err
 		}
 	}
@@ -119,8 +117,7 @@ func (bw *bundleWriter) write(s *Snapshot, meta Meta, signer BundleSigner) error
 	if err != nil {
 		return err
 	}
-	p := readPosition(s.tx)
-	head := headRecord{Index: p.Index, Time: p.Time, Audit: p.Audit, Objects: objects, Signatures: 1}
+	head := headRecord{Index: s.Index(), Time: s.Time(), Audit: s.AuditHead(), Objects: objects, Signatures: 1}
 	if err := bw.record(bundleHead, head.encode()); err != nil {
 		return err
 	}
@@ -133,15 +130,15 @@ func (bw *bundleWriter) write(s *Snapshot, meta Meta, signer BundleSigner) error
 
 // objects writes the retired and the current git objects, and returns their number.
 func (bw *bundleWriter) objects(s *Snapshot) (count uint64, err error) {
-	err = s.eachObject(func(o indexedObject) error {
+	err = s.EachObjectRecord(func(body []byte) error {
 		count++
-		return bw.record(bundleObject, o.encode())
+		return bw.record(bundleObject, body)
 	})
 	return count, err
 }
 
 func (bw *bundleWriter) record(kind bundleKind, body []byte) error {
-	if len(body) > maxRecord {
+	if len(body) > MaxRecord {
 		return fmt.Errorf("a record of %d bytes is too large", len(body))
 	}
 	head := recordHeadOf(uint8(kind), len(body))
@@ -164,27 +161,26 @@ type headRecord struct {
 	Signatures uint64 // number of signature records that follow
 }
 
+// encodedHead is the body of a head record.
+type encodedHead struct {
+	Index, Seconds, Nanoseconds, Entries, Objects, Signatures uint64
+	Hash                                                      [32]byte
+}
+
 func (h headRecord) encode() []byte {
-	var b []byte
-	for _, n := range []uint64{
-		h.Index, uint64(h.Time.Unix()), uint64(h.Time.Nanosecond()), h.Audit.Number, h.Objects, h.Signatures,
-	} {
-		b = binary.BigEndian.AppendUint64(b, n)
-	}
-	return append(b, h.Audit.Hash[:]...)
+	body, _ := binary.Append(nil, binary.BigEndian, encodedHead{ // cannot fail for a struct of fixed size
+		h.Index, uint64(h.Time.Unix()), uint64(h.Time.Nanosecond()), h.Audit.Number, h.Objects, h.Signatures, h.Audit.Hash,
+	})
+	return body
 }
 
 func decodeHeadRecord(body []byte) (headRecord, error) {
-	r := &byteReader{data: body}
-	h := headRecord{Index: r.uint64()}
-	seconds, nanoseconds := r.uint64(), r.uint64()
-	h.Time = time.Unix(int64(seconds), int64(nanoseconds%uint64(time.Second))).UTC()
-	h.Audit.Number, h.Objects, h.Signatures = r.uint64(), r.uint64(), r.uint64()
-	h.Audit.Hash = r.digest()
-	if r.short || len(r.data) > 0 {
+	var e encodedHead
+	if n, err := binary.Decode(body, binary.BigEndian, &e); err != nil || n < len(body) {
 		return headRecord{}, fmt.Errorf("%w: malformed head", ErrCorrupt)
 	}
-	return h, nil
+	at := time.Unix(int64(e.Seconds), int64(e.Nanoseconds%uint64(time.Second))).UTC()
+	return headRecord{Index: e.Index, Time: at, Audit: AuditHead{Number: e.Entries, Hash: e.Hash}, Objects: e.Objects, Signatures: e.Signatures}, nil
 }
 
 // signatureRecord is one signature over the head record's chain hash.
@@ -200,12 +196,17 @@ func (s signatureRecord) encode() []byte {
 	return append(b, s.Signature...)
 }
 
-func decodeSignatureRecord(body []byte) (signatureRecord, error) {
-	r := &byteReader{data: body}
-	s := signatureRecord{Certificate: r.bytes(r.uint64())}
-	s.Signature = r.bytes(r.uint64())
-	if r.short || len(r.data) > 0 {
-		return signatureRecord{}, fmt.Errorf("%w: malformed signature", ErrCorrupt)
+func decodeSignatureRecord(body []byte) (s signatureRecord, err error) {
+	malformed := fmt.Errorf("%w: malformed signature", ErrCorrupt)
+	for _, field := range []*[]byte{&s.Certificate, &s.Signature} {
+		if len(body) < 8 || binary.BigEndian.Uint64(body) > uint64(len(body)-8) {
+			return signatureRecord{}, malformed
+		}
+		end := 8 + binary.BigEndian.Uint64(body)
+		*field, body = body[8:end], body[end:]
+	}
+	if len(body) > 0 {
+		return signatureRecord{}, malformed
 	}
 	return s, nil
 }

@@ -30,7 +30,7 @@ func (h *caHistory) apply(c *RotateCA, at time.Time) {
 // parse returns the certificates of all CAs, oldest first. It verifies that each CA signed an
 // endorsement of its successor's key.
 func (h *caHistory) parse(first []byte) ([]*x509.Certificate, error) {
-	ca, err := parseCertificate(first)
+	ca, err := ParseCertificate(first)
 	if err != nil {
 		return nil, err
 	}
@@ -48,22 +48,6 @@ func (h *caHistory) parse(first []byte) ([]*x509.Certificate, error) {
 		chain = append(chain, ca)
 	}
 	return chain, nil
-}
-
-// Verify checks that the previous CA endorsed c, and returns c's parsed certificate.
-func (c CA) Verify(previous *x509.Certificate) (*x509.Certificate, error) {
-	next, err := parseCertificate(c.Certificate)
-	if err != nil {
-		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
-	}
-	endorsement, err := parseCertificate(c.Endorsement)
-	if err == nil {
-		err = CheckEndorsement(previous, endorsement, next)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
-	}
-	return next, nil
 }
 
 // checkIssuer verifies the certificate of the node that signed the bundle. The issuing CA must not

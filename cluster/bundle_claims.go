@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -28,7 +25,7 @@ func (v *bundleVerifier) readSignature(body []byte) error {
 	if err != nil {
 		return v.fail("%v", err)
 	}
-	certificate, err := parseCertificate(s.Certificate)
+	certificate, err := ParseCertificate(s.Certificate)
 	if err != nil {
 		return v.fail("the signer's certificate: %v", err)
 	}
@@ -46,15 +43,6 @@ func (v *bundleVerifier) readSignature(body []byte) error {
 	}
 	v.report.Signatures = append(v.report.Signatures, BundleSignature{Node: node, Key: hex.EncodeToString(fingerprint[:])})
 	return nil
-}
-
-// parseCertificate parses text that contains exactly one PEM certificate.
-func parseCertificate(text []byte) (*x509.Certificate, error) {
-	block, rest := pem.Decode(text)
-	if block == nil || block.Type != "CERTIFICATE" || len(rest) > 0 {
-		return nil, errors.New("expected exactly one PEM certificate")
-	}
-	return x509.ParseCertificate(block.Bytes)
 }
 
 // finish runs the checks that need the whole bundle.
@@ -195,13 +183,13 @@ func (v *bundleVerifier) verifyClaim(claim bundledClaim) (BundleClaim, error) {
 
 // setVerdict describes a claim that is valid from the given position.
 func (c *BundleClaim) setVerdict(from signing.Position, verdict *signing.Verdict) {
-	var signers set
+	var signers NameSet
 	for _, commit := range verdict.Commits {
 		if commit.Signer != "" {
-			signers.add(commit.Signer)
+			signers.Add(commit.Signer)
 		}
 	}
-	signers.join() // called only to sort signers
+	signers.Join() // called only to sort signers
 	c.Commits, c.Signers, c.Reapproved = len(verdict.Commits), signers, verdict.Reapproved
 	c.Promotions = verdict.Position.PromotedSince(from)
 	c.Reanchored = c.Reanchored || verdict.Reanchored != nil
@@ -222,10 +210,6 @@ func (v *bundleVerifier) tagsOf(claim Claim) []BundleTag {
 	return tags
 }
 
-// ReasonWrongTime is the reason for refusing a claim whose timestamp does not match the time at
-// which it was made. The text is stored in journals and reports: never change it.
-const ReasonWrongTime signing.Reason = "wrong-time"
-
 // claimKey identifies the claim that an event is about.
 type claimKey struct {
 	commit signing.Hash
@@ -239,7 +223,7 @@ func (v *bundleVerifier) recordRefusal(event Event) {
 		delete(v.untimely[key], event.Node)
 		return
 	}
-	v.refusedBy[event.Revision.String()] = withReason(event.Node, event.Message)
+	v.refusedBy[event.Revision.String()] = WithReason(event.Node, event.Message)
 	if event.Timing.Claim != 0 {
 		if v.untimely[key] == nil {
 			v.untimely[key] = map[string]string{}
@@ -256,7 +240,7 @@ func (v *bundleVerifier) timingReport(claim Claim) string {
 		return ""
 	}
 	node := slices.Min(slices.Collect(maps.Keys(details)))
-	return withReason(node, details[node])
+	return WithReason(node, details[node])
 }
 
 // checkClaim verifies one claim, starting from the last verified commit (at). It returns the

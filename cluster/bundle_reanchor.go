@@ -13,9 +13,9 @@ import (
 // commit of a rewritten git history.
 func (v *bundleVerifier) recordReanchor(event Event) {
 	if v.moved[event.Revision] == nil {
-		v.moved[event.Revision] = new(set)
+		v.moved[event.Revision] = new(NameSet)
 	}
-	v.moved[event.Revision].add(event.Node)
+	v.moved[event.Revision].Add(event.Node)
 }
 
 // checkFromReanchor retries a claim that failed verification, starting from each commit to which an
@@ -36,7 +36,7 @@ func (v *bundleVerifier) checkFromReanchor(at signing.Position, claim Claim, pro
 		if elsewhere != "" {
 			continue
 		}
-		nodes := v.moved[to].join()
+		nodes := v.moved[to].Join()
 		if v.opts.Anchor != nil && !slices.Contains(v.opts.Reanchors, to) {
 			return nil, fmt.Sprintf("%s; an operator re-anchored node %s at commit %s, and the claim is valid from there: if you trust that commit, pass it with --reanchor",
 				problem, nodes, to)

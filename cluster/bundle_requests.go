@@ -11,7 +11,7 @@ import (
 
 // bundledRequest is an accepted request together with its audit entry.
 type bundledRequest struct {
-	Request RunRequest
+	Request TagRequest
 	Entry   uint64
 	Time    time.Time
 }

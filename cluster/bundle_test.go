@@ -34,7 +34,7 @@ func TestBundleVerifies(t *testing.T) {
 	want := &BundleReport{
 		Cluster: "0123456789abcdef", Name: "test", CA: fmt.Sprintf("%x", sha256.Sum256(r.ca.cert.Raw)),
 		Index: s.Index(), Time: s.Time(), Entries: head.Number, Head: fmt.Sprintf("%x", head.Hash),
-		Objects: len(knownObjects().list(s.tx, allRecords())), Branch: "main", Anchor: s.Meta().Anchor, RootChecked: true, Accepted: r.at.Commit,
+		Objects: len(knownObjects().list(s.tables, allRecords())), Branch: "main", Anchor: s.Meta().Anchor, RootChecked: true, Accepted: r.at.Commit,
 		Claims: []BundleClaim{
 			{Number: 1, Index: 4, Entry: 4, Time: claims[0].Time, Commit: claims[0].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
 			{Number: 2, Index: 6, Entry: 6, Time: claims[1].Time, Commit: claims[1].Commit, Commits: 1, Signers: []string{"alice"}, Tags: []BundleTag{}},
@@ -166,14 +166,14 @@ func forge(t *testing.T, bundle []byte, signer BundleSigner, change func(p bundl
 			body := p.body
 			switch p.kind {
 			case bundleAudit:
-				e, err := decodeAuditEntry(p.body)
+				e, err := DecodeAuditEntry(p.body)
 				if err != nil {
 					t.Fatal(err)
 				}
 				e.Number, e.Previous = audit.Number+1, audit.Hash
 				e.Hash = e.sum()
 				audit = AuditHead{Number: e.Number, Hash: e.Hash}
-				body = e.encode()
+				body = e.Encode()
 			case bundleObject:
 				objects++
 			case bundleHead:
@@ -218,11 +218,11 @@ func changeCommands(t *testing.T, change func(c Command)) func(bundlePart) []bun
 // changeEntry decodes an audit record and its log entry, calls change, and encodes them again.
 func changeEntry(t *testing.T, p bundlePart, change func(e *AuditEntry, entry *Entry)) []bundlePart {
 	t.Helper()
-	e, err := decodeAuditEntry(p.body)
+	e, err := DecodeAuditEntry(p.body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry, err := decodeAudited(e.Received)
+	entry, err := DecodeAudited(e.Received)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func changeEntry(t *testing.T, p bundlePart, change func(e *AuditEntry, entry *E
 	if e.Received, err = Encode(entry); err != nil {
 		t.Fatal(err)
 	}
-	p.body = e.encode()
+	p.body = e.Encode()
 	return keep(p)
 }
 
@@ -329,12 +329,12 @@ func forgedEntries(t *testing.T, r *signedRig) []forgery {
 	other := newAuthority(t, "other").node(t, "node-1")
 	outcome := func(p bundlePart) []bundlePart {
 		if p.entry == 3 {
-			e, err := decodeAuditEntry(p.body)
+			e, err := DecodeAuditEntry(p.body)
 			if err != nil {
 				t.Fatal(err)
 			}
 			e.Outcome = "invalid: never happened"
-			p.body = e.encode()
+			p.body = e.Encode()
 		}
 		return keep(p)
 	}
@@ -362,12 +362,12 @@ func forgedEntries(t *testing.T, r *signedRig) []forgery {
 		}, 2, "initialized twice"},
 		{"an index that goes back, by a member", r.signer, func(p bundlePart) []bundlePart {
 			if p.entry == 3 {
-				e, err := decodeAuditEntry(p.body)
+				e, err := DecodeAuditEntry(p.body)
 				if err != nil {
 					t.Fatal(err)
 				}
 				e.Index = 1
-				p.body = e.encode()
+				p.body = e.Encode()
 			}
 			return keep(p)
 		}, 3, "is not greater than"},

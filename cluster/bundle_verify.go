@@ -9,7 +9,6 @@ import (
 	"io"
 
 	"github.com/jaco-sh/jaco/cluster/spool"
-	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -43,7 +42,7 @@ func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	defer func() { _ = requests.Close() }() // a temporary file
 	v := &bundleVerifier{
 		opts: opts, r: bufio.NewReader(r), chain: bundleStart(), objects: objects, claims: claims, requests: requests,
-		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*set),
+		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*NameSet),
 		report: BundleReport{Claims: []BundleClaim{}, Requests: []BundleRequest{}, Signatures: []BundleSignature{}, Warnings: []string{}},
 	}
 	if err := v.read(); err != nil {
@@ -87,7 +86,7 @@ type bundleVerifier struct {
 	// explanation, keyed by node name. See ReasonWrongTime.
 	untimely map[claimKey]map[string]string
 	// moved maps a commit to the nodes that an operator reanchored to it.
-	moved  map[signing.Hash]*set
+	moved  map[signing.Hash]*NameSet
 	report BundleReport
 }
 
@@ -144,10 +143,10 @@ func (v *bundleVerifier) next() (bundleKind, []byte, error) {
 	if kind == bundleAudit {
 		entry = v.audit.Number + 1
 	}
-	if length > maxRecord {
+	if length > MaxRecord {
 		return 0, nil, v.failEntry(entry, "the record's length was modified")
 	}
-	body, err := readBody(v.r, length)
+	body, err := ReadBody(v.r, length)
 	if err != nil {
 		return 0, nil, v.readError(err, entry)
 	}
@@ -197,14 +196,9 @@ func (v *bundleVerifier) record(kind bundleKind, body []byte) error {
 }
 
 func (v *bundleVerifier) readMeta(body []byte) error {
-	m := &jacov1.Meta{}
-	if err := unmarshal(body, m); err != nil {
+	meta, err := DecodeMeta(body)
+	if err != nil {
 		return v.fail("%v", err)
-	}
-	d := &decoder{}
-	meta := d.meta(m)
-	if d.err != nil {
-		return v.fail("%v", d.err)
 	}
 	v.meta = &meta
 	return nil
@@ -212,17 +206,17 @@ func (v *bundleVerifier) readMeta(body []byte) error {
 
 func (v *bundleVerifier) readAudit(body []byte) error {
 	expected := v.audit.Number + 1
-	e, err := decodeAuditEntry(body)
+	e, err := DecodeAuditEntry(body)
 	if err != nil {
 		return v.failEntry(expected, "%v", err)
 	}
-	if err := e.checkFollows(v.audit); err != nil {
+	if err := e.CheckFollows(v.audit); err != nil {
 		return v.failEntry(expected, "%v", err)
 	}
 	before := v.index
 	v.audit, v.index = AuditHead{Number: e.Number, Hash: e.Hash}, e.Index
 	if e.Outcome == "" { // a refused command changed nothing
-		entry, err := decodeAudited(e.Received)
+		entry, err := DecodeAudited(e.Received)
 		if err != nil {
 			return v.failEntry(e.Number, "the entry is recorded as applied, but cannot be decoded: %v", err)
 		}
@@ -260,7 +254,7 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 	case *AdvanceRevision:
 		claim := c.Claim
 		claim.Time, claim.Index, claim.Rules = entry.Time, e.Index, RulesOf(v.format)
-		if v.claims.Len() > 0 && v.newest.repeats(claim) {
+		if v.claims.Len() > 0 && v.newest.Repeats(claim) {
 			return nil
 		}
 		v.newest = claim
@@ -275,7 +269,7 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 				v.recordReanchor(event)
 			}
 			if event.Type == EventLeaderMisbehaviour && !event.Revision.IsZero() {
-				v.recordRefusal(event.withLegacyFields())
+				v.recordRefusal(event.WithLegacyFields())
 			}
 		}
 	}
@@ -283,10 +277,7 @@ func (v *bundleVerifier) applied(e AuditEntry, entry Entry) error {
 }
 
 func (v *bundleVerifier) readObject(body []byte) error {
-	_, o, err := decodeObject(body)
-	if err == nil {
-		err = checkObject(o)
-	}
+	o, err := DecodeObjectRecord(body)
 	if err != nil {
 		return v.fail("%v", err)
 	}

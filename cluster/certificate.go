@@ -146,7 +146,7 @@ func checkCertificateText(what, text string) error {
 
 func certificates() table[CertificateValue] {
 	return table[CertificateValue]{
-		in:  func(t *txn) *rows { return &t.certificates },
+		in:  func(t *tables) *rows { return &t.certificates },
 		key: func(v *CertificateValue) string { return v.Key },
 	}
 }
@@ -160,12 +160,12 @@ type certificateTotals struct {
 
 func certificateSums() table[certificateTotals] {
 	return table[certificateTotals]{
-		in:  func(t *txn) *rows { return &t.certificateSums },
+		in:  func(t *tables) *rows { return &t.certificateSums },
 		key: func(*certificateTotals) string { return single },
 	}
 }
 
-func readCertificateTotals(tx *txn) certificateTotals {
+func readCertificateTotals(tx *tables) certificateTotals {
 	if t := certificateSums().get(tx, single); t != nil {
 		return *t
 	}
@@ -180,7 +180,7 @@ type certificateWriter struct {
 
 func certificateWriters() table[certificateWriter] {
 	return table[certificateWriter]{
-		in:  func(t *txn) *rows { return &t.certificateWriters },
+		in:  func(t *tables) *rows { return &t.certificateWriters },
 		key: func(w *certificateWriter) string { return w.Node },
 	}
 }
@@ -225,7 +225,7 @@ func (c *WriteCertificates) check() error {
 	return nil
 }
 
-func (t *tx) writeCertificates(c *WriteCertificates) error {
+func (t *applier) writeCertificates(c *WriteCertificates) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (t *tx) writeCertificates(c *WriteCertificates) error {
 	return certificateSums().put(t.txn, totals)
 }
 
-func (t *tx) putCertificate(totals *certificateTotals, c *WriteCertificates, v CertificateValue) error {
+func (t *applier) putCertificate(totals *certificateTotals, c *WriteCertificates, v CertificateValue) error {
 	old := certificates().get(t.txn, v.Key)
 	expected := v.ModifyIndex
 	v.Node, v.Modified, v.CreateIndex, v.ModifyIndex = c.Node, t.now, t.index, t.index
@@ -281,7 +281,7 @@ func (s *certificateTotals) remove(v *CertificateValue) {
 }
 
 // deleteCertificates deletes a key and all keys below it.
-func (t *tx) deleteCertificates(totals *certificateTotals, key string) error {
+func (t *applier) deleteCertificates(totals *certificateTotals, key string) error {
 	var found []*CertificateValue
 	if v := certificates().get(t.txn, key); v != nil {
 		found = append(found, v)
@@ -301,7 +301,7 @@ func (t *tx) deleteCertificates(totals *certificateTotals, key string) error {
 
 // recordRequest checks that the node is a member and records the request id. It reports whether the
 // request was already applied.
-func (t *tx) recordRequest(node string, request RequestID) (done bool, err error) {
+func (t *applier) recordRequest(node string, request RequestID) (done bool, err error) {
 	if request == (RequestID{}) {
 		return false, fmt.Errorf("%w: a change of the certificate storage without a request", ErrInvalid)
 	}
@@ -327,7 +327,7 @@ func (t *tx) recordRequest(node string, request RequestID) (done bool, err error
 
 // dropNodeCertificates deletes the locks and request ids of a node that was removed, or replaced by
 // another machine.
-func (t *tx) dropNodeCertificates(node string) error {
+func (t *applier) dropNodeCertificates(node string) error {
 	for _, l := range certificateLocks().list(t.txn, indexed("node", node)) {
 		if err := certificateLocks().drop(t.txn, l.Name); err != nil {
 			return err
@@ -338,7 +338,7 @@ func (t *tx) dropNodeCertificates(node string) error {
 
 // forgetCertificateRecipient removes a node from the recipients of all certificate values. See
 // forgetRecipient.
-func (t *tx) forgetCertificateRecipient(name string) error {
+func (t *applier) forgetCertificateRecipient(name string) error {
 	for _, v := range certificates().list(t.txn, allRecords()) {
 		if !slices.Contains(v.Recipients, name) {
 			continue

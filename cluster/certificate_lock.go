@@ -67,7 +67,7 @@ func (*LockCertificates) Kind() CommandKind { return KindLockCertificates }
 
 func certificateLocks() table[CertificateLock] {
 	return table[CertificateLock]{
-		in:      func(t *txn) *rows { return &t.certificateLocks },
+		in:      func(t *tables) *rows { return &t.certificateLocks },
 		key:     func(l *CertificateLock) string { return l.Name },
 		indexes: map[string]func(*CertificateLock) string{"node": func(l *CertificateLock) string { return l.Node }},
 	}
@@ -95,7 +95,7 @@ func (c *LockCertificates) check() error {
 	return checkCertificateText("certificate lock", c.Acquire)
 }
 
-func (t *tx) lockCertificates(c *LockCertificates) error {
+func (t *applier) lockCertificates(c *LockCertificates) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (t *tx) lockCertificates(c *LockCertificates) error {
 }
 
 // renewLocks extends the leases of the locks in c.Renew that the node still holds.
-func (t *tx) renewLocks(c *LockCertificates) error {
+func (t *applier) renewLocks(c *LockCertificates) error {
 	renewed := 0
 	for _, f := range c.Renew {
 		old := t.holds(c.Node, f)
@@ -145,7 +145,7 @@ func (t *tx) renewLocks(c *LockCertificates) error {
 	return nil
 }
 
-func (t *tx) acquireLock(c *LockCertificates) error {
+func (t *applier) acquireLock(c *LockCertificates) error {
 	if old := certificateLocks().get(t.txn, c.Acquire); old != nil {
 		if t.blocks(old, c) {
 			return withCode(codeLockHeld, fmt.Errorf("%w: certificate lock %s is held by node %s", ErrConflict, old.Name, old.Node))
@@ -160,7 +160,7 @@ func (t *tx) acquireLock(c *LockCertificates) error {
 }
 
 // blocks reports whether l is held by another session, so that c cannot acquire it.
-func (t *tx) blocks(l *CertificateLock, c *LockCertificates) bool {
+func (t *applier) blocks(l *CertificateLock, c *LockCertificates) bool {
 	if l.Node == c.Node && l.Session == c.Session {
 		return false
 	}
@@ -175,7 +175,7 @@ func (l *CertificateLock) Held(at time.Time, node *Node) bool {
 
 // holds returns the lock named f.Lock if the node holds it with the token f.Token, and otherwise
 // nil. An expired lock still belongs to the node until another caller acquires it.
-func (t *tx) holds(node string, f CertificateFence) *CertificateLock {
+func (t *applier) holds(node string, f CertificateFence) *CertificateLock {
 	if l := certificateLocks().get(t.txn, f.Lock); l != nil && l.Node == node && l.Token == f.Token {
 		return l
 	}
@@ -183,7 +183,7 @@ func (t *tx) holds(node string, f CertificateFence) *CertificateLock {
 }
 
 // checkFences returns an error unless the node still holds all of the locks.
-func (t *tx) checkFences(node string, fences []CertificateFence) error {
+func (t *applier) checkFences(node string, fences []CertificateFence) error {
 	if len(fences) > MaxCertificateFences {
 		return fmt.Errorf("%w: %d certificate locks are relied on", ErrInvalid, len(fences))
 	}

@@ -69,7 +69,7 @@ func checkCertificates(rt *rapid.T, before, after *Snapshot) {
 			rt.Fatalf("value %+v", v)
 		}
 	}
-	if got := readCertificateTotals(after.tx); got != sums {
+	if got := readCertificateTotals(after.tables); got != sums {
 		rt.Fatalf("the sums are %+v, the values %+v", got, sums)
 	}
 	for _, l := range after.CertificateLocks() {

@@ -11,9 +11,9 @@ func (s *Snapshot) Certificate(key string) (CertificateValue, bool) {
 // selects all values. A value whose key equals path is not included.
 func (s *Snapshot) Certificates(path string) []CertificateValue {
 	if path == "" {
-		return certificates().list(s.tx, allRecords())
+		return certificates().list(s.tables, allRecords())
 	}
-	return certificates().list(s.tx, keyPrefix(path+"/"))
+	return certificates().list(s.tables, keyPrefix(path+"/"))
 }
 
 // CertificateEntry is a value, or a directory that is implied by the keys below it.
@@ -67,5 +67,5 @@ func (s *Snapshot) CertificateLock(name string) (CertificateLock, bool) {
 
 // CertificateLocks lists all locks of the certificate storage.
 func (s *Snapshot) CertificateLocks() []CertificateLock {
-	return certificateLocks().list(s.tx, allRecords())
+	return certificateLocks().list(s.tables, allRecords())
 }

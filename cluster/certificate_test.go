@@ -132,7 +132,7 @@ func TestCertificateRequestIsAppliedOnce(t *testing.T) {
 	if !r.must(first).Changed {
 		t.Error("more requests are remembered than the bound says")
 	}
-	if w := certificateWriters().get(r.state.Read().tx, "node-1"); len(w.Requests) != keptRequests*16 {
+	if w := certificateWriters().get(r.state.Read().tables, "node-1"); len(w.Requests) != keptRequests*16 {
 		t.Errorf("%d bytes of requests are kept", len(w.Requests))
 	}
 }

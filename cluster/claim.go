@@ -22,13 +22,13 @@ const recentClaims = 100
 
 func claims() table[Claim] {
 	return table[Claim]{
-		in:  func(t *txn) *rows { return &t.claims },
+		in:  func(t *tables) *rows { return &t.claims },
 		key: func(c *Claim) string { return numberKey(c.Number) },
 	}
 }
 
 // lastClaim returns the newest claim, or nil if there is none.
-func lastClaim(tx *txn) *Claim { return claims().last(tx) }
+func lastClaim(tx *tables) *Claim { return claims().last(tx) }
 
 // Date returns the timestamp to put on a command that is being proposed. That is normally the
 // current time, now. A plan or a claim can receive a later timestamp, for example if an earlier
@@ -61,7 +61,7 @@ func (s *State) Date(command Command, now time.Time) time.Time {
 	return date
 }
 
-func (t *tx) advanceRevision(a *AdvanceRevision) error {
+func (t *applier) advanceRevision(a *AdvanceRevision) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (t *tx) advanceRevision(a *AdvanceRevision) error {
 	}
 	number := uint64(1)
 	if last := lastClaim(t.txn); last != nil {
-		if last.repeats(c) {
+		if last.Repeats(c) {
 			return nil
 		}
 		number = last.Number + 1
@@ -117,7 +117,7 @@ func VerifyOptions(rules signing.Rules, now time.Time, branch string, tags []sig
 }
 
 // checkTags checks that a claim's tags are within the limit, sorted, unique and stored.
-func (t *tx) checkTags(c Claim) error {
+func (t *applier) checkTags(c Claim) error {
 	if len(c.Tags) > MaxClaimTags {
 		return fmt.Errorf("%w: claim %d relies on %d tags, at most %d", ErrInvalid, c.Number, len(c.Tags), MaxClaimTags)
 	}
@@ -134,9 +134,9 @@ func (t *tx) checkTags(c Claim) error {
 	return nil
 }
 
-// repeats reports whether the claim next is a duplicate of c. A claim can be proposed twice: the
+// Repeats reports whether the claim next is a duplicate of c. A claim can be proposed twice: the
 // leader may miss the result and retry, or the next leader may propose the claim again.
-func (c *Claim) repeats(next Claim) bool {
+func (c *Claim) Repeats(next Claim) bool {
 	return c.Number == next.Number && c.From == next.From && c.Commit == next.Commit && c.Digest == next.Digest &&
 		slices.Equal(c.Tags, next.Tags)
 }

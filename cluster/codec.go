@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -26,7 +27,7 @@ func Encode(e Entry) ([]byte, error) {
 // enum value, which a newer version may have written. It returns ErrInvalid for data that is
 // malformed in every version.
 func Decode(data []byte) (Entry, error) {
-	e, err := decodeAudited(data)
+	e, err := DecodeAudited(data)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -37,9 +38,9 @@ func Decode(data []byte) (Entry, error) {
 	return e, nil
 }
 
-// decodeAudited is like Decode, but also accepts the audit log's form of a command, in which
+// DecodeAudited is like Decode, but also accepts the audit log's form of a command, in which
 // digests replace the payloads.
-func decodeAudited(data []byte) (Entry, error) {
+func DecodeAudited(data []byte) (Entry, error) {
 	m := &jacov1.Entry{}
 	if err := unmarshal(data, m); err != nil {
 		return Entry{}, err
@@ -111,4 +112,21 @@ func unknownField(m protoreflect.Message) protoreflect.Name {
 		return true
 	})
 	return found
+}
+
+// EncodeMeta returns the form in which snapshots and bundles store a Meta.
+func EncodeMeta(meta Meta) ([]byte, error) {
+	w := &encoder{}
+	body, err := marshal(w.meta(meta))
+	return body, errors.Join(w.err, err)
+}
+
+// DecodeMeta is the inverse of EncodeMeta.
+func DecodeMeta(body []byte) (Meta, error) {
+	m, r := &jacov1.Meta{}, &decoder{}
+	if err := unmarshal(body, m); err != nil {
+		return Meta{}, err
+	}
+	meta := r.meta(m)
+	return meta, r.err
 }

@@ -176,7 +176,7 @@ func (w *encoder) service(v Service) *jacov1.Service {
 		Reason: w.text(v.Reason), ReasonCode: string(v.ReasonCode), CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex,
 		Decided: w.time(v.Decided), Schedule: v.Schedule, RerunFrom: v.RerunFrom,
 		GateData: each(v.GateData, func(d DataBranch) *jacov1.DataBranch {
-			return &jacov1.DataBranch{Engine: d.Engine, Branch: d.Branch}
+			return &jacov1.DataBranch{Engine: d.DockerName, Branch: d.Branch}
 		}),
 		ReplaceBefore: v.ReplaceBefore, Completes: v.Completes, Request: w.digest(v.Request),
 		Dependencies: each(v.Dependencies, func(d DependencyDigest) *jacov1.DependencyDigest {
@@ -197,7 +197,7 @@ func (r *decoder) service(m *jacov1.Service) Service {
 		Reason: m.GetReason(), ReasonCode: ServiceReason(m.GetReasonCode()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
 		Decided: r.time(m.GetDecided()), Schedule: m.GetSchedule(), RerunFrom: m.GetRerunFrom(),
 		GateData: each(m.GetGateData(), func(d *jacov1.DataBranch) DataBranch {
-			return DataBranch{Engine: d.GetEngine(), Branch: d.GetBranch()}
+			return DataBranch{DockerName: d.GetEngine(), Branch: d.GetBranch()}
 		}),
 		ReplaceBefore: m.GetReplaceBefore(), Completes: m.GetCompletes(), Request: r.digest(m.GetRequest()),
 		Dependencies: each(m.GetDependencies(), func(d *jacov1.DependencyDigest) DependencyDigest {
@@ -224,7 +224,7 @@ func (r *decoder) slotMove(m *jacov1.SlotMove) SlotMove {
 func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 	return &jacov1.DeploymentStatus{
 		Name: v.Name, Converged: w.hash(v.Converged), ConvergedAt: w.time(v.ConvergedAt),
-		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.TakenBack), Failure: w.text(v.Failure),
+		CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, TakenBack: w.hash(v.RolledBack), Failure: w.text(v.Failure),
 		FailedService: v.FailedService, PullCredentials: v.PullCredentials, Request: w.digest(v.Request),
 		Kept: each(v.Kept, func(k KeptService) *jacov1.KeptService {
 			return &jacov1.KeptService{Service: k.Service, Healthy: w.hash(k.Healthy), Starting: w.hash(k.Starting)}
@@ -235,7 +235,7 @@ func (w *encoder) deployment(v DeploymentStatus) *jacov1.DeploymentStatus {
 func (r *decoder) deployment(m *jacov1.DeploymentStatus) DeploymentStatus {
 	return DeploymentStatus{
 		Name: m.GetName(), Converged: r.hash(m.GetConverged()), ConvergedAt: r.time(m.GetConvergedAt()),
-		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), TakenBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
+		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), RolledBack: r.hash(m.GetTakenBack()), Failure: m.GetFailure(),
 		FailedService: m.GetFailedService(), PullCredentials: m.GetPullCredentials(), Request: r.digest(m.GetRequest()),
 		Kept: each(m.GetKept(), func(k *jacov1.KeptService) KeptService {
 			return KeptService{Service: k.GetService(), Healthy: r.hash(k.GetHealthy()), Starting: r.hash(k.GetStarting())}

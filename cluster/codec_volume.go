@@ -8,9 +8,9 @@ import (
 
 func (w *encoder) volume(v Volume) *jacov1.Volume {
 	return &jacov1.Volume{
-		Node: v.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: int64(v.Slot),
+		Node: v.Node, Engine: v.DockerName, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: int64(v.Slot),
 		Target: w.text(v.Target), State: string(v.State), Since: w.time(v.Since), CreatedAt: w.time(v.CreatedAt), UsedAt: w.time(v.UsedAt),
-		Size: v.Size, GivenUp: w.hash(v.GivenUp), Heard: v.Heard, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Begun: v.Begun,
+		Size: v.Size, GivenUp: w.hash(v.GivenUp), Heard: v.GiveUpIndex, CreateIndex: v.CreateIndex, ModifyIndex: v.ModifyIndex, Begun: v.HasData,
 		Generation: v.Generation, Source: v.Source, Step: string(v.Step), SteppedAt: w.time(v.SteppedAt), Copied: v.Copied, Problem: w.text(v.Problem),
 		Fenced: v.Fenced, Restored: w.time(v.Restored),
 		Origin: string(v.Origin), Parent: w.text(v.Parent), AsOf: w.time(v.AsOf), Branch: v.Branch, Written: v.Written, Path: w.text(v.Path),
@@ -19,9 +19,9 @@ func (w *encoder) volume(v Volume) *jacov1.Volume {
 
 func (r *decoder) volume(m *jacov1.Volume) Volume {
 	return Volume{
-		Node: m.GetNode(), Engine: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
+		Node: m.GetNode(), DockerName: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), State: VolumeState(m.GetState()), Since: r.time(m.GetSince()), CreatedAt: r.time(m.GetCreatedAt()), UsedAt: r.time(m.GetUsedAt()),
-		Size: m.GetSize(), GivenUp: r.hash(m.GetGivenUp()), Heard: m.GetHeard(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), Begun: m.GetBegun(), Fenced: m.GetFenced(),
+		Size: m.GetSize(), GivenUp: r.hash(m.GetGivenUp()), GiveUpIndex: m.GetHeard(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), HasData: m.GetBegun(), Fenced: m.GetFenced(),
 		VolumeCopy: VolumeCopy{
 			Generation: m.GetGeneration(), Source: m.GetSource(), Step: CopyStep(m.GetStep()), SteppedAt: r.time(m.GetSteppedAt()), Copied: m.GetCopied(), Problem: m.GetProblem(),
 			Restored: r.time(m.GetRestored()),
@@ -48,7 +48,7 @@ func (r *decoder) reportVolumes(m *jacov1.ReportVolumes) *ReportVolumes {
 
 func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
 	return &jacov1.VolumeReport{
-		Engine: w.text(v.Engine), Deployment: w.text(v.Deployment), Name: w.text(v.Name), Service: w.text(v.Service), Slot: int64(v.Slot),
+		Engine: w.text(v.DockerName), Deployment: w.text(v.Deployment), Name: w.text(v.Name), Service: w.text(v.Service), Slot: int64(v.Slot),
 		Target: w.text(v.Target), Size: v.Size, Generation: v.Generation, Partial: v.Partial, Restored: w.time(v.Restored),
 		Parent: w.text(v.Parent), AsOf: w.time(v.AsOf),
 	}
@@ -56,7 +56,7 @@ func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
 
 func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 	return VolumeReport{
-		Engine: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
+		DockerName: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), Size: m.GetSize(), Generation: m.GetGeneration(), Partial: m.GetPartial(), Restored: r.time(m.GetRestored()),
 		Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()),
 	}
@@ -64,13 +64,13 @@ func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 
 func (w *encoder) reportCopy(c *ReportCopy) *jacov1.ReportCopy {
 	return &jacov1.ReportCopy{
-		Node: c.Node, Engine: w.text(c.Engine), Generation: c.Generation, Step: string(c.Step), Copied: c.Copied, Size: c.Size, Problem: w.text(c.Problem),
+		Node: c.Node, Engine: w.text(c.DockerName), Generation: c.Generation, Step: string(c.Step), Copied: c.Copied, Size: c.Size, Problem: w.text(c.Problem),
 	}
 }
 
 func (r *decoder) reportCopy(m *jacov1.ReportCopy) *ReportCopy {
 	return &ReportCopy{
-		Node: m.GetNode(), Engine: m.GetEngine(), Generation: m.GetGeneration(), Step: CopyStep(m.GetStep()), Copied: m.GetCopied(), Size: m.GetSize(), Problem: m.GetProblem(),
+		Node: m.GetNode(), DockerName: m.GetEngine(), Generation: m.GetGeneration(), Step: CopyStep(m.GetStep()), Copied: m.GetCopied(), Size: m.GetSize(), Problem: m.GetProblem(),
 	}
 }
 
@@ -89,7 +89,7 @@ func (w *encoder) volumeCommand(m *jacov1.Entry, c Command) {
 	case *ReportVolumes:
 		m.Command = &jacov1.Entry_ReportVolumes{ReportVolumes: w.reportVolumes(c)}
 	case *ReportBackupResult:
-		m.Command = &jacov1.Entry_ReportBackupResult{ReportBackupResult: &jacov1.ReportBackupResult{Engine: w.text(c.Engine), Result: w.backupResult(c.Result)}}
+		m.Command = &jacov1.Entry_ReportBackupResult{ReportBackupResult: &jacov1.ReportBackupResult{Engine: w.text(c.DockerName), Result: w.backupResult(c.Result)}}
 	case *ReportFencing:
 		m.Command = &jacov1.Entry_ReportFencing{ReportFencing: &jacov1.ReportFencing{Node: c.Node, Volumes: each(c.Volumes, w.text)}}
 	case *ReportCopy:
@@ -99,7 +99,7 @@ func (w *encoder) volumeCommand(m *jacov1.Entry, c Command) {
 	case *ReportBackupChoice:
 		m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: w.reportBackupChoice(c)}
 	case *ReportBackup:
-		m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.Engine), Backup: w.backup(c.Backup)}}
+		m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.DockerName), Backup: w.backup(c.Backup)}}
 	}
 }
 
@@ -110,7 +110,7 @@ func (r *decoder) volumeCommand(m *jacov1.Entry) Command {
 	case *jacov1.Entry_ReportVolumes:
 		return r.reportVolumes(c.ReportVolumes)
 	case *jacov1.Entry_ReportBackupResult:
-		return &ReportBackupResult{Engine: c.ReportBackupResult.GetEngine(), Result: r.backupResult(c.ReportBackupResult.GetResult())}
+		return &ReportBackupResult{DockerName: c.ReportBackupResult.GetEngine(), Result: r.backupResult(c.ReportBackupResult.GetResult())}
 	case *jacov1.Entry_ReportFencing:
 		return &ReportFencing{Node: c.ReportFencing.GetNode(), Volumes: c.ReportFencing.GetVolumes()}
 	case *jacov1.Entry_ReportCopy:
@@ -120,7 +120,7 @@ func (r *decoder) volumeCommand(m *jacov1.Entry) Command {
 	case *jacov1.Entry_ReportBackupChoice:
 		return r.reportBackupChoice(c.ReportBackupChoice)
 	case *jacov1.Entry_ReportBackup:
-		return &ReportBackup{Node: c.ReportBackup.GetNode(), Engine: c.ReportBackup.GetEngine(), Backup: r.backup(c.ReportBackup.GetBackup())}
+		return &ReportBackup{Node: c.ReportBackup.GetNode(), DockerName: c.ReportBackup.GetEngine(), Backup: r.backup(c.ReportBackup.GetBackup())}
 	}
 	return nil
 }

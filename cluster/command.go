@@ -302,7 +302,7 @@ const (
 	EventLeaderMisbehaviour EventType = "leader-misbehaviour" // a node refused a claim or an assignment
 	EventConverged          EventType = "converged"
 	EventDegraded           EventType = "degraded"
-	EventTakenBack          EventType = "taken-back" // a revision failed and was rolled back
+	EventRolledBack         EventType = "taken-back" // a revision failed and was rolled back
 	EventJobFailed          EventType = "job-failed"
 	EventJobLeftOut         EventType = "job-left-out" // a job run was skipped because the previous run was still in progress
 	EventAwaitingApproval   EventType = "awaiting-approval"

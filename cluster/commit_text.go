@@ -22,10 +22,11 @@ func (e *Evidence) CommitText(id signing.Hash) CommitText {
 	if err != nil {
 		return CommitText{}
 	}
-	return commitText(c)
+	return TextOf(c)
 }
 
-func commitText(c *signing.Commit) CommitText {
+// TextOf returns the text of a commit.
+func TextOf(c *signing.Commit) CommitText {
 	line, rest, _ := strings.Cut(strings.TrimSpace(strings.ReplaceAll(c.Message, "\r\n", "\n")), "\n")
 	return CommitText{Subject: firstCharacters(line, maxSubject), Body: firstCharacters(strings.TrimLeft(rest, "\n"), maxBody), Author: firstCharacters(c.Author.Name, maxSubject)}
 }

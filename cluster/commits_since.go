@@ -30,13 +30,13 @@ func CommitsSince(s *Snapshot, view *View, prefix, deployment string) []BranchCo
 	if view == nil || len(prefix) < minCommitPrefix {
 		return nil
 	}
-	commits := firstParents(s.objects, view.Commit, strings.ToLower(prefix))
+	commits := firstParents(s.CurrentObjects(), view.Commit, strings.ToLower(prefix))
 	file := path.Join("deployments", deployment, desired.ImagesFile)
 	if a := view.Deployments[deployment]; a != nil && a.Environment != "" {
 		file = path.Join("deployments", a.Folder, desired.EnvironmentPath(a.Environment, desired.ImagesFile))
 	}
-	var src signing.Source = s.objects
-	if len(commits) > 0 && !s.hasTrees(commits[0]) {
+	src := s.CurrentObjects()
+	if len(commits) > 0 && !hasTrees(s, commits[0]) {
 		src = s.Evidence()
 	}
 	var (
@@ -49,15 +49,15 @@ func CommitsSince(s *Snapshot, view *View, prefix, deployment string) []BranchCo
 			// A build whose images are unchanged edits only a comment, and may stand for any variable.
 			first, first.unknown = change, change.edited && len(change.variables) == 0
 		}
-		list = append(list, BranchCommit{ID: c.ID.String(), Subject: commitText(c).Subject, Supersedes: i > 0 && change.overlaps(first)})
+		list = append(list, BranchCommit{ID: c.ID.String(), Subject: TextOf(c).Subject, Supersedes: i > 0 && change.overlaps(first)})
 	}
 	return list
 }
 
 // hasTrees reports whether the state still has the root trees of a commit and of its first parent.
-func (s *Snapshot) hasTrees(c *signing.Commit) bool {
+func hasTrees(s *Snapshot, c *signing.Commit) bool {
 	if len(c.Parents) > 0 {
-		if parent, err := signing.ReadCommit(s.objects, c.Parents[0]); err == nil && !s.HasObject(parent.Tree) {
+		if parent, err := signing.ReadCommit(s.CurrentObjects(), c.Parents[0]); err == nil && !s.HasObject(parent.Tree) {
 			return false
 		}
 	}

@@ -123,7 +123,7 @@ type ContentCheck struct {
 func (k *ContentCheck) Stored(c *Content, s *Snapshot) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	retired := segments(EvidenceSegment).version(s.tx, allRecords())
+	retired := segments(EvidenceSegment).version(s.tables, allRecords())
 	var known map[string]*unitContent
 	if retired == k.retired && s.Index() >= k.index {
 		known = k.passed.units

@@ -9,18 +9,18 @@ import (
 
 func deployments() table[DeploymentStatus] {
 	return table[DeploymentStatus]{
-		in:  func(t *txn) *rows { return &t.deployments },
+		in:  func(t *tables) *rows { return &t.deployments },
 		key: func(d *DeploymentStatus) string { return d.Name },
 	}
 }
 
 // putDeployment replaces a deployment's status. An identical status changes nothing.
-func (t *tx) putDeployment(d DeploymentStatus) error {
+func (t *applier) putDeployment(d DeploymentStatus) error {
 	if err := checkName("deployment", d.Name); err != nil {
 		return err
 	}
-	if !d.TakenBack.IsZero() {
-		if err := t.needFormat(FormatTakeBack); err != nil {
+	if !d.RolledBack.IsZero() {
+		if err := t.needFormat(FormatRollback); err != nil {
 			return err
 		}
 	}
@@ -46,10 +46,32 @@ func (t *tx) putDeployment(d DeploymentStatus) error {
 	return deployments().put(t.txn, d)
 }
 
-func (t *tx) dropDeployment(name string) error {
+func (t *applier) dropDeployment(name string) error {
 	if deployments().get(t.txn, name) == nil {
 		return fmt.Errorf("%w: no deployment %q to drop", ErrConflict, name)
 	}
 	t.changed = true
 	return deployments().drop(t.txn, name)
+}
+
+// KeptService is a service that is exempt from a rollback, because the older spec may no longer fit
+// its data. Since the last converged revision, the service has either used its data with a new
+// image, or written to a different volume.
+type KeptService struct {
+	Service string
+	// Healthy is the revision with which the service last became healthy after a change of its
+	// image or volume. It is zero if only Starting is set.
+	Healthy signing.Hash
+	// Starting is a later revision that changes the image or volume, and whose replica is still
+	// starting. The replica may serve clients before its report reaches the log, so this revision
+	// is exempt from rollback until the replica becomes healthy or fails.
+	Starting signing.Hash
+}
+
+// Revision returns the revision whose spec the service keeps.
+func (k KeptService) Revision() signing.Hash {
+	if k.Starting.IsZero() {
+		return k.Healthy
+	}
+	return k.Starting
 }

@@ -42,3 +42,9 @@ var (
 func Stops(err error) bool {
 	return errors.Is(err, ErrUnknownCommand) || errors.Is(err, ErrStorage)
 }
+
+// IsSegmentError reports whether a read failed because this node's copy of the history is
+// incomplete or damaged.
+func IsSegmentError(err error) bool {
+	return errors.Is(err, ErrSegmentMissing) || errors.Is(err, ErrCorrupt)
+}

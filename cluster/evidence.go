@@ -28,12 +28,12 @@ type knownObject struct {
 
 func knownObjects() table[knownObject] {
 	return table[knownObject]{
-		in:  func(t *txn) *rows { return &t.knownObjects },
+		in:  func(t *tables) *rows { return &t.knownObjects },
 		key: func(o *knownObject) string { return string(o.ID[:]) },
 	}
 }
 
-func (t *tx) putObjects(c *PutObjects) error {
+func (t *applier) putObjects(c *PutObjects) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}

@@ -42,6 +42,9 @@ func (s *Snapshot) Evidence() *Evidence {
 	return e
 }
 
+// Snapshot returns the snapshot that e reads.
+func (e *Evidence) Snapshot() *Snapshot { return e.snapshot }
+
 // Object implements signing.Source. The error wraps signing.ErrNotFound only if neither the
 // ObjectStore nor any segment has the object, and never if a segment cannot be read.
 func (e *Evidence) Object(id signing.Hash) (signing.Object, error) {
@@ -214,9 +217,9 @@ func (e *Evidence) claimsFrom(segment Segment, number uint64) ([]Claim, error) {
 	return content.claims[i:], nil
 }
 
-// eachObject calls fn for the objects of every evidence segment, oldest segment first, and then for
+// EachObjectRecord calls fn with the encoded form of the objects of every evidence segment, oldest segment first, and then for
 // the objects of the state. An object that was stored again after its retirement appears again.
-func (s *Snapshot) eachObject(fn func(indexedObject) error) error {
+func (s *Snapshot) EachObjectRecord(fn func(body []byte) error) error {
 	for segment, err := range s.SegmentsAfter(EvidenceSegment, 0) {
 		if err != nil {
 			return err
@@ -226,18 +229,27 @@ func (s *Snapshot) eachObject(fn func(indexedObject) error) error {
 			return err
 		}
 		for _, o := range content.objects {
-			if err := fn(o); err != nil {
+			if err := fn(o.encode()); err != nil {
 				return err
 			}
 		}
 	}
-	return s.eachCurrentObject(fn)
+	return s.eachCurrentObject(func(o indexedObject) error { return fn(o.encode()) })
+}
+
+// DecodeObjectRecord decodes a record of EachObjectRecord, and checks the object against its id.
+func DecodeObjectRecord(body []byte) (StoredObject, error) {
+	_, o, err := decodeObject(body)
+	if err != nil {
+		return o, err
+	}
+	return o, checkObject(o)
 }
 
 // eachCurrentObject calls fn for the objects of the state, sorted by id.
 func (s *Snapshot) eachCurrentObject(fn func(indexedObject) error) (err error) {
 	evidence := s.Evidence()
-	knownObjects().walk(s.tx, func(known *knownObject) bool {
+	knownObjects().walk(s.tables, func(known *knownObject) bool {
 		var o signing.Object
 		switch o, err = evidence.Object(known.ID); {
 		case err == nil:

@@ -32,7 +32,7 @@ func (r Retention) Exceeded(s *Snapshot) bool {
 		return true
 	}
 	total := 0
-	knownObjects().walk(s.tx, func(k *knownObject) bool {
+	knownObjects().walk(s.tables, func(k *knownObject) bool {
 		total += k.Size
 		return total < r.Bytes
 	}, allRecords())
@@ -43,14 +43,14 @@ func (r Retention) Exceeded(s *Snapshot) bool {
 // objects in use. It returns nil until enough of such evidence has accumulated.
 func (r Retention) Plan(s *Snapshot, inUse map[signing.Hash]bool) []*RetireEvidence {
 	var unused []*knownObject
-	knownObjects().walk(s.tx, func(k *knownObject) bool {
+	knownObjects().walk(s.tables, func(k *knownObject) bool {
 		if !inUse[k.ID] {
 			unused = append(unused, k)
 		}
 		return true
 	}, allRecords())
 	slices.SortStableFunc(unused, func(a, b *knownObject) int { return cmp.Compare(a.Index, b.Index) })
-	old, unused := r.outsideWindow(claims().list(s.tx, allRecords()), unused)
+	old, unused := r.outsideWindow(claims().list(s.tables, allRecords()), unused)
 	size := 0
 	for _, k := range unused {
 		size += k.Size

@@ -32,7 +32,7 @@ type RetireEvidence struct {
 // Kind implements Command.
 func (*RetireEvidence) Kind() CommandKind { return KindRetireEvidence }
 
-func (t *tx) retireEvidence(c *RetireEvidence) error {
+func (t *applier) retireEvidence(c *RetireEvidence) error {
 	if err := t.needFormat(FormatDelivery); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (t *tx) retireEvidence(c *RetireEvidence) error {
 }
 
 // retiredRecords returns the records that a command retires, and checks the command's limits.
-func (t *tx) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []knownObject, error) {
+func (t *applier) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []knownObject, error) {
 	var (
 		batch      retireBatch
 		foundClaim []Claim

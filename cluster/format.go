@@ -19,8 +19,8 @@ const (
 	FormatVolumes uint32 = 2
 	// FormatMoves adds MoveRepo.
 	FormatMoves uint32 = 3
-	// FormatTakeBack adds the rollback fields of DeploymentStatus.
-	FormatTakeBack uint32 = 4
+	// FormatRollback adds the rollback fields of DeploymentStatus.
+	FormatRollback uint32 = 4
 	// FormatJobs adds RequestRun, and the fields of Replica and Service for jobs with triggers.
 	FormatJobs uint32 = 5
 	// FormatBackups adds ReportBackup.
@@ -67,7 +67,7 @@ type SetFormat struct {
 // Kind implements Command.
 func (*SetFormat) Kind() CommandKind { return KindSetFormat }
 
-func (t *tx) setFormat(c *SetFormat) error {
+func (t *applier) setFormat(c *SetFormat) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (t *tx) setFormat(c *SetFormat) error {
 
 // needFormat returns an error that wraps ErrConflict if the cluster's log format is older than the
 // given format.
-func (t *tx) needFormat(want uint32) error {
+func (t *applier) needFormat(want uint32) error {
 	if m := metas().get(t.txn, single); m == nil || m.format() < want {
 		return fmt.Errorf("%w: it needs format %d of the log, which is not in force", ErrConflict, want)
 	}
@@ -93,7 +93,7 @@ func (t *tx) needFormat(want uint32) error {
 }
 
 // hasLineage reports whether the cluster's log format is FormatLineage or newer.
-func (t *tx) hasLineage() bool { return t.needFormat(FormatLineage) == nil }
+func (t *applier) hasLineage() bool { return t.needFormat(FormatLineage) == nil }
 
 // format returns the cluster's current log format.
 func (m *Meta) format() uint32 { return max(m.Format, FormatFirst) }
@@ -184,7 +184,7 @@ func FormatOf(c Command) uint32 {
 // format returns the lowest format that can store c.
 func (c *ReportBackup) format() uint32 {
 	switch {
-	case c.Backup.Listing != BackupListing{} || slices.ContainsFunc(c.Backup.Entries, func(e BackupEntry) bool { return e.Engine != "" }):
+	case c.Backup.Listing != BackupListing{} || slices.ContainsFunc(c.Backup.Entries, func(e BackupEntry) bool { return e.DockerName != "" }):
 		return FormatChanges
 	case c.Backup.Folder != "":
 		return FormatRevocation
@@ -228,8 +228,8 @@ func (c *ApplyPlan) format() uint32 {
 		return FormatCopies
 	case c.hasSchedules():
 		return FormatJobs
-	case slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return !d.TakenBack.IsZero() || d.Failure != "" }):
-		return FormatTakeBack
+	case slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return !d.RolledBack.IsZero() || d.Failure != "" }):
+		return FormatRollback
 	case len(c.Volumes) > 0, slices.ContainsFunc(c.Expect, func(e Expectation) bool { return e.Kind == ExpectVolume }):
 		return FormatVolumes
 	}
@@ -316,7 +316,7 @@ func SnapshotFormat(head []byte) (format uint32, known bool) {
 		}
 		kind, size := recordKind(rest[0]), int(binary.BigEndian.Uint32(rest[1:]))
 		switch {
-		case kind > recordMeta || size > maxRecord:
+		case kind > recordMeta || size > MaxRecord:
 			return FormatFirst, true
 		case len(rest) < recordPrefix+size:
 			return 0, false

@@ -82,7 +82,7 @@ func TestFormatOfEveryField(t *testing.T) {
 			name := strings.Join(each(path, protoreflect.FieldDescriptor.TextName), ".")
 			accepted := false
 			for _, value := range sampleValues(t, path[len(path)-1]) {
-				entry, err := decodeAudited(wire(t, entryWith(path, value)))
+				entry, err := DecodeAudited(wire(t, entryWith(path, value)))
 				if err != nil {
 					continue // the sample does not suit the field
 				}

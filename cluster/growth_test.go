@@ -39,10 +39,10 @@ func TestTablesAreBounded(t *testing.T) {
 		step func(t *testing.T, r *rig, i int)
 	}{
 		"run requests": {maxRunRequests, func(_ *testing.T, r *rig, i int) {
-			r.must(&RequestRun{Request: RunRequest{ID: id(i), Tag: "run/shop/job/1", Deployment: "shop", Job: "job", Signer: "alice", SignedAt: r.now, Content: []byte("tag")}})
+			r.must(&RequestRun{Request: TagRequest{ID: id(i), Tag: "run/shop/job/1", Deployment: "shop", Job: "job", Signer: "alice", SignedAt: r.now, Content: []byte("tag")}})
 		}},
 		"refused requests": {maxRefusedRuns, func(_ *testing.T, r *rig, i int) {
-			r.must(&RequestRun{Request: RunRequest{ID: id(i), Tag: "run/shop/job/1", Refused: "unsigned"}})
+			r.must(&RequestRun{Request: TagRequest{ID: id(i), Tag: "run/shop/job/1", Refused: "unsigned"}})
 		}},
 		"refusals": {keptRefusals, func(_ *testing.T, r *rig, i int) {
 			r.must(&RecordRefusal{Refusal: Refusal{Head: signing.Hash{1, byte(i), byte(i >> 8)}, Reason: "unsigned"}})

@@ -124,23 +124,23 @@ func SharedPathSetting(c *desired.Cluster, hostPath string) string {
 
 func hostPaths() table[HostPath] {
 	return table[HostPath]{
-		in:      func(t *txn) *rows { return &t.hostPaths },
+		in:      func(t *tables) *rows { return &t.hostPaths },
 		key:     (*HostPath).Key,
 		indexes: map[string]func(*HostPath) string{"node": func(h *HostPath) string { return h.Node }},
 	}
 }
 
 // HostPaths lists the host paths of all nodes.
-func (s *Snapshot) HostPaths() []HostPath { return hostPaths().list(s.tx, allRecords()) }
+func (s *Snapshot) HostPaths() []HostPath { return hostPaths().list(s.tables, allRecords()) }
 
 // Era returns the cluster's current Era.
 func (s *Snapshot) Era() Era { return s.Meta().Era() }
 
 // HostPathsVersion identifies the result of HostPaths.
-func (s *Snapshot) HostPathsVersion() Version { return hostPaths().version(s.tx, allRecords()) }
+func (s *Snapshot) HostPathsVersion() Version { return hostPaths().version(s.tables, allRecords()) }
 
 // putHostPath creates or replaces the record of a host path.
-func (t *tx) putHostPath(h HostPath) error {
+func (t *applier) putHostPath(h HostPath) error {
 	if err := t.needFormat(FormatChanges); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (t *tx) putHostPath(h HostPath) error {
 }
 
 // reportPath applies a node's check of a host path.
-func (t *tx) reportPath(node string, r PathReport) error {
+func (t *applier) reportPath(node string, r PathReport) error {
 	h := HostPath{Node: node, Path: r.Path}
 	old := hostPaths().get(t.txn, h.Key())
 	if old != nil && old.Node != node { // the keys of two nodes can be equal only if the path is not absolute
@@ -181,7 +181,7 @@ func (t *tx) reportPath(node string, r PathReport) error {
 }
 
 // dropNodePaths discards the checks of a node that is removed or replaced. It keeps the writers.
-func (t *tx) dropNodePaths(node string) error {
+func (t *applier) dropNodePaths(node string) error {
 	return inOrder(hostPaths().list(t.txn, indexed("node", node)), func(h HostPath) error {
 		if len(h.Writers) == 0 {
 			return hostPaths().drop(t.txn, h.Key())
@@ -195,11 +195,11 @@ func (t *tx) dropNodePaths(node string) error {
 func (s *Snapshot) checkPathRoom(c *ReportVolumes) error {
 	added := 0
 	for _, r := range c.Paths {
-		if r.Content != "" && hostPaths().get(s.tx, c.Node+r.Path) == nil {
+		if r.Content != "" && hostPaths().get(s.tables, c.Node+r.Path) == nil {
 			added++
 		}
 	}
-	if added > 0 && added+len(hostPaths().list(s.tx, indexed("node", c.Node))) > maxNodePaths {
+	if added > 0 && added+len(hostPaths().list(s.tables, indexed("node", c.Node))) > maxNodePaths {
 		return fmt.Errorf("%w: node %s would have more than %d host paths: use volumes, or mount paths read-only", ErrInvalid, c.Node, maxNodePaths)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,7 +63,7 @@ type ReportKeys struct {
 // Kind implements Command.
 func (*ReportKeys) Kind() CommandKind { return KindReportKeys }
 
-func (c *RotateCA) apply(t *tx) error {
+func (c *RotateCA) apply(t *applier) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func (c *RotateCA) apply(t *tx) error {
 	keys := meta.Keys
 	switch c.Step {
 	case RotationBegin:
-		if keys.NextCA.Generation != 0 || c.CA.Generation != meta.currentCA().Generation+1 {
+		if keys.NextCA.Generation != 0 || c.CA.Generation != meta.NewestCA().Generation+1 {
 			return fmt.Errorf("%w: CA generation %d cannot begin now", ErrConflict, c.CA.Generation)
 		}
 		keys.NextCA = CA{Generation: c.CA.Generation, Index: t.index}
@@ -99,7 +100,7 @@ func (c *RotateCA) apply(t *tx) error {
 //   - the step belongs to the rotation in progress, and inOrder is true;
 //   - all nodes have reached the given stage;
 //   - c.Key has the name given in the parameter item.
-func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string) error {
+func (t *applier) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string) error {
 	if next := metas().get(t.txn, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
 		return fmt.Errorf("%w: step %s of CA generation %d is out of order", ErrConflict, c.Step, c.CA.Generation)
 	}
@@ -114,7 +115,7 @@ func (t *tx) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string)
 
 // resetNodeRotations clears any progress that a compromised leader recorded in advance, so that every
 // node has to announce new keys.
-func (t *tx) resetNodeRotations() error {
+func (t *applier) resetNodeRotations() error {
 	for _, node := range nodes().list(t.txn, allRecords()) {
 		node.Rotation = NodeRotation{}
 		if err := t.putNode(node); err != nil {
@@ -125,7 +126,7 @@ func (t *tx) resetNodeRotations() error {
 }
 
 // retireNodeKeys replaces every node's certificate key with its new key.
-func (t *tx) retireNodeKeys() error {
+func (t *applier) retireNodeKeys() error {
 	for _, node := range nodes().list(t.txn, allRecords()) {
 		node.CertificateKey, node.Rotation = node.Rotation.NextKey, NodeRotation{}
 		if err := t.putNode(node); err != nil {
@@ -137,7 +138,7 @@ func (t *tx) retireNodeKeys() error {
 
 // revokeJoinTokens revokes the unused join tokens. These tokens pin the old CA, and may have been
 // issued by an intruder.
-func (t *tx) revokeJoinTokens() error {
+func (t *applier) revokeJoinTokens() error {
 	for _, token := range tokens().list(t.txn, allRecords()) {
 		if token.Kind != TokenJoin || token.State(t.now) != TokenActive {
 			continue
@@ -149,7 +150,7 @@ func (t *tx) revokeJoinTokens() error {
 	return nil
 }
 
-func (c *ReportKeys) apply(t *tx) error {
+func (c *ReportKeys) apply(t *applier) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func (c *ReportKeys) apply(t *tx) error {
 
 // announceKeys records a node's new keys. The new encryption key (SealKey) takes effect
 // immediately. That is safe because the node keeps its earlier keys to decrypt older items.
-func (t *tx) announceKeys(node Node, c *ReportKeys) error {
+func (t *applier) announceKeys(node Node, c *ReportKeys) error {
 	if c.CertificateKey == [32]byte{} || c.SealKey == "" {
 		return fmt.Errorf("%w: node %s announces no keys", ErrInvalid, c.Node)
 	}
@@ -196,7 +197,7 @@ func (t *tx) announceKeys(node Node, c *ReportKeys) error {
 // checkNoCARotation refuses a new member during a CA rotation. A stolen node key is valid until the
 // rotation finishes, and the thief could otherwise use it to add a machine that receives the new
 // keys.
-func (t *tx) checkNoCARotation() error {
+func (t *applier) checkNoCARotation() error {
 	if metas().get(t.txn, single).Keys.NextCA.Generation == 0 {
 		return nil
 	}
@@ -238,9 +239,34 @@ func (c *ReportKeys) describe() (node, message string) {
 
 // CAHashText returns the value of --ca-hash for a PEM certificate, or "" if it does not parse.
 func CAHashText(certificate []byte) string {
-	parsed, err := parseCertificate(certificate)
+	parsed, err := ParseCertificate(certificate)
 	if err != nil {
 		return ""
 	}
 	return fmt.Sprintf("sha256:%x", sha256.Sum256(parsed.Raw))
+}
+
+// ParseCertificate parses text that contains exactly one PEM certificate.
+func ParseCertificate(text []byte) (*x509.Certificate, error) {
+	block, rest := pem.Decode(text)
+	if block == nil || block.Type != "CERTIFICATE" || len(rest) > 0 {
+		return nil, errors.New("expected exactly one PEM certificate")
+	}
+	return x509.ParseCertificate(block.Bytes)
+}
+
+// Verify checks that the previous CA endorsed c, and returns c's parsed certificate.
+func (c CA) Verify(previous *x509.Certificate) (*x509.Certificate, error) {
+	next, err := ParseCertificate(c.Certificate)
+	if err != nil {
+		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
+	}
+	endorsement, err := ParseCertificate(c.Endorsement)
+	if err == nil {
+		err = CheckEndorsement(previous, endorsement, next)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("CA generation %d: %w", c.Generation, err)
+	}
+	return next, nil
 }

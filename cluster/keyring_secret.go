@@ -80,7 +80,7 @@ type ReportBackupKeyRead struct {
 // Kind implements Command.
 func (*ReportBackupKeyRead) Kind() CommandKind { return KindReportBackupKeyRead }
 
-func (c *RotateSecret) apply(t *tx) error {
+func (c *RotateSecret) apply(t *applier) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (c *RotateSecret) apply(t *tx) error {
 	return errors.Join(t.putSealed(&PutSealed{Items: c.Items}), t.putKeyring(keys))
 }
 
-func (c *ReportBackupKeyRead) apply(t *tx) error {
+func (c *ReportBackupKeyRead) apply(t *applier) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}

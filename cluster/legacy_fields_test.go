@@ -53,7 +53,7 @@ func TestEventFieldsInEveryFormat(t *testing.T) {
 
 func TestTypedFieldsWinOverText(t *testing.T) {
 	event := Event{Type: EventRecovered, Message: "epoch 1: x", Epoch: 2}
-	if got := event.withLegacyFields(); got != event {
+	if got := event.WithLegacyFields(); got != event {
 		t.Errorf("got %+v, want %+v", got, event)
 	}
 	node := Node{Reason: "jacod is stopping; its clock is right", Cause: NodeSilent}

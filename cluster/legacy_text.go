@@ -115,7 +115,7 @@ func EdgeEventMessage(message string, number uint64) string {
 	return fmt.Sprintf("%s (event %d of the edge)", message, number)
 }
 
-// legacyRunTooOld is the text that Apply stores in RunRequest.Refused for a tag that is too old.
+// legacyRunTooOld is the text that Apply stores in TagRequest.Refused for a tag that is too old.
 // Every version must store the same text.
 const legacyRunTooOld = "it is older than the %d requests that are remembered, and may have run: make a new tag"
 
@@ -126,10 +126,10 @@ func (e Event) withoutTypedFields() Event {
 	return e
 }
 
-// withLegacyFields fills in the typed fields of e by parsing Message, unless a typed field is
+// WithLegacyFields fills in the typed fields of e by parsing Message, unless a typed field is
 // already set. This is needed in every log format, because Downgrade may strip the fields just
 // before the format is raised.
-func (e Event) withLegacyFields() Event {
+func (e Event) WithLegacyFields() Event {
 	switch {
 	case e.hasTypedFields():
 	case e.Type == EventLeaderMisbehaviour:

@@ -2,12 +2,8 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
-
-	"github.com/jaco-sh/jaco/desired"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // Origin is how a copy of a volume was created.
@@ -56,9 +52,9 @@ func CompareCopies(a, b *Volume) int {
 
 func (v *Volume) rank() int {
 	switch {
-	case !v.Binds():
+	case !v.PinsService():
 		return 0
-	case !v.Begun:
+	case !v.HasData:
 		return 1
 	case v.Found():
 		return 2
@@ -71,30 +67,14 @@ func (v *Volume) rank() int {
 func LiveCopy(all []Volume, engine string) *Volume {
 	var live *Volume
 	for i := range all {
-		if v := &all[i]; v.Engine == engine && v.Binds() && (live == nil || CompareCopies(v, live) > 0) {
+		if v := &all[i]; v.DockerName == engine && v.PinsService() && (live == nil || CompareCopies(v, live) > 0) {
 			live = v
 		}
 	}
-	if live == nil || live.State != VolumeHeld {
+	if live == nil || live.State != VolumePresent {
 		return nil
 	}
 	return live
-}
-
-// LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
-// differ from l.Engine, for example if the revision that declared that name was rolled back, or its
-// restore did not finish.
-func (l LeftVolume) LastUsed(all []Volume) *Volume {
-	var last *Volume
-	for i := range all {
-		v := &all[i]
-		related := desired.BaseVolume(v.Engine) == desired.BaseVolume(l.Engine) || v.Deployment == l.From && v.Name == l.Volume
-		if related && v.Begun && (v.Binds() || v.FailingOver()) &&
-			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.Engine == l.Engine) {
-			last = v
-		}
-	}
-	return last
 }
 
 // Survivor returns the superseded copy of a volume that services used most recently, or nil. If the
@@ -102,7 +82,7 @@ func (l LeftVolume) LastUsed(all []Volume) *Volume {
 func Survivor(all []Volume, engine string) *Volume {
 	var last *Volume
 	for i := range all {
-		if v := &all[i]; v.Engine == engine && v.State == VolumeSuperseded && v.GivenUp.IsZero() && (last == nil || v.Generation > last.Generation) {
+		if v := &all[i]; v.DockerName == engine && v.State == VolumeSuperseded && v.GivenUp.IsZero() && (last == nil || v.Generation > last.Generation) {
 			last = v
 		}
 	}
@@ -123,26 +103,14 @@ func (v *Volume) Redundant(all []Volume, available func(node string) bool) bool 
 // contains reports whether v is known to hold every write of another copy.
 func (v *Volume) contains(other *Volume) bool {
 	switch {
-	case v.Engine != other.Engine || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
+	case v.DockerName != other.DockerName || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
 		return false
 	case other.Branch == 0:
 		// A copy from before FormatLineage has no branch. If it is unfinished, its data is a subset
 		// of the copy that services use.
-		return other.State == VolumeCopying && v.State == VolumeHeld
+		return other.State == VolumeCopying && v.State == VolumePresent
 	case other.Branch != v.Branch:
 		return false
 	}
-	return v.State == VolumeHeld || v.State == VolumeSuperseded && v.Generation > other.Generation
-}
-
-// GiveUpAdvice returns instructions for discarding the volume's data.
-func (v *Volume) GiveUpAdvice(view *View) string {
-	return "give up the data with a commit from a root signer that has the trailer " + v.GiveUpTrailer(view)
-}
-
-// GiveUpTrailer returns the quoted commit trailer that discards the volume's data. The view
-// supplies the cluster's environments, and may be nil.
-func (v *Volume) GiveUpTrailer(view *View) string {
-	_, environment := view.Locate(v.Deployment)
-	return fmt.Sprintf(`"Give-Up: %s"`, signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.Engine}.String(), environment))
+	return v.State == VolumePresent || v.State == VolumeSuperseded && v.Generation > other.Generation
 }

@@ -10,7 +10,7 @@ import (
 
 func TestLiveCopy(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	used := Volume{Node: "used", Engine: "data", State: VolumeHeld, Begun: true, UsedAt: now, VolumeCopy: VolumeCopy{Generation: 2}}
+	used := Volume{Node: "used", DockerName: "data", State: VolumePresent, HasData: true, UsedAt: now, VolumeCopy: VolumeCopy{Generation: 2}}
 	other := func(node string, change func(*Volume)) Volume {
 		v := used
 		v.Node = node
@@ -45,19 +45,19 @@ func TestReportCannotRewriteLineage(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatNewest})
 	r.must(&ApplyPlan{Volumes: []Volume{
-		{Node: "node-1", Engine: "held", State: VolumeHeld, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}},
-		{Node: "node-1", Engine: "lost", State: VolumeHeld, VolumeCopy: VolumeCopy{Step: CopyLost, Restored: start}},
-		{Node: "node-1", Engine: "planned", State: VolumePlanned, Lineage: Lineage{Branch: 2}},
+		{Node: "node-1", DockerName: "held", State: VolumePresent, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}},
+		{Node: "node-1", DockerName: "lost", State: VolumePresent, VolumeCopy: VolumeCopy{Step: CopyLost, Restored: start}},
+		{Node: "node-1", DockerName: "planned", State: VolumePlanned, Lineage: Lineage{Branch: 2}},
 	}})
 	r.must(&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{
-		{Engine: "cancelled", Restored: start},
-		{Engine: "held", Generation: 99, Parent: "shop/data", AsOf: start},
-		{Engine: "new", Generation: 99, Parent: "shop/data", AsOf: start},
-		{Engine: "planned", Parent: "shop/data", AsOf: start},
+		{DockerName: "cancelled", Restored: start},
+		{DockerName: "held", Generation: 99, Parent: "shop/data", AsOf: start},
+		{DockerName: "new", Generation: 99, Parent: "shop/data", AsOf: start},
+		{DockerName: "planned", Parent: "shop/data", AsOf: start},
 	}})
 	var got []string
 	for _, v := range r.state.Read().Volumes() {
-		got = append(got, fmt.Sprintf("%s %s %s %q generation %d branch %d", v.Engine, v.State, v.Origin, v.Parent, v.Generation, v.Branch))
+		got = append(got, fmt.Sprintf("%s %s %s %q generation %d branch %d", v.DockerName, v.State, v.Origin, v.Parent, v.Generation, v.Branch))
 	}
 	want := []string{
 		`cancelled copying backup "" generation 0 branch 0`,

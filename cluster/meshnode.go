@@ -59,7 +59,7 @@ func (m *Meta) pool() netip.Prefix {
 
 func meshNodes() table[MeshNode] {
 	return table[MeshNode]{
-		in:  func(t *txn) *rows { return &t.meshNodes },
+		in:  func(t *tables) *rows { return &t.meshNodes },
 		key: func(n *MeshNode) string { return n.Node },
 		indexes: map[string]func(*MeshNode) string{
 			"key": func(n *MeshNode) string { return string(n.PublicKey[:]) },
@@ -67,7 +67,7 @@ func meshNodes() table[MeshNode] {
 	}
 }
 
-func (t *tx) reportMesh(c *ReportMesh) error {
+func (t *applier) reportMesh(c *ReportMesh) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -108,14 +108,14 @@ func (t *tx) reportMesh(c *ReportMesh) error {
 }
 
 // putMeshNode stores a changed MeshNode and updates its ModifyIndex.
-func (t *tx) putMeshNode(n MeshNode) error {
+func (t *applier) putMeshNode(n MeshNode) error {
 	n.ModifyIndex = t.index
 	t.changed = true
 	return meshNodes().put(t.txn, n)
 }
 
 // markUnclean records that the container of a lost replica may still exist on a node.
-func (t *tx) markUnclean(node string) error {
+func (t *applier) markUnclean(node string) error {
 	n := meshNodes().get(t.txn, node)
 	if n == nil || n.UncleanSince == t.index {
 		return nil
@@ -126,7 +126,7 @@ func (t *tx) markUnclean(node string) error {
 }
 
 // assignBlock allocates another block of the pool to a node.
-func (t *tx) assignBlock(b NodeBlock) error {
+func (t *applier) assignBlock(b NodeBlock) error {
 	pool := metas().get(t.txn, single).pool()
 	if b.Prefix.Bits() != BlockBits || b.Prefix != b.Prefix.Masked() || !within(b.Prefix, pool) {
 		return fmt.Errorf("%w: block %s of node %q is no /%d of the pool %s", ErrInvalid, b.Prefix, b.Node, BlockBits, pool)
@@ -151,7 +151,7 @@ func (t *tx) assignBlock(b NodeBlock) error {
 }
 
 // dropNodeMesh deletes a node's mesh record, including its blocks, and its slices.
-func (t *tx) dropNodeMesh(node string) error {
+func (t *applier) dropNodeMesh(node string) error {
 	for _, s := range slicesOnNode(t.txn, node) {
 		if err := meshSlices().drop(t.txn, sliceKey(s.Node, s.Network, s.Serial)); err != nil {
 			return err

@@ -1,23 +1,26 @@
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 func metas() table[Meta] {
 	return table[Meta]{
-		in:  func(t *txn) *rows { return &t.metas },
+		in:  func(t *tables) *rows { return &t.metas },
 		key: func(*Meta) string { return single },
 	}
 }
 
 // initialized returns an error unless InitCluster has been applied.
-func (t *tx) initialized() error {
+func (t *applier) initialized() error {
 	if metas().get(t.txn, single) == nil {
 		return fmt.Errorf("%w: no cluster was initialized", ErrInvalid)
 	}
 	return nil
 }
 
-func (t *tx) initCluster(c *InitCluster) error {
+func (t *applier) initCluster(c *InitCluster) error {
 	if metas().get(t.txn, single) != nil {
 		return fmt.Errorf("cluster: %w", ErrExists)
 	}
@@ -56,4 +59,35 @@ func validClusterID(id string) bool {
 		}
 	}
 	return true
+}
+
+// Era describes the period for which the cluster's state is complete.
+type Era struct {
+	ID string // the cluster's id
+	// Since is when the cluster was created, switched to FormatDelivery, or last recovered or restored.
+	Since     time.Time
+	Recovered bool
+}
+
+// Era returns the cluster's current Era. The receiver may be nil.
+func (m *Meta) Era() Era {
+	if m == nil {
+		return Era{}
+	}
+	return Era{ID: m.ID, Since: m.ActionsValidFrom(), Recovered: m.Recovered}
+}
+
+// FirstGeneration returns a lower limit for the generations that the scheduler assigns in this era.
+// After a recovery, it exceeds every generation in the lost part of the log, because it grows with time.
+func (e Era) FirstGeneration() uint64 {
+	if !e.Recovered {
+		return 0
+	}
+	return uint64(max(e.Since.UnixMilli(), 0))
+}
+
+// Created reports whether the cluster has created or selected a copy in this era. Such a copy cannot have
+// been replaced in the lost part of the log. The era must have begun with a recovery.
+func (e Era) Created(v *Volume) bool {
+	return v.Generation >= e.FirstGeneration() || v.CreatedAt.After(e.Since) && (v.Origin == OriginEmpty || v.Origin == OriginBackup)
 }

@@ -40,15 +40,15 @@ func MountedInPlaceOf(all []Volume, r *Replica, u *VolumeUse) string {
 	for i := range all {
 		v := &all[i]
 		sameSlot := v.Node == r.Node && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
-		sameData := desired.BaseVolume(v.Engine) == desired.BaseVolume(u.Engine) || v.Path != "" && v.Path == u.Path && !v.Unnamed()
-		if sameSlot && v.Begun && sameData && (last == nil || v.UsedAt.After(last.UsedAt)) {
+		sameData := desired.BaseVolume(v.DockerName) == desired.BaseVolume(u.DockerName) || v.Path != "" && v.Path == u.Path && !v.Unnamed()
+		if sameSlot && v.HasData && sameData && (last == nil || v.UsedAt.After(last.UsedAt)) {
 			last = v
 		}
 	}
 	if last == nil {
-		return u.Engine
+		return u.DockerName
 	}
-	return last.Engine
+	return last.DockerName
 }
 
 // SeparateData returns a warning if each replica of a service writes to its own volume on its own
@@ -69,18 +69,4 @@ func SeparateData(d *desired.Deployment, s *desired.Service) string {
 	}
 	return fmt.Sprintf("each of the %d replicas has separate data (%s %s) on its own node; this suits a clustered database, but not a single-instance database",
 		s.Replicas, OneOrMany(len(names), "volume", "volumes"), strings.Join(names, ", "))
-}
-
-// SizeText formats a number of bytes in binary units, such as "1.5 MiB".
-func SizeText(bytes int64) string {
-	if bytes < 1024 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	size, unit := float64(bytes), ""
-	for _, unit = range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if size /= 1024; size < 1024 {
-			break
-		}
-	}
-	return fmt.Sprintf("%.1f %s", size, unit)
 }

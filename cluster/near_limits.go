@@ -31,7 +31,7 @@ const wholeCluster = "the cluster"
 // The order is unspecified.
 func (s *Snapshot) NearLimits(now time.Time) limit.Warnings {
 	var ws limit.Warnings
-	totals := readCertificateTotals(s.tx)
+	totals := readCertificateTotals(s.tables)
 	ws.Check(certificatesLimit, wholeCluster, int64(totals.Values))
 	ws.Check(certificateSizeLimit, wholeCluster, totals.Bytes)
 	s.checkTokenLimits(&ws, now)
@@ -42,7 +42,7 @@ func (s *Snapshot) NearLimits(now time.Time) limit.Warnings {
 
 func (s *Snapshot) checkTokenLimits(ws *limit.Warnings, now time.Time) {
 	all, active := int64(0), map[string]int64{}
-	tokens().walk(s.tx, func(k *Token) bool {
+	tokens().walk(s.tables, func(k *Token) bool {
 		all++
 		if k.Node != "" && k.State(now) == TokenActive {
 			active[k.Node]++
@@ -57,7 +57,7 @@ func (s *Snapshot) checkTokenLimits(ws *limit.Warnings, now time.Time) {
 
 func (s *Snapshot) checkVolumeLimits(ws *limit.Warnings) {
 	records, existing := map[string]int64{}, map[string]int64{}
-	volumes().walk(s.tx, func(v *Volume) bool {
+	volumes().walk(s.tables, func(v *Volume) bool {
 		records[v.Node]++
 		if v.State != VolumeMissing {
 			existing[v.Node]++
@@ -76,7 +76,7 @@ func (s *Snapshot) checkPoolLimit(ws *limit.Warnings) {
 		return
 	}
 	var blocks int64
-	meshNodes().walk(s.tx, func(n *MeshNode) bool {
+	meshNodes().walk(s.tables, func(n *MeshNode) bool {
 		blocks += int64(len(n.Blocks))
 		return true
 	}, allRecords())
@@ -85,20 +85,4 @@ func (s *Snapshot) checkPoolLimit(ws *limit.Warnings) {
 		Of: "address blocks", Max: int64(plan.blocks()),
 		Remedy: "Each node needs a block, and another for about every 250 networks. The pool cannot grow, so remove unused nodes and networks.",
 	}, "the address pool "+plan.pool.String(), blocks)
-}
-
-// NearLimits returns a warning for each limit that the accepted repository content has almost
-// reached.
-func (v *View) NearLimits() limit.Warnings {
-	if v == nil {
-		return nil
-	}
-	ws := v.FleetSize().NearLimits(MaxFleetSize(v.Rules))
-	ws = append(append(ws, v.TrustNearLimits...), v.Cluster.NearLimits...)
-	for _, a := range v.Deployments {
-		if a.Desired != nil {
-			ws = append(ws, a.Desired.NearLimits...)
-		}
-	}
-	return ws
 }

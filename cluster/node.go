@@ -7,12 +7,12 @@ import (
 
 func nodes() table[Node] {
 	return table[Node]{
-		in:  func(t *txn) *rows { return &t.nodes },
+		in:  func(t *tables) *rows { return &t.nodes },
 		key: func(n *Node) string { return n.Name },
 	}
 }
 
-func (t *tx) updateNode(c *UpdateNode) error {
+func (t *applier) updateNode(c *UpdateNode) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (t *tx) updateNode(c *UpdateNode) error {
 }
 
 // admitNode adds a node whose only credential is its join token.
-func (t *tx) admitNode(c *AdmitNode) error {
+func (t *applier) admitNode(c *AdmitNode) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (n *Node) sameMember(other *Node) bool {
 
 // checkNewNode rejects a joining node that has no certificate key, or that shares its key or
 // address with another member.
-func (t *tx) checkNewNode(node *Node) error {
+func (t *applier) checkNewNode(node *Node) error {
 	if node.CertificateKey == ([32]byte{}) {
 		return fmt.Errorf("%w: node %s has no certificate key", ErrInvalid, node.Name)
 	}
@@ -111,7 +111,7 @@ func (t *tx) checkNewNode(node *Node) error {
 	return nil
 }
 
-func (t *tx) removeNode(c *RemoveNode) error {
+func (t *applier) removeNode(c *RemoveNode) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (t *tx) removeNode(c *RemoveNode) error {
 }
 
 // putNode creates or replaces a node's record. An identical record changes nothing.
-func (t *tx) putNode(n Node) error {
+func (t *applier) putNode(n Node) error {
 	if err := checkName("node", n.Name); err != nil {
 		return err
 	}

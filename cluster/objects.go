@@ -33,8 +33,8 @@ var (
 	_ signing.Source = (*MemoryObjects)(nil)
 )
 
-// repairs reports whether a stored copy of o is damaged.
-func (o StoredObject) repairs(stored signing.Object) bool {
+// Repairs reports whether a stored copy of o is damaged.
+func (o StoredObject) Repairs(stored signing.Object) bool {
 	same := stored.Type == o.Type && bytes.Equal(stored.Data, o.Data)
 	return !same && checkObject(StoredObject{ID: o.ID, Object: stored}) != nil
 }
@@ -63,7 +63,7 @@ func (m *MemoryObjects) Put(objects []StoredObject) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range objects {
-		if stored, known := m.objects[o.ID]; !known || o.repairs(stored) {
+		if stored, known := m.objects[o.ID]; !known || o.Repairs(stored) {
 			m.objects[o.ID] = o.Object
 		}
 	}

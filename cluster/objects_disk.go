@@ -132,7 +132,7 @@ func copyObjectFile(db *bbolt.DB, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(bbolt.Compact(copied, db, loadBatch), copied.Close())
+	return errors.Join(bbolt.Compact(copied, db, compactBatch), copied.Close())
 }
 
 // checkObjectVersion rejects a file written in a newer format. If the file has no version, it
@@ -166,7 +166,7 @@ func (d *DiskObjects) Put(objects []StoredObject) error {
 	var fresh []StoredObject
 	for _, o := range objects {
 		switch stored, err := d.Object(o.ID); {
-		case errors.Is(err, signing.ErrNotFound), errors.Is(err, ErrCorrupt), err == nil && o.repairs(stored):
+		case errors.Is(err, signing.ErrNotFound), errors.Is(err, ErrCorrupt), err == nil && o.Repairs(stored):
 			fresh = append(fresh, o)
 		case err != nil:
 			return err
@@ -295,7 +295,7 @@ func (d *DiskObjects) unpack(value []byte) (signing.Object, error) {
 	o := signing.Object{Type: signing.ObjectType(value[0])}
 	form := value[1]
 	size, n := binary.Uvarint(value[2:])
-	if n <= 0 || size > maxRecord {
+	if n <= 0 || size > MaxRecord {
 		return signing.Object{}, fmt.Errorf("%w: bad header", ErrCorrupt)
 	}
 	body := value[2+n:]
@@ -335,3 +335,6 @@ func (d *DiskObjects) inflate(body []byte, size uint64) ([]byte, error) {
 	_, err := io.Copy(out, io.LimitReader(r, int64(size)+1))
 	return out.Bytes(), err
 }
+
+// compactBatch is the number of bytes that one transaction copies while the file is compacted.
+const compactBatch = 4 << 20

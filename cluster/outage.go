@@ -1,11 +1,5 @@
 package cluster
 
-import (
-	"time"
-
-	"github.com/jaco-sh/jaco/desired"
-)
-
 // Outage returns the reason why the node's replicas cannot be assumed to run, whatever their
 // records show, or "". A restart of jacod is no outage, because it leaves containers running.
 func (n *Node) Outage() string {
@@ -28,13 +22,4 @@ func (n *Node) TakesTraffic() bool { return n.State.Alive() && n.Cause != NodeSh
 // to reach it. That is the case for a Down node, and for a Suspect node that is about to become Down.
 func (n *Node) Unreachable() bool {
 	return n.State == NodeDown || n.State == NodeSuspect && n.WithLegacyFields().Cause == NodeSilent
-}
-
-// RescheduleDelay returns how long the named node may send no heartbeat before it becomes Down. A
-// nil view yields the default.
-func (v *View) RescheduleDelay(node string) time.Duration {
-	if v == nil {
-		return desired.DefaultRescheduleDelay
-	}
-	return v.Cluster.RescheduleDelay(node)
 }

@@ -1,15 +1,18 @@
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // CheckPlan returns the error that applying the plan to this state would produce, or nil. It does
 // not modify the state.
 func (s *Snapshot) CheckPlan(p *ApplyPlan) error {
-	t := &tx{txn: s.tx.begin(), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
+	t := &applier{txn: s.tables.begin(), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
 	return t.applyPlan(p)
 }
 
-func (t *tx) applyPlan(p *ApplyPlan) error {
+func (t *applier) applyPlan(p *ApplyPlan) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -67,7 +70,7 @@ func firstError(steps ...func() error) error {
 }
 
 // expect checks that a record has not changed since the plan was made.
-func (t *tx) expect(e Expectation) error {
+func (t *applier) expect(e Expectation) error {
 	var present uint64
 	switch e.Kind {
 	case ExpectReplica:
@@ -105,4 +108,9 @@ func (t *tx) expect(e Expectation) error {
 		return fmt.Errorf("%w: %s %s is at %d, the plan was made at %d", ErrConflict, e.Kind, e.Key, present, e.ModifyIndex)
 	}
 	return nil
+}
+
+// hasPullCredentials reports whether the plan sets DeploymentStatus.PullCredentials.
+func (c *ApplyPlan) hasPullCredentials() bool {
+	return slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.PullCredentials != "" })
 }

@@ -53,14 +53,14 @@ func TestPlanKeepsEveryField(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatNewest})
 	r.must(&ReportMesh{Node: "node-1", PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel"})
-	r.must(&RequestRun{Request: RunRequest{ID: RunID{1}, Tag: "run/shop/api/1", Deployment: "shop", Job: "api", Signer: "alice", SignedAt: start, Content: []byte("tag")}})
+	r.must(&RequestRun{Request: TagRequest{ID: RunID{1}, Tag: "run/shop/api/1", Deployment: "shop", Job: "api", Signer: "alice", SignedAt: start, Content: []byte("tag")}})
 	r.must(actionRequest(2, "restart/shop/api/1", "api"))
 	r.must(actionRequest(3, "retry/shop/1", ""))
 	plan := ApplyPlan{
 		Create:      []Replica{withAllFields(t, testReplica(1, 1))},
 		Services:    []Service{withAllFields(t, Service{Deployment: "shop", Name: "api", Request: RunID{2}, Rollout: Rollout{State: RolloutPaused}})},
 		Deployments: []DeploymentStatus{withAllFields(t, DeploymentStatus{Name: "shop", Request: RunID{3}})},
-		Volumes:     []Volume{withAllFields(t, Volume{Node: "node-1", State: VolumeHeld})},
+		Volumes:     []Volume{withAllFields(t, Volume{Node: "node-1", State: VolumePresent})},
 		Slices:      []Slice{withAllFields(t, Slice{Node: "node-1", Prefix: netip.MustParsePrefix("10.64.1.0/24")})},
 	}
 	withBlock := plan

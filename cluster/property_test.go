@@ -255,7 +255,7 @@ func TestEveryEntryKeepsTheRules(t *testing.T) {
 			if after.Index() != before.Index()+1 || after.Time().Before(before.Time()) {
 				rt.Fatalf("at %d %v after %d %v", after.Index(), after.Time(), before.Index(), before.Time())
 			}
-			if equal := bytes.Equal(tables(rt, before), tables(rt, after)); equal == result.Changed || result.Err != nil && !equal {
+			if equal := bytes.Equal(dumpTables(rt, before), dumpTables(rt, after)); equal == result.Changed || result.Err != nil && !equal {
 				rt.Fatalf("result %+v, tables equal: %v", result, equal)
 			}
 			checkReplicas(rt, before, after)
@@ -263,7 +263,7 @@ func TestEveryEntryKeepsTheRules(t *testing.T) {
 			checkMesh(rt, after)
 			checkCertificates(rt, before, after)
 			entry, err := after.AuditEntry(before.AuditHead().Number + 1)
-			if err != nil || entry.checkFollows(before.AuditHead()) != nil || entry.Index != after.Index() || !entry.Time.Equal(after.Time()) {
+			if err != nil || entry.CheckFollows(before.AuditHead()) != nil || entry.Index != after.Index() || !entry.Time.Equal(after.Time()) {
 				rt.Fatalf("audit entry %+v, error %v", entry, err)
 			}
 			if (entry.Outcome == "") != (result.Err == nil) {
@@ -276,8 +276,8 @@ func TestEveryEntryKeepsTheRules(t *testing.T) {
 	})
 }
 
-// tables encodes the state without its position and audit log.
-func tables(rt *rapid.T, s *Snapshot) []byte {
+// dumpTables encodes the state without its position and audit log.
+func dumpTables(rt *rapid.T, s *Snapshot) []byte {
 	var out bytes.Buffer
 	rw := &recordWriter{w: &out, encoder: &encoder{}}
 	s.saveTables(rw)

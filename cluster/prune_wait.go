@@ -117,7 +117,10 @@ func unconfirmedRemovals(from signing.Position, verdict *signing.Verdict, remove
 func pendingRemovals(at signing.Position, waiting, root []string, branch string) []signing.Pending {
 	var list []signing.Pending
 	for batch := range slices.Chunk(waiting, maxPruneNames) {
-		names := each(batch, func(name string) string { return signing.QualifiedName(at.Locate(name)) })
+		var names []string
+		for _, name := range batch {
+			names = append(names, signing.QualifiedName(at.Locate(name)))
+		}
 		value := strings.Join(names, ", ")
 		if strings.Trim(value, "0123456789") == "" {
 			value += "," // a name that consists of digits would be read as a number

@@ -34,7 +34,7 @@ func (v *View) RetriesPull(s DeploymentStatus) bool {
 		return false
 	}
 	a := v.Deployments[s.Name]
-	if !a.TakenBack(s) || a.Desired == nil {
+	if !a.RolledBack(s) || a.Desired == nil {
 		return false
 	}
 	spec := a.Desired.Service(s.FailedService)
@@ -43,9 +43,9 @@ func (v *View) RetriesPull(s DeploymentStatus) bool {
 
 // WithRetries returns the statuses as they will be once the scheduler has started all due retries.
 // The parameter requested is the result of WaitingRetries.
-func (v *View) WithRetries(statuses []DeploymentStatus, requested map[string]*RunRequest) []DeploymentStatus {
+func (v *View) WithRetries(statuses []DeploymentStatus, requested map[string]*TagRequest) []DeploymentStatus {
 	due := func(s DeploymentStatus) bool {
-		return v.RetriesPull(s) || requested[s.Name] != nil && v.Deployments[s.Name].TakenBack(s)
+		return v.RetriesPull(s) || requested[s.Name] != nil && v.Deployments[s.Name].RolledBack(s)
 	}
 	if !slices.ContainsFunc(statuses, due) {
 		return statuses
@@ -61,9 +61,9 @@ func (v *View) WithRetries(statuses []DeploymentStatus, requested map[string]*Ru
 
 // Retried returns the status with which revision a, which was rolled back, rolls out again.
 func (a *Accepted) Retried(s DeploymentStatus) DeploymentStatus {
-	s.TakenBack, s.Failure, s.FailedService, s.PullCredentials = signing.Hash{}, "", "", ""
+	s.RolledBack, s.Failure, s.FailedService, s.PullCredentials = signing.Hash{}, "", "", ""
 	if a.Previous.Revision != s.Converged {
-		s.TakenBack = a.Previous.Revision // so that the rollback target stays the fallback; see inForce
+		s.RolledBack = a.Previous.Revision // so that the rollback target stays the fallback; see inForce
 	}
 	return s
 }
@@ -86,9 +86,4 @@ func (a *Accepted) CanRetry(s DeploymentStatus) bool {
 		added := running.VolumeOf(a.Desired.EngineVolume(v.Name)) == nil
 		return backsUpBeforeUpdate(v) || added && (v.Restore != nil || v.From != "" || v.Home != "" || v.Node != "")
 	})
-}
-
-// hasPullCredentials reports whether the plan sets DeploymentStatus.PullCredentials.
-func (c *ApplyPlan) hasPullCredentials() bool {
-	return slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.PullCredentials != "" })
 }

@@ -13,7 +13,7 @@ type Records struct {
 	Slices      []Slice
 	Volumes     []Volume
 	Inventories []Inventory
-	RunRequests []RunRequest
+	RunRequests []TagRequest
 	HostPaths   []HostPath
 }
 
@@ -22,12 +22,12 @@ type Records struct {
 // is empty. Tests use it to apply commands in a situation that would take a long log to reach.
 func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 	s := NewState(NewMemoryObjects(), NewMemorySegments())
-	t := &tx{txn: s.current().begin()}
+	t := &applier{txn: s.current().begin()}
 	err := firstError(
 		putAll(t, positions(), []position{{Index: index, Time: at}}), putAll(t, metas(), []Meta{r.Meta}),
 		putAll(t, nodes(), r.Nodes), putAll(t, replicas(), r.Replicas), putAll(t, services(), r.Services),
 		putAll(t, deployments(), r.Deployments), putAll(t, meshNodes(), r.MeshNodes), putAll(t, meshSlices(), r.Slices),
-		putAll(t, volumes(), r.Volumes), putAll(t, inventories(), r.Inventories), putAll(t, runRequests(), r.RunRequests),
+		putAll(t, volumes(), r.Volumes), putAll(t, inventories(), r.Inventories), putAll(t, tagRequests(), r.RunRequests),
 		putAll(t, hostPaths(), r.HostPaths),
 	)
 	if err != nil {
@@ -38,6 +38,6 @@ func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 }
 
 // putAll returns a function that stores the records in a table.
-func putAll[T any](t *tx, into table[T], records []T) func() error {
+func putAll[T any](t *applier, into table[T], records []T) func() error {
 	return inOrder(records, func(v T) error { return into.put(t.txn, v) })
 }

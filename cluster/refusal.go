@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // keptRefusals limits the size of the refusal table. Older refusals remain in the audit log.
@@ -9,16 +11,16 @@ const keptRefusals = 128
 
 func refusals() table[Refusal] {
 	return table[Refusal]{
-		in:      func(t *txn) *rows { return &t.refusals },
+		in:      func(t *tables) *rows { return &t.refusals },
 		key:     func(r *Refusal) string { return numberKey(r.CreateIndex) },
 		indexes: map[string]func(*Refusal) string{"head": func(r *Refusal) string { return r.Head.String() }},
 	}
 }
 
 // lastRefusal returns the newest refusal, or nil if there is none.
-func lastRefusal(tx *txn) *Refusal { return refusals().last(tx) }
+func lastRefusal(tx *tables) *Refusal { return refusals().last(tx) }
 
-func (t *tx) recordRefusal(c *RecordRefusal) error {
+func (t *applier) recordRefusal(c *RecordRefusal) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -44,3 +46,7 @@ func (t *tx) recordRefusal(c *RecordRefusal) error {
 	}
 	return nil
 }
+
+// ReasonWrongTime is the reason for refusing a claim whose timestamp does not match the time at
+// which it was made. The text is stored in journals and reports: never change it.
+const ReasonWrongTime signing.Reason = "wrong-time"

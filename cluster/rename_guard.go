@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -44,13 +43,13 @@ const maxLeftVolumes = 1000
 func (r Renaming) Left(known []LeftVolume) []LeftVolume {
 	all := slices.Clone(known)
 	for _, l := range r.found(known) {
-		if !slices.ContainsFunc(all, func(o LeftVolume) bool { return o.Deployment == l.Deployment && o.Engine == l.Engine }) {
+		if !slices.ContainsFunc(all, func(o LeftVolume) bool { return o.Deployment == l.Deployment && o.DockerName == l.DockerName }) {
 			all = append(all, l)
 		}
 	}
 	for i, l := range all {
-		if d := r.New(l.Deployment); l.BeganEmpty && d != nil && volumeOf(d, l.Volume) != nil {
-			all[i].BeganEmpty = volumeOf(d, l.Volume).From == desired.FromNothing
+		if d := r.New(l.Deployment); l.BeganEmpty && d != nil && d.Volume(l.Volume) != nil {
+			all[i].BeganEmpty = d.Volume(l.Volume).From == desired.FromNothing
 		}
 	}
 	all = slices.DeleteFunc(r.withoutExplained(all), r.settled)
@@ -69,12 +68,12 @@ func (r Renaming) withoutExplained(all []LeftVolume) []LeftVolume {
 		}
 	}
 	for _, l := range all {
-		if d := r.New(l.Deployment); d != nil && volumeOf(d, l.Volume) != nil && d.EngineVolume(l.Volume) == l.Engine {
+		if d := r.New(l.Deployment); d != nil && d.Volume(l.Volume) != nil && d.EngineVolume(l.Volume) == l.DockerName {
 			continued[DataName{l.Deployment, l.Volume}] = true
 		}
 	}
 	return slices.DeleteFunc(all, func(l LeftVolume) bool {
-		taker := takenBy[desired.BaseVolume(l.Engine)]
+		taker := takenBy[desired.BaseVolume(l.DockerName)]
 		return taker != "" && taker != l.Deployment || continued[DataName{l.Deployment, l.Volume}]
 	})
 }
@@ -101,10 +100,10 @@ func (r Renaming) spared(known []LeftVolume) (spared []LeftVolume) {
 //     it either before or after the claim.
 func (r Renaming) Keeps(known []LeftVolume, deployment, volume string) bool {
 	switches := func(d *desired.Deployment) bool {
-		v := volumeOf(d, volume)
+		v := d.Volume(volume)
 		return v != nil && (v.From != "" || v.Restore != nil)
 	}
-	if d, old := r.New(deployment), r.Old(deployment); d != nil && volumeOf(d, volume) != nil && (switches(d) || old != nil && switches(old)) {
+	if d, old := r.New(deployment), r.Old(deployment); d != nil && d.Volume(volume) != nil && (switches(d) || old != nil && switches(old)) {
 		return true
 	}
 	return r.mayBeRenamed(known, deployment, volume)
@@ -116,7 +115,7 @@ func (r Renaming) mayBeRenamed(known []LeftVolume, deployment, volume string) bo
 	if !folderOf(r.After[deployment]).IsZero() {
 		return false
 	}
-	mayDeclare := func(name string) bool { return r.New(name) == nil || volumeOf(r.New(name), volume) != nil }
+	mayDeclare := func(name string) bool { return r.New(name) == nil || r.New(name).Volume(volume) != nil }
 	return slices.ContainsFunc(r.added(), func(name string) bool {
 		return (r.together(deployment, name) || r.sameSource(deployment, name)) && mayDeclare(name)
 	}) || slices.ContainsFunc(known, func(l LeftVolume) bool {
@@ -226,12 +225,12 @@ func (r Renaming) volumesLeft(known []LeftVolume, from, deployment string) []Lef
 		if v.External {
 			continue
 		}
-		left := LeftVolume{Deployment: deployment, Volume: v.Name, From: from, Engine: old.EngineVolume(v.Name), Commit: r.Commit}
+		left := LeftVolume{Deployment: deployment, Volume: v.Name, From: from, DockerName: old.EngineVolume(v.Name), Commit: r.Commit}
 		left.BeganEmpty = v.From == desired.FromNothing && r.Rules >= signing.RulesChanges
 		// If the folder was renamed twice, the data is still under the first name.
 		for _, l := range known {
 			if l.Deployment == from && l.Volume == v.Name {
-				left.From, left.Engine = l.From, l.Engine
+				left.From, left.DockerName = l.From, l.DockerName
 			}
 		}
 		out = append(out, left)
@@ -249,19 +248,19 @@ func (r Renaming) settled(l LeftVolume) bool {
 	if d == nil {
 		return false
 	}
-	v := volumeOf(d, l.Volume)
+	v := d.Volume(l.Volume)
 	if v != nil && l.BeganEmpty && v.From == desired.FromNothing {
 		return false
 	}
-	if v != nil && v.FromEngine() != "" && crossesEnvironments(r.Environments, l) {
+	if v != nil && v.FromEngine() != "" && l.CrossesEnvironments(r.Environments) {
 		// An inherited x-jaco-from now refers to a volume of the new environment.
-		return desired.BaseVolume(v.FromEngine()) == desired.BaseVolume(l.Engine)
+		return desired.BaseVolume(v.FromEngine()) == desired.BaseVolume(l.DockerName)
 	}
 	if v != nil && v.From == "" && v.Restores() && v.Restore.Volume == "" && v.Restore.Cluster == "" {
 		return false // x-jaco-restore was carried over with the folder, but the backups have the old name
 	}
 	restoreOf := func(engine string) string { return strings.TrimPrefix(engine, desired.BaseVolume(engine)) }
-	if v != nil && v.From == "" && v.Restores() && restoreOf(v.Engine) == restoreOf(l.Engine) && r.Rules >= signing.RulesChanges {
+	if v != nil && v.From == "" && v.Restores() && restoreOf(v.Engine) == restoreOf(l.DockerName) && r.Rules >= signing.RulesChanges {
 		return false // a used x-jaco-restore of another volume's backup was carried over, and would run again
 	}
 	return v == nil || v.From != "" || v.Engine != ""
@@ -281,50 +280,3 @@ func IsOnBranch(u signing.Unit) bool { return !folderOf(u).IsZero() }
 
 // lastContent returns folderOf, or the approved content of a deployment whose removal waits.
 func lastContent(u signing.Unit) signing.Hash { return cmp.Or(folderOf(u), u.Tree) }
-
-func crossesEnvironments(environments []string, l LeftVolume) bool {
-	_, from := signing.SplitUnitName(environments, l.From)
-	_, to := signing.SplitUnitName(environments, l.Deployment)
-	return from != to
-}
-
-// Advice explains why the volume is blocked, and which line unblocks it. It never leads the cluster's
-// first environment, which is production, to the data of another environment.
-func (l LeftVolume) Advice(view *View) string {
-	d := view.definition(l.Deployment)
-	text := fmt.Sprintf("volume %s would start empty, but deployment %s, which had a volume of that name, was removed when this deployment was added; %s, ",
-		l.Volume, l.From, d.VolumePlace(l.Volume))
-	empty := "`x-jaco-from: " + desired.FromNothing + "` to start empty"
-	if v := volumeOf(d, l.Volume); v != nil && v.Restores() {
-		empty = "`x-jaco-from: " + desired.FromNothing + "` to restore its own backup instead"
-	}
-	if l.BeganEmpty {
-		empty = "set `x-jaco-from: !reset null`, push, and then set " + empty
-		if d.Environment == "" {
-			empty = "remove x-jaco-from, push, and then add `x-jaco-from: " + desired.FromNothing + "` again to start empty"
-		}
-	}
-	keep := "set `" + d.TakeOverLine(l.Engine) + "` to keep the data, or "
-	switch folder, _ := signing.SplitUnitName(view.Environments, l.Deployment); {
-	case !crossesEnvironments(view.Environments, l):
-		return text + keep + empty
-	case folder == l.Deployment && l.BeganEmpty:
-		return text + empty
-	case folder == l.Deployment:
-		return text + "set " + empty + "; the old data belongs to another environment (docs/environments.md)"
-	}
-	var granted []string
-	if a := view.Deployments[l.Deployment]; a != nil {
-		granted = a.Privileges
-	}
-	return text + keep + empty + "; the data of another environment needs a privilege first, and " + d.VolumeGrantAdvice(granted, l.Engine)
-}
-
-// volumeOf returns the deployment's volume with the given declared name, or nil.
-func volumeOf(d *desired.Deployment, name string) *desired.Volume {
-	i := slices.IndexFunc(d.Volumes, func(v desired.Volume) bool { return v.Name == name })
-	if i < 0 {
-		return nil
-	}
-	return &d.Volumes[i]
-}

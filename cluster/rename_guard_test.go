@@ -73,7 +73,7 @@ func TestRenaming(t *testing.T) {
 			var got []string
 			for _, l := range left {
 				got = append(got, l.Deployment+" "+l.Volume+" "+l.From)
-				if l.Engine != "jaco_"+l.From+"_"+l.Volume || !r.Keeps(nil, l.From, l.Volume) {
+				if l.DockerName != "jaco_"+l.From+"_"+l.Volume || !r.Keeps(nil, l.From, l.Volume) {
 					t.Errorf("%+v is not kept", l)
 				}
 			}
@@ -110,7 +110,7 @@ func TestManyLeftVolumes(t *testing.T) {
 // data.
 func TestLeftVolumeAdvice(t *testing.T) {
 	for engine, want := range map[string]string{"jaco_old_data": "`x-jaco-from: old/data`", "pg": "`name: pg`"} {
-		text := LeftVolume{Deployment: "new", Volume: "data", From: "old", Engine: engine}.Advice(&View{})
+		text := LeftVolume{Deployment: "new", Volume: "data", From: "old", DockerName: engine}.Advice(&View{})
 		for _, part := range []string{want, "deployments/new/compose.yaml", "volumes.data", "`x-jaco-from: none`"} {
 			if !strings.Contains(text, part) {
 				t.Errorf("%q does not say %s", text, part)

@@ -11,7 +11,7 @@ import (
 
 func replicas() table[Replica] {
 	return table[Replica]{
-		in:  func(t *txn) *rows { return &t.replicas },
+		in:  func(t *tables) *rows { return &t.replicas },
 		key: func(r *Replica) string { return r.ID },
 		indexes: map[string]func(*Replica) string{
 			"node":       func(r *Replica) string { return r.Node },
@@ -48,15 +48,15 @@ func ReplicaID(clusterID, deployment, service string, slot int, serial uint64) s
 	return string(id[:])
 }
 
-func validReplicaID(id string) bool {
+func ValidReplicaID(id string) bool {
 	return len(id) == replicaIDLength && strings.Trim(id, replicaIDs) == ""
 }
 
 // createReplica records a new assignment. The fields that the node reports start empty.
 // TestPlanKeepsEveryField fails if any other field is not copied.
-func (t *tx) createReplica(r Replica) error {
+func (t *applier) createReplica(r Replica) error {
 	switch {
-	case !validReplicaID(r.ID):
+	case !ValidReplicaID(r.ID):
 		return fmt.Errorf("%w: replica id %q", ErrInvalid, r.ID)
 	case r.Slot < 1:
 		return fmt.Errorf("%w: replica %s: slot %d", ErrInvalid, r.ID, r.Slot)
@@ -97,7 +97,7 @@ func (t *tx) createReplica(r Replica) error {
 }
 
 // stopReplica marks a replica to be stopped.
-func (t *tx) stopReplica(id string) error {
+func (t *applier) stopReplica(id string) error {
 	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to stop", ErrConflict, id)
@@ -115,7 +115,7 @@ func (t *tx) stopReplica(id string) error {
 // loseReplica marks a replica as Lost because its node is down. A replica in a final phase is left
 // unchanged. If the node has come back since the plan was made, loseReplica returns ErrConflict, so
 // that the node keeps its replicas.
-func (t *tx) loseReplica(id string) error {
+func (t *applier) loseReplica(id string) error {
 	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to lose", ErrConflict, id)
@@ -127,7 +127,7 @@ func (t *tx) loseReplica(id string) error {
 }
 
 // loseReplicasOf marks all of a node's replicas as Lost, except those in a final phase.
-func (t *tx) loseReplicasOf(node, reason string) error {
+func (t *applier) loseReplicasOf(node, reason string) error {
 	for _, r := range replicas().list(t.txn, indexed("node", node)) {
 		if err := t.lose(&r, reason); err != nil {
 			return err
@@ -136,7 +136,7 @@ func (t *tx) loseReplicasOf(node, reason string) error {
 	return nil
 }
 
-func (t *tx) lose(old *Replica, reason string) error {
+func (t *applier) lose(old *Replica, reason string) error {
 	if old.Phase.Final() {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (t *tx) lose(old *Replica, reason string) error {
 }
 
 // removeReplica deletes the record of a replica, which must be in a final phase.
-func (t *tx) removeReplica(id string) error {
+func (t *applier) removeReplica(id string) error {
 	old := replicas().get(t.txn, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to remove", ErrConflict, id)
@@ -162,7 +162,7 @@ func (t *tx) removeReplica(id string) error {
 	return replicas().drop(t.txn, id)
 }
 
-func (t *tx) reportReplicas(c *ReportReplicas) error {
+func (t *applier) reportReplicas(c *ReportReplicas) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ type MoveRepo struct {
 // Kind implements Command.
 func (*MoveRepo) Kind() CommandKind { return KindMoveRepo }
 
-func (t *tx) moveRepo(c *MoveRepo) error {
+func (t *applier) moveRepo(c *MoveRepo) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}

@@ -32,8 +32,8 @@ type RequestCheck struct {
 // Verify returns the record for a tag, without the fields that depend on the cluster state. It
 // checks the signature and the signer's rights first. With an error, which includes the remedy, the
 // record has a Deployment and a Signer only if these two checks passed.
-func (c *RequestCheck) Verify(tag *signing.RequestTag) (RunRequest, error) {
-	q := RunRequest{ID: tag.ID, Tag: tag.Name, SignedAt: tag.Time}
+func (c *RequestCheck) Verify(tag *signing.RequestTag) (TagRequest, error) {
+	q := TagRequest{ID: tag.ID, Tag: tag.Name, SignedAt: tag.Time}
 	folder, environment := signing.SplitQualifiedName(tag.Deployment)
 	unit := signing.UnitName(c.Position.Environments, folder, environment)
 	if unit == "" {
@@ -71,7 +71,7 @@ func (c *RequestCheck) Verify(tag *signing.RequestTag) (RunRequest, error) {
 
 // VerifyRecord verifies the tag of a proposed or recorded request, and checks that the record matches
 // the tag. The result "need" is the number of signers that a command needs under the policy.
-func (c *RequestCheck) VerifyRecord(q *RunRequest) (tag *signing.RequestTag, need int, err error) {
+func (c *RequestCheck) VerifyRecord(q *TagRequest) (tag *signing.RequestTag, need int, err error) {
 	if tag, err = signing.DecodeRequestTag(q.Content); err != nil {
 		return nil, 0, err
 	}

@@ -13,31 +13,9 @@ import (
 // (see KeptService). Every node resolves the revisions in its own view, so the leader can only
 // choose among specs that the node accepted.
 
-// KeptService is a service that is exempt from a rollback, because the older spec may no longer fit
-// its data. Since the last converged revision, the service has either used its data with a new
-// image, or written to a different volume.
-type KeptService struct {
-	Service string
-	// Healthy is the revision with which the service last became healthy after a change of its
-	// image or volume. It is zero if only Starting is set.
-	Healthy signing.Hash
-	// Starting is a later revision that changes the image or volume, and whose replica is still
-	// starting. The replica may serve clients before its report reaches the log, so this revision
-	// is exempt from rollback until the replica becomes healthy or fails.
-	Starting signing.Hash
-}
-
-// Revision returns the revision whose spec the service keeps.
-func (k KeptService) Revision() signing.Hash {
-	if k.Starting.IsZero() {
-		return k.Healthy
-	}
-	return k.Starting
-}
-
-// Good returns the last converged revision that precedes revision a. It returns nil if the view no
+// LastConverged returns the last converged revision that precedes revision a. It returns nil if the view no
 // longer retains that revision, or if the revision is not allowed to run again.
-func (a *Accepted) Good(s DeploymentStatus) *Accepted {
+func (a *Accepted) LastConverged(s DeploymentStatus) *Accepted {
 	if a == nil {
 		return nil
 	}
@@ -58,13 +36,13 @@ func (a *Accepted) Runnable(revision signing.Hash) *Accepted {
 // CanRollBack reports whether revision a can be rolled back. The last converged revision and the
 // revisions of all services in s.Kept must still be allowed to run.
 func (a *Accepted) CanRollBack(s DeploymentStatus) bool {
-	return a.Good(s) != nil && !slices.ContainsFunc(s.Kept, func(k KeptService) bool { return a.Runnable(k.Revision()) == nil })
+	return a.LastConverged(s) != nil && !slices.ContainsFunc(s.Kept, func(k KeptService) bool { return a.Runnable(k.Revision()) == nil })
 }
 
-// TakenBack reports whether revision a was rolled back, so that its RollbackTarget runs in its
+// RolledBack reports whether revision a was rolled back, so that its RollbackTarget runs in its
 // place.
-func (a *Accepted) TakenBack(s DeploymentStatus) bool {
-	return a != nil && !s.TakenBack.IsZero() && s.TakenBack == a.Revision && a.CanRollBack(s)
+func (a *Accepted) RolledBack(s DeploymentStatus) bool {
+	return a != nil && !s.RolledBack.IsZero() && s.RolledBack == a.Revision && a.CanRollBack(s)
 }
 
 // RevisionOf returns the revision that contains the spec of a service.
@@ -110,14 +88,14 @@ func (v *View) InForce(statuses []DeploymentStatus) *View {
 // revision, and must not have converged.
 func (a *Accepted) inForce(s DeploymentStatus) *Accepted {
 	newest := *a
-	if a.TakenBack(s) {
+	if a.RolledBack(s) {
 		target := a.RollbackTarget(s)
 		newest.Previous, newest.NoReturn = nil, rolledBackReason
-		target.Previous, target.Desired = &newest, target.goingBack()
+		target.Previous, target.Desired = &newest, target.withRollbackConfig()
 		return target
 	}
-	if !s.TakenBack.IsZero() && s.TakenBack == a.Previous.Revision {
-		if newest.Previous = a.RollbackTarget(s.withoutStarting(a.Revision)); newest.Previous != nil {
+	if !s.RolledBack.IsZero() && s.RolledBack == a.Previous.Revision {
+		if newest.Previous = a.RollbackTarget(withoutStarting(s, a.Revision)); newest.Previous != nil {
 			return &newest
 		}
 	}
@@ -132,7 +110,7 @@ func (a *Accepted) inForce(s DeploymentStatus) *Accepted {
 
 // withoutStarting returns s with the given revision cleared from KeptService.Starting, as if no
 // replica of that revision had started.
-func (s DeploymentStatus) withoutStarting(revision signing.Hash) DeploymentStatus {
+func withoutStarting(s DeploymentStatus, revision signing.Hash) DeploymentStatus {
 	all := s.Kept
 	s.Kept = nil
 	for _, k := range all {
@@ -146,8 +124,8 @@ func (s DeploymentStatus) withoutStarting(revision signing.Hash) DeploymentStatu
 	return s
 }
 
-// goingBack returns the deployment with rollback_config applied to the services that roll back.
-func (a *Accepted) goingBack() *desired.Deployment {
+// withRollbackConfig returns the deployment with rollback_config applied to the services that roll back.
+func (a *Accepted) withRollbackConfig() *desired.Deployment {
 	d := a.Desired
 	if !slices.ContainsFunc(d.Services, func(s desired.Service) bool { return s.Rollback != nil }) {
 		return d

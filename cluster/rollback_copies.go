@@ -1,10 +1,6 @@
 package cluster
 
-import (
-	"slices"
-
-	"github.com/jaco-sh/jaco/desired"
-)
+import "slices"
 
 // RollbackNeeding reports whether a rollback would need the volume copy c, which must then not be
 // discarded. It returns a deployment's newest revision if that revision no longer uses c, for
@@ -16,12 +12,12 @@ import (
 // The result is also nil if a rollback is already waiting for the copy and the copy's node is down.
 // Discarding the copy is then the way to unblock the service.
 func (v *View) RollbackNeeding(c *Volume, node NodeState, statuses []DeploymentStatus) *Accepted {
-	if v == nil || node == "" || c.State != VolumeHeld || !c.Binds() {
+	if v == nil || node == "" || c.State != VolumePresent || !c.PinsService() {
 		return nil
 	}
 	for _, s := range statuses {
 		a := v.Deployments[s.Name]
-		if a == nil || a.Desired == nil || a.Revision == s.Converged || c.DeclaredBy(a.Desired) || node == NodeDown && a.TakenBack(s) {
+		if a == nil || a.Desired == nil || a.Revision == s.Converged || c.DeclaredBy(a.Desired) || node == NodeDown && a.RolledBack(s) {
 			continue
 		}
 		if slices.ContainsFunc(a.fallbacks(s), func(target *Accepted) bool { return target != nil && c.DeclaredBy(target.Desired) }) {
@@ -40,19 +36,7 @@ func (a *Accepted) fallbacks(s DeploymentStatus) []*Accepted {
 	// A service that is still starting rolls back if it fails.
 	failed := s
 	for _, k := range s.Kept {
-		failed = failed.withoutStarting(k.Starting)
+		failed = withoutStarting(failed, k.Starting)
 	}
 	return []*Accepted{target, a.RollbackTarget(failed)}
-}
-
-// DeclaredBy reports whether d contains the volume, either by name or as an unnamed volume of one
-// of its services.
-func (v *Volume) DeclaredBy(d *desired.Deployment) bool {
-	if d == nil {
-		return false
-	}
-	if s := d.Service(v.Service); v.Unnamed() && v.Deployment == d.Name && s != nil && !v.CoveredBy(s) {
-		return true
-	}
-	return slices.ContainsFunc(d.Volumes, func(o desired.Volume) bool { return d.EngineVolume(o.Name) == v.Engine })
 }

@@ -20,7 +20,7 @@ func (a *Accepted) RollbackTarget(s DeploymentStatus) *Accepted {
 	if !a.CanRollBack(s) {
 		return nil
 	}
-	good := a.Good(s)
+	good := a.LastConverged(s)
 	target := *good
 	target.Previous = nil
 	mix := newRevisionMix(good)
@@ -120,7 +120,7 @@ func conflicts(name string, older *Accepted, keptName string, newer *Accepted, a
 	renamed := added && is.Service(name) == nil
 	for _, u := range VolumesOf(was, old) {
 		for _, k := range VolumesOf(is, kept) {
-			if (u.Name == k.Name) != (u.Engine == k.Engine) || renamed && u.Engine == k.Engine {
+			if (u.Name == k.Name) != (u.DockerName == k.DockerName) || renamed && u.DockerName == k.DockerName {
 				return true
 			}
 		}

@@ -38,7 +38,7 @@ func shopRevision(n byte, previous *Accepted, change func(d *desired.Deployment)
 // heldShop returns a view in which revision 2 is held and db is kept at it.
 func heldShop(first, second func(d *desired.Deployment)) (*View, DeploymentStatus) {
 	return &View{Deployments: map[string]*Accepted{"shop": shopRevision(2, shopRevision(1, nil, first), second)}},
-		DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, TakenBack: signing.Hash{2}, Kept: []KeptService{{Service: "db", Healthy: signing.Hash{2}}}}
+		DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, RolledBack: signing.Hash{2}, Kept: []KeptService{{Service: "db", Healthy: signing.Hash{2}}}}
 }
 
 func TestKeptServiceBringsItsDefinitions(t *testing.T) {
@@ -118,7 +118,7 @@ func TestKeptRevisionMustBeAccepted(t *testing.T) {
 	second.NoReturn = "its signer is revoked"
 	v := &View{Deployments: map[string]*Accepted{"shop": shopRevision(3, second, nil)}}
 	for _, revision := range []signing.Hash{{2}, {9}} {
-		status := DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, TakenBack: signing.Hash{3}, Kept: []KeptService{{Service: "db", Healthy: revision}}}
+		status := DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, RolledBack: signing.Hash{3}, Kept: []KeptService{{Service: "db", Healthy: revision}}}
 		if got := v.InForce([]DeploymentStatus{status}); got != v {
 			t.Errorf("with db kept at %s, in force is %+v", revision.Short(), got.Deployments["shop"])
 		}
@@ -128,7 +128,7 @@ func TestKeptRevisionMustBeAccepted(t *testing.T) {
 func TestRollbackRecordsNeedFormat(t *testing.T) {
 	_, status := heldShop(nil, nil)
 	status.Kept[0].Starting = signing.Hash{3}
-	gate := Service{Deployment: "shop", Name: "migrate", NextSerial: 8, RerunFrom: 7, GateData: []DataBranch{{Engine: "restored", Branch: 5}}}
+	gate := Service{Deployment: "shop", Name: "migrate", NextSerial: 8, RerunFrom: 7, GateData: []DataBranch{{DockerName: "restored", Branch: 5}}}
 	plans := []*ApplyPlan{{Deployments: []DeploymentStatus{status}}, {Services: []Service{gate}}}
 	r := newRig(t)
 	r.must(testInit())

@@ -18,7 +18,7 @@ func TestInForce(t *testing.T) {
 		return &View{Deployments: map[string]*Accepted{"shop": a, "blog": {Name: "blog"}}}
 	}
 	taken := func(n byte) []DeploymentStatus {
-		return []DeploymentStatus{{Name: "gone", TakenBack: signing.Hash{9}}, {Name: "blog"}, {Name: "shop", TakenBack: signing.Hash{n}, Converged: signing.Hash{1}}}
+		return []DeploymentStatus{{Name: "gone", RolledBack: signing.Hash{9}}, {Name: "blog"}, {Name: "shop", RolledBack: signing.Hash{n}, Converged: signing.Hash{1}}}
 	}
 	v := view(revision(2, revision(1, nil)))
 	in := v.InForce(taken(2))
@@ -44,17 +44,17 @@ func TestInForce(t *testing.T) {
 	}
 }
 
-// TestTakenBackFormat checks that a rollback cannot be recorded before FormatTakeBack.
+// TestTakenBackFormat checks that a rollback cannot be recorded before FormatRollback.
 func TestTakenBackFormat(t *testing.T) {
 	r := newRig(t)
 	r.must(testInit())
-	plan := &ApplyPlan{Deployments: []DeploymentStatus{{Name: "shop", TakenBack: signing.Hash{1}, Failure: "web: it crashed"}}}
-	if err := r.apply(plan).Err; !errors.Is(err, ErrConflict) || FormatOf(plan) != FormatTakeBack {
+	plan := &ApplyPlan{Deployments: []DeploymentStatus{{Name: "shop", RolledBack: signing.Hash{1}, Failure: "web: it crashed"}}}
+	if err := r.apply(plan).Err; !errors.Is(err, ErrConflict) || FormatOf(plan) != FormatRollback {
 		t.Errorf("in the first format: %v, format %d", err, FormatOf(plan))
 	}
-	r.must(&SetFormat{Format: FormatTakeBack})
+	r.must(&SetFormat{Format: FormatRollback})
 	r.must(plan)
-	if got, _ := r.state.Read().DeploymentStatus("shop"); got.TakenBack != (signing.Hash{1}) || got.Failure != "web: it crashed" {
+	if got, _ := r.state.Read().DeploymentStatus("shop"); got.RolledBack != (signing.Hash{1}) || got.Failure != "web: it crashed" {
 		t.Errorf("recorded %+v", got)
 	}
 }

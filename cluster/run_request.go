@@ -16,9 +16,9 @@ const RunRequestAge = 24 * time.Hour
 // RunID identifies a run request (signing.RequestTag.ID). The zero value means no request.
 type RunID [32]byte
 
-// RunRequest is a signed tag that requests a signing.Action. The state keeps
+// TagRequest is a signed tag that requests a signing.Action. The state keeps
 // it so that the request is served once, across leader changes and repeated pushes.
-type RunRequest struct {
+type TagRequest struct {
 	ID         RunID
 	Tag        string // "run/shop/report/2026-12-21" or "backup/shop/2026-12-21"
 	Deployment string // empty in a refusal if the signer has no rights for the deployment
@@ -42,7 +42,7 @@ type RunRequest struct {
 }
 
 // Waits reports whether the run, backup or action can still begin.
-func (q *RunRequest) Waits(now time.Time) bool {
+func (q *TagRequest) Waits(now time.Time) bool {
 	return q.Refused == "" && q.Replica == "" && q.BeganAt.IsZero() && !now.After(q.SignedAt.Add(RunRequestAge))
 }
 
@@ -70,20 +70,20 @@ const KindRequestRun CommandKind = "run-requested"
 //   - the signer or time is missing;
 //   - the content is empty or larger than signing.MaxApprovalTag.
 type RequestRun struct {
-	Request RunRequest
+	Request TagRequest
 }
 
 // Kind implements Command.
 func (*RequestRun) Kind() CommandKind { return KindRequestRun }
 
-func runRequests() table[RunRequest] {
-	return table[RunRequest]{
-		in:  func(t *txn) *rows { return &t.runRequests },
-		key: func(q *RunRequest) string { return string(q.ID[:]) },
+func tagRequests() table[TagRequest] {
+	return table[TagRequest]{
+		in:  func(t *tables) *rows { return &t.runRequests },
+		key: func(q *TagRequest) string { return string(q.ID[:]) },
 	}
 }
 
-func (t *tx) requestRun(c *RequestRun) error {
+func (t *applier) requestRun(c *RequestRun) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (t *tx) requestRun(c *RequestRun) error {
 	if q.ID == (RunID{}) || q.Tag == "" {
 		return fmt.Errorf("%w: a request for a run needs an id and a tag", ErrInvalid)
 	}
-	if runRequests().get(t.txn, string(q.ID[:])) != nil {
+	if tagRequests().get(t.txn, string(q.ID[:])) != nil {
 		return nil
 	}
 	if q.Refused == "" {
@@ -113,16 +113,16 @@ func (t *tx) requestRun(c *RequestRun) error {
 	}
 	q.Replica, q.CreatedAt, q.CreateIndex, q.ModifyIndex = "", t.now, t.index, t.index
 	t.changed = true
-	return runRequests().put(t.txn, q)
+	return tagRequests().put(t.txn, q)
 }
 
 // beginRun records r as the run for its request, if it has one. A request gets a second run only if
 // the first was Lost or Rejected.
-func (t *tx) beginRun(r *Replica) error {
+func (t *applier) beginRun(r *Replica) error {
 	if r.Request == (RunID{}) {
 		return nil
 	}
-	known := runRequests().get(t.txn, string(r.Request[:]))
+	known := tagRequests().get(t.txn, string(r.Request[:]))
 	if known != nil && known.Refused == "" && known.hasActionDetails() {
 		return t.beginActionReplica(r, *known)
 	}
@@ -136,23 +136,23 @@ func (t *tx) beginRun(r *Replica) error {
 	}
 	q := *known
 	q.Replica, q.ModifyIndex = r.ID, t.index
-	return runRequests().put(t.txn, q)
+	return tagRequests().put(t.txn, q)
 }
 
-// RunRequest returns the run request with the given id.
-func (s *Snapshot) RunRequest(id RunID) (RunRequest, bool) {
-	return find(s, runRequests(), string(id[:]))
+// TagRequest returns the run request with the given id.
+func (s *Snapshot) TagRequest(id RunID) (TagRequest, bool) {
+	return find(s, tagRequests(), string(id[:]))
 }
 
-// RunRequests returns the stored run requests, including refused requests, in the order in which
+// TagRequests returns the stored run requests, including refused requests, in the order in which
 // they were recorded.
-func (s *Snapshot) RunRequests() []RunRequest {
-	all := runRequests().list(s.tx, allRecords())
-	slices.SortFunc(all, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+func (s *Snapshot) TagRequests() []TagRequest {
+	all := tagRequests().list(s.tables, allRecords())
+	slices.SortFunc(all, func(a, b TagRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
 	return all
 }
 
-func (r *AuditRecord) describeRequest(q *RunRequest) {
+func (r *AuditRecord) describeRequest(q *TagRequest) {
 	r.Deployment, r.Service = q.Deployment, q.Job
 	if q.IsBackup() {
 		r.describeBackupRequest(q)
@@ -169,7 +169,7 @@ func (r *AuditRecord) describeRequest(q *RunRequest) {
 	}
 }
 
-func (w *encoder) runRequest(v RunRequest) *jacov1.RunRequest {
+func (w *encoder) runRequest(v TagRequest) *jacov1.RunRequest {
 	return &jacov1.RunRequest{
 		Id: w.digest(v.ID), Tag: w.text(v.Tag), Deployment: w.text(v.Deployment), Job: w.text(v.Job), Signer: v.Signer,
 		SignedAt: w.time(v.SignedAt), Content: v.Content, Refused: w.text(v.Refused), Replica: v.Replica, Volumes: each(v.Volumes, w.text),
@@ -177,8 +177,8 @@ func (w *encoder) runRequest(v RunRequest) *jacov1.RunRequest {
 	}
 }
 
-func (r *decoder) runRequest(m *jacov1.RunRequest) RunRequest {
-	return RunRequest{
+func (r *decoder) runRequest(m *jacov1.RunRequest) TagRequest {
+	return TagRequest{
 		ID: r.digest(m.GetId()), Tag: m.GetTag(), Deployment: m.GetDeployment(), Job: m.GetJob(), Signer: m.GetSigner(),
 		SignedAt: r.time(m.GetSignedAt()), Content: r.bytes(m.GetContent()), Refused: m.GetRefused(), Replica: m.GetReplica(), Volumes: m.GetVolumes(),
 		CreatedAt: r.time(m.GetCreatedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), ActionDetails: r.actionDetails(m.GetAction()),

@@ -19,17 +19,17 @@ const (
 // dropped only if its tag has expired, or if the same signer has reached the limit with newer tags. In
 // the second case, the signer's tags that are not newer than the remaining records are refused. One
 // signer's tags never displace another signer's valid tags.
-func (t *tx) makeRoomForRequest(q *RunRequest) (store bool, err error) {
+func (t *applier) makeRoomForRequest(q *TagRequest) (store bool, err error) {
 	if err := t.dropFutureRequests(q); err != nil {
 		return false, err
 	}
 	if t.needFormat(FormatChanges) != nil {
 		return true, t.evictOldRequests(q)
 	}
-	all := runRequests().list(t.txn, allRecords())
+	all := tagRequests().list(t.txn, allRecords())
 	slices.SortFunc(all, compareSignedAt)
 	taken, refused := requestGroup{limit: maxRunRequests}, requestGroup{limit: maxRefusedRuns}
-	groupOf := func(r *RunRequest) *requestGroup {
+	groupOf := func(r *TagRequest) *requestGroup {
 		if r.Refused == "" {
 			return &taken
 		}
@@ -63,8 +63,8 @@ func (t *tx) makeRoomForRequest(q *RunRequest) (store bool, err error) {
 
 // dropFutureRequests drops the accepted requests that are dated so far after q that an honest node
 // cannot have accepted both. Otherwise a dishonest leader could use up the limit permanently.
-func (t *tx) dropFutureRequests(q *RunRequest) error {
-	for _, known := range runRequests().list(t.txn, allRecords()) {
+func (t *applier) dropFutureRequests(q *TagRequest) error {
+	for _, known := range tagRequests().list(t.txn, allRecords()) {
 		if q.Refused == "" && known.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge {
 			if err := t.dropRequest(&known); err != nil {
 				return err
@@ -77,11 +77,11 @@ func (t *tx) dropFutureRequests(q *RunRequest) error {
 // requestGroup holds either the accepted or the refused requests, oldest tag first.
 type requestGroup struct {
 	limit int
-	all   []*RunRequest
-	own   []*RunRequest // those by the signer of the new request
+	all   []*TagRequest
+	own   []*TagRequest // those by the signer of the new request
 }
 
-func (g *requestGroup) add(r *RunRequest, signer string) {
+func (g *requestGroup) add(r *TagRequest, signer string) {
 	if g.all = append(g.all, r); r.Signer == signer {
 		g.own = append(g.own, r)
 	}
@@ -89,14 +89,14 @@ func (g *requestGroup) add(r *RunRequest, signer string) {
 
 // floorOf returns the signer's oldest record if older records may have been dropped, or nil. It
 // ignores a record that is dated in the future, which would block the signer until that date.
-func (t *tx) floorOf(g *requestGroup) *RunRequest {
+func (t *applier) floorOf(g *requestGroup) *TagRequest {
 	if len(g.own) < g.limit || g.own[0].SignedAt.After(t.proposed.Add(2*ClockTolerance)) {
 		return nil
 	}
 	return g.own[0]
 }
 
-func compareSignedAt(a, b RunRequest) int {
+func compareSignedAt(a, b TagRequest) int {
 	return cmp.Or(a.SignedAt.Compare(b.SignedAt), cmp.Compare(a.CreateIndex, b.CreateIndex))
 }
 
@@ -106,9 +106,9 @@ func compareSignedAt(a, b RunRequest) int {
 // A dropped request must not be served again if its tag is pushed again. Accepted requests are
 // therefore ordered by the timestamps in their tags, and node clocks are not used. At the limit, q
 // is refused unless it is newer than the oldest accepted request.
-func (t *tx) evictOldRequests(q *RunRequest) error {
-	var taken, refused []RunRequest
-	for _, known := range runRequests().list(t.txn, allRecords()) {
+func (t *applier) evictOldRequests(q *TagRequest) error {
+	var taken, refused []TagRequest
+	for _, known := range tagRequests().list(t.txn, allRecords()) {
 		if known.Refused != "" {
 			refused = append(refused, known)
 		} else {
@@ -123,7 +123,7 @@ func (t *tx) evictOldRequests(q *RunRequest) error {
 		q.Refused = fmt.Sprintf(legacyRunTooOld, maxRunRequests)
 	}
 	if q.Refused != "" && len(refused) >= maxRefusedRuns {
-		oldest := slices.MinFunc(refused, func(a, b RunRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+		oldest := slices.MinFunc(refused, func(a, b TagRequest) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
 		return t.dropRequest(&oldest)
 	}
 	return nil

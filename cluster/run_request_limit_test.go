@@ -13,18 +13,18 @@ func TestForgottenTagStaysRefused(t *testing.T) {
 	for refusal, limit := range map[string]int{"": maxRunRequests, "refused": maxRefusedRuns} {
 		r := initialized(t)
 		r.must(&SetFormat{Format: FormatChanges})
-		request := func(number int, signer, refusal string) (RunRequest, bool) {
+		request := func(number int, signer, refusal string) (TagRequest, bool) {
 			c := asked(number, time.Duration(number-2*limit)*time.Second)
 			c.Request.Signer, c.Request.Refused = signer, refusal
 			r.must(c)
-			return r.state.Read().RunRequest(c.Request.ID)
+			return r.state.Read().TagRequest(c.Request.ID)
 		}
 		first, _ := request(0, "alice", refusal)
 		for i := range limit + 5 {
 			request(2+i, "erin", refusal)
 		}
-		if _, kept := r.state.Read().RunRequest(first.ID); !kept || len(r.state.Read().RunRequests()) != limit+1 {
-			t.Errorf("%q: alice's record kept: %t, with %d records", refusal, kept, len(r.state.Read().RunRequests()))
+		if _, kept := r.state.Read().TagRequest(first.ID); !kept || len(r.state.Read().TagRequests()) != limit+1 {
+			t.Errorf("%q: alice's record kept: %t, with %d records", refusal, kept, len(r.state.Read().TagRequests()))
 		}
 		for i := range 5 {
 			if q, stored := request(2+i, "erin", ""); stored && q.Refused == "" {
@@ -48,7 +48,7 @@ func TestExpiredRequestsMakeRoom(t *testing.T) {
 		c.Request.Signer, c.Request.Refused = c.Request.Tag, "refused"
 		r.must(c)
 	}
-	if n := len(r.state.Read().RunRequests()); n != maxRefusedRuns {
+	if n := len(r.state.Read().TagRequests()); n != maxRefusedRuns {
 		t.Errorf("the state has %d expired refusals of different signers", n)
 	}
 }
@@ -72,7 +72,7 @@ func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
 		r.must(backup)
 		cancels[backup.Request.ID] = true
 		r.must(&RecordEvents{Events: []Event{{Type: EventRecovered, Node: "node-1", Epoch: 1}}})
-		for _, q := range r.state.Read().RunRequests() {
+		for _, q := range r.state.Read().TagRequests() {
 			if (q.Refused != "") != (cancels[q.ID] && format == FormatChanges) {
 				t.Errorf("format %d, tag %s: refused %q", format, q.Tag, q.Refused)
 			}

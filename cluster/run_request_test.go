@@ -13,7 +13,7 @@ import (
 
 // asked returns a run request that is identified by number and was signed at start plus after.
 func asked(number int, after time.Duration) *RequestRun {
-	return &RequestRun{Request: RunRequest{
+	return &RequestRun{Request: TagRequest{
 		ID: RunID{byte(number >> 8), byte(number), 1}, Tag: fmt.Sprintf("run/shop/report/%d", number), Deployment: "shop", Job: "report",
 		Signer: "alice", SignedAt: start.Add(after), Content: []byte("tag"),
 	}}
@@ -36,13 +36,13 @@ func TestRequestRun(t *testing.T) {
 	}
 	r.must(&SetFormat{Format: FormatJobs})
 	r.must(one)
-	for what, change := range map[string]func(*RunRequest){
-		"no id":       func(q *RunRequest) { q.ID = RunID{} },
-		"a bad name":  func(q *RunRequest) { q.ID[5], q.Job = 1, "../x" },
-		"no signer":   func(q *RunRequest) { q.ID[5], q.Signer = 1, "" },
-		"no content":  func(q *RunRequest) { q.ID[5], q.Content = 1, nil },
-		"too long":    func(q *RunRequest) { q.ID[5], q.Content = 1, make([]byte, signing.MaxApprovalTag+1) },
-		"no tag name": func(q *RunRequest) { q.ID[5], q.Tag = 1, "" },
+	for what, change := range map[string]func(*TagRequest){
+		"no id":       func(q *TagRequest) { q.ID = RunID{} },
+		"a bad name":  func(q *TagRequest) { q.ID[5], q.Job = 1, "../x" },
+		"no signer":   func(q *TagRequest) { q.ID[5], q.Signer = 1, "" },
+		"no content":  func(q *TagRequest) { q.ID[5], q.Content = 1, nil },
+		"too long":    func(q *TagRequest) { q.ID[5], q.Content = 1, make([]byte, signing.MaxApprovalTag+1) },
+		"no tag name": func(q *TagRequest) { q.ID[5], q.Tag = 1, "" },
 	} {
 		bad := *one
 		change(&bad.Request)
@@ -75,7 +75,7 @@ func TestRequestRun(t *testing.T) {
 	r.must(&ApplyPlan{Create: []Replica{lost}})
 	r.must(&ReportReplicas{Node: "node-1", Reports: []ReplicaReport{{ID: lost.ID, Phase: Rejected}}})
 	r.must(&ApplyPlan{Create: []Replica{again}})
-	if q, _ := r.state.Read().RunRequest(again.Request); q.Replica != again.ID || q.Waits(start) {
+	if q, _ := r.state.Read().TagRequest(again.Request); q.Replica != again.ID || q.Waits(start) {
 		t.Errorf("after its node refused the first run: %+v", q)
 	}
 }
@@ -94,7 +94,7 @@ func TestRunRequestsAreBounded(t *testing.T) {
 		r.must(refused)
 	}
 	count := func() (taken, refused int) {
-		for _, q := range r.state.Read().RunRequests() {
+		for _, q := range r.state.Read().TagRequests() {
 			if q.Refused == "" {
 				taken++
 			} else if refused++; len(q.Content) != 0 {
@@ -107,17 +107,17 @@ func TestRunRequestsAreBounded(t *testing.T) {
 		t.Errorf("%d requests and %d refused ones are remembered", taken, refused)
 	}
 	for i := range 5 {
-		if _, known := r.state.Read().RunRequest(asked(i, 0).Request.ID); known {
+		if _, known := r.state.Read().TagRequest(asked(i, 0).Request.ID); known {
 			t.Fatalf("request %d is still remembered", i)
 		}
 		r.must(asked(i, time.Duration(i)*time.Second))
-		if q, _ := r.state.Read().RunRequest(asked(i, 0).Request.ID); !strings.Contains(q.Refused, "make a new tag") {
+		if q, _ := r.state.Read().TagRequest(asked(i, 0).Request.ID); !strings.Contains(q.Refused, "make a new tag") {
 			t.Errorf("request %d would run again: %+v", i, q)
 		}
 	}
 	r.must(asked(5000, 1000*time.Hour)) // a future-dated request, as a dishonest leader might record
 	r.must(asked(5001, time.Hour))
-	if q, _ := r.state.Read().RunRequest(asked(5001, 0).Request.ID); !q.Waits(start) {
+	if q, _ := r.state.Read().TagRequest(asked(5001, 0).Request.ID); !q.Waits(start) {
 		t.Errorf("behind a request from the future: %+v", q)
 	}
 	r.must(asked(5002, 2*time.Hour)) // takes the place of the dropped future-dated request

@@ -6,7 +6,7 @@ type SchedulingVersion [13]Version
 
 // AppendServices appends the result of Services to a list, so that the caller can reuse its memory.
 func (s *Snapshot) AppendServices(list []Service) []Service {
-	services().walk(s.tx, func(service *Service) bool {
+	services().walk(s.tables, func(service *Service) bool {
 		list = append(list, *service)
 		return true
 	}, allRecords())
@@ -16,9 +16,9 @@ func (s *Snapshot) AppendServices(list []Service) []Service {
 // SchedulingVersion returns the version of the records in scheduler.Input.
 func (s *Snapshot) SchedulingVersion() SchedulingVersion {
 	return SchedulingVersion{
-		metas().version(s.tx, allRecords()), s.NodesVersion(), s.ReplicasVersion(), s.ServicesVersion(),
-		s.DeploymentStatusesVersion(), s.MeshNodesVersion(), s.SlicesVersion(), volumes().version(s.tx, allRecords()),
-		inventories().version(s.tx, allRecords()), runRequests().version(s.tx, allRecords()), backups().version(s.tx, allRecords()),
-		backupResults().version(s.tx, allRecords()), s.HostPathsVersion(),
+		metas().version(s.tables, allRecords()), s.NodesVersion(), s.ReplicasVersion(), s.ServicesVersion(),
+		s.DeploymentStatusesVersion(), s.MeshNodesVersion(), s.SlicesVersion(), volumes().version(s.tables, allRecords()),
+		inventories().version(s.tables, allRecords()), tagRequests().version(s.tables, allRecords()), backups().version(s.tables, allRecords()),
+		backupResults().version(s.tables, allRecords()), s.HostPathsVersion(),
 	}
 }

@@ -8,12 +8,12 @@ import (
 
 func sealedItems() table[SealedItem] {
 	return table[SealedItem]{
-		in:  func(t *txn) *rows { return &t.sealedItems },
+		in:  func(t *tables) *rows { return &t.sealedItems },
 		key: func(s *SealedItem) string { return s.Name },
 	}
 }
 
-func (t *tx) putSealed(c *PutSealed) error {
+func (t *applier) putSealed(c *PutSealed) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (t *tx) putSealed(c *PutSealed) error {
 // forgetRecipient removes a node name from the recipients of all sealed (encrypted) items. A new
 // node with that name has a different key and cannot decrypt the items. Removing the name shows
 // that they need to be encrypted again.
-func (t *tx) forgetRecipient(name string) error {
+func (t *applier) forgetRecipient(name string) error {
 	for _, item := range sealedItems().list(t.txn, allRecords()) {
 		if !slices.Contains(item.Recipients, name) {
 			continue

@@ -22,15 +22,15 @@ const (
 // BackupGrant is a node's access to the backups of one volume.
 type BackupGrant struct {
 	Right BackupRight
-	// Engine, if set, restricts the grant to backups that were taken from this Docker volume. It is
+	// DockerName, if set, restricts the grant to backups that were taken from this Docker volume. It is
 	// set if the grant is for a former name of the volume, and that name is known only from a
 	// backup record. The restriction is needed because backup records are not signed.
-	Engine string
+	DockerName string
 }
 
 // Covers reports whether the grant includes a backup that was taken from an engine volume.
 func (g BackupGrant) Covers(engine string) bool {
-	return g.Engine == "" || desired.BaseVolume(engine) == g.Engine
+	return g.DockerName == "" || desired.BaseVolume(engine) == g.DockerName
 }
 
 // BackupRepository identifies the repositories of one deployment in one target.
@@ -54,9 +54,9 @@ type SecretGrants struct {
 	Backups map[BackupSeries]BackupGrant
 }
 
-// SecretGrants returns the secrets and backups that a node needs, according to this state and the
+// GrantsOf returns the secrets and backups that a node needs, according to this state and the
 // accepted view. A nil view grants no access.
-func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
+func GrantsOf(s *Snapshot, view *View, node string) SecretGrants {
 	g := SecretGrants{Values: map[string]bool{}, Repositories: map[BackupRepository]bool{}, Backups: map[BackupSeries]BackupGrant{}}
 	if view == nil {
 		return g
@@ -66,7 +66,7 @@ func (s *Snapshot) SecretGrants(view *View, node string) SecretGrants {
 			g.Values[secret] = true
 		}
 	}
-	needs := s.needsOf(node)
+	needs := needsOf(s, node)
 	for _, given := range view.GiveUps {
 		if given.Node == node {
 			needs.givenUp = append(needs.givenUp, given.Volume)
@@ -98,7 +98,7 @@ type nodeNeeds struct {
 	incoming map[string]bool // the volume is being copied to the node
 }
 
-func (s *Snapshot) needsOf(node string) nodeNeeds {
+func needsOf(s *Snapshot, node string) nodeNeeds {
 	n := nodeNeeds{
 		node: node, services: map[ServiceKey]bool{}, runs: s.DeploymentsOn(node),
 		live: map[string]bool{}, used: map[string]bool{}, planned: map[string]bool{}, incoming: map[string]bool{},
@@ -114,9 +114,9 @@ func (s *Snapshot) needsOf(node string) nodeNeeds {
 	all := s.Volumes()
 	n.all = all
 	for _, v := range s.VolumesOnNode(node) {
-		live := LiveCopy(all, v.Engine)
-		n.live[v.Engine], n.planned[v.Engine], n.incoming[v.Engine] = live != nil && live.Node == node, v.State == VolumePlanned, v.Follows()
-		n.used[v.Engine] = v.Begun && !v.Found()
+		live := LiveCopy(all, v.DockerName)
+		n.live[v.DockerName], n.planned[v.DockerName], n.incoming[v.DockerName] = live != nil && live.Node == node, v.State == VolumePlanned, v.IsFollowing()
+		n.used[v.DockerName] = v.HasData && !v.Found()
 	}
 	return n
 }
@@ -131,9 +131,9 @@ func (n nodeNeeds) holds(deployment, engine string) bool {
 // replaces reports whether a replica on the node waits for a volume that was given up there. The replica
 // creates the volume again, and must check its backups first.
 func (n nodeNeeds) replaces(deployment string, d *desired.Deployment, engine string) bool {
-	return n.runs[deployment] && slices.Contains(n.givenUp, engine) && !slices.ContainsFunc(n.all, func(v Volume) bool { return v.Engine == engine && v.Binds() }) &&
+	return n.runs[deployment] && slices.Contains(n.givenUp, engine) && !slices.ContainsFunc(n.all, func(v Volume) bool { return v.DockerName == engine && v.PinsService() }) &&
 		slices.ContainsFunc(d.Services, func(s desired.Service) bool {
-			return n.services[ServiceKey{deployment, s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.Engine == engine })
+			return n.services[ServiceKey{deployment, s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.DockerName == engine })
 		})
 }
 
@@ -146,7 +146,7 @@ func (g SecretGrants) addRegistries(c *desired.Cluster, deployment string, d *de
 	}
 	for i := range d.Services {
 		service := &d.Services[i]
-		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.holds(deployment, u.Engine) || needs.incoming[u.Engine] })
+		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.holds(deployment, u.DockerName) || needs.incoming[u.DockerName] })
 		if !usesVolume && !needs.services[ServiceKey{deployment, service.Name}] {
 			continue
 		}
@@ -175,7 +175,7 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 		}
 		for n, engine := range names.of(name) {
 			series := BackupSeries{target.Name, n}
-			if old, found := g.Backups[series]; !found || old.Engine != "" && engine == "" || old.Engine == engine && old.Right < right {
+			if old, found := g.Backups[series]; !found || old.DockerName != "" && engine == "" || old.DockerName == engine && old.Right < right {
 				g.Backups[series] = BackupGrant{right, engine}
 			}
 		}

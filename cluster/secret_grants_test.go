@@ -38,10 +38,10 @@ func grantsView() *View {
 
 func TestSecretGrants(t *testing.T) {
 	volume := func(engine string, state VolumeState) *ApplyPlan {
-		return &ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: engine, State: state, Begun: state != VolumePlanned, UsedAt: start, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}}}}
+		return &ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: engine, State: state, HasData: state != VolumePlanned, UsedAt: start, Lineage: Lineage{Origin: OriginEmpty, Branch: 1}}}}
 	}
 	invent := func(complete bool, target string) *ReportVolumes {
-		return &ReportVolumes{Node: "node-1", Complete: complete, Volumes: []VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Target: target}}}
+		return &ReportVolumes{Node: "node-1", Complete: complete, Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", Target: target}}}
 	}
 	values := func(all ...string) map[string]bool {
 		set := map[string]bool{}
@@ -68,21 +68,21 @@ func TestSecretGrants(t *testing.T) {
 			ID: ReplicaID("0123456789abcdef", "blog", "web", 1, 1), Deployment: "blog", Service: "web", Slot: 1, Serial: 1, Node: "node-1",
 			Revision: signing.Hash{1}, SpecHash: strings.Repeat("a", 64), Phase: Assigned,
 		}}}}, SecretGrants{Values: values("blog registry")}},
-		"the live copy":     {[]Command{volume("jaco_shop_data", VolumeHeld)}, shop},
+		"the live copy":     {[]Command{volume("jaco_shop_data", VolumePresent)}, shop},
 		"a superseded copy": {[]Command{volume("jaco_shop_data", VolumeSuperseded)}, SecretGrants{}},
-		"a state record that names the volume": {[]Command{volume("jaco_shop_data", VolumeHeld), &ReportBackup{
-			Node: "node-1", Engine: "jaco_shop_data", Backup: Backup{Deployment: StateBackup, Volume: "node-1", Began: start, Ended: start},
+		"a state record that names the volume": {[]Command{volume("jaco_shop_data", VolumePresent), &ReportBackup{
+			Node: "node-1", DockerName: "jaco_shop_data", Backup: Backup{Deployment: StateBackup, Volume: "node-1", Began: start, Ended: start},
 		}}, shop},
-		"a former name from a record": {[]Command{volume("jaco_shop_data", VolumeHeld), &ReportBackup{
-			Node: "node-1", Engine: "jaco_shop_data", Backup: Backup{Deployment: "gone", Volume: "data", Began: start, Ended: start},
+		"a former name from a record": {[]Command{volume("jaco_shop_data", VolumePresent), &ReportBackup{
+			Node: "node-1", DockerName: "jaco_shop_data", Backup: Backup{Deployment: "gone", Volume: "data", Began: start, Ended: start},
 		}}, SecretGrants{Values: shop.Values, Repositories: shop.Repositories, Backups: map[BackupSeries]BackupGrant{
-			series("shop"): {Right: BackupManage}, series("gone"): {Right: BackupManage, Engine: "jaco_shop_data"},
+			series("shop"): {Right: BackupManage}, series("gone"): {Right: BackupManage, DockerName: "jaco_shop_data"},
 		}}},
 		"a planned restore": {[]Command{volume("jaco_staging_data.latest", VolumePlanned)}, SecretGrants{
 			Values: values("s3 key"), Backups: map[BackupSeries]BackupGrant{series("shop"): {Right: BackupRead}},
 		}},
-		"a finished restore": {[]Command{volume("jaco_staging_data.latest", VolumeHeld)}, SecretGrants{}},
-		"a renamed volume": {[]Command{volume("jaco_old_data", VolumeHeld)}, SecretGrants{
+		"a finished restore": {[]Command{volume("jaco_staging_data.latest", VolumePresent)}, SecretGrants{}},
+		"a renamed volume": {[]Command{volume("jaco_old_data", VolumePresent)}, SecretGrants{
 			Values:       values("s3 key"),
 			Repositories: map[BackupRepository]bool{{"s3", "store"}: true},
 			Backups:      map[BackupSeries]BackupGrant{series("store"): {Right: BackupManage}, series("old"): {Right: BackupManage}},
@@ -95,7 +95,7 @@ func TestSecretGrants(t *testing.T) {
 				s.must(command)
 			}
 			for node, want := range map[string]SecretGrants{"node-1": test.want, "node-2": {}} {
-				if diff := cmp.Diff(want, s.state.Read().SecretGrants(grantsView(), node), cmpopts.EquateEmpty()); diff != "" {
+				if diff := cmp.Diff(want, GrantsOf(s.state.Read(), grantsView(), node), cmpopts.EquateEmpty()); diff != "" {
 					t.Errorf("%s (-want +got):\n%s", node, diff)
 				}
 			}
@@ -110,7 +110,7 @@ func TestOnlyIngressNodesGetTheACMEKey(t *testing.T) {
 	snapshot := initialized(t).state.Read()
 	for node, want := range map[string]bool{"node-1": true, "node-2": false} {
 		for _, secret := range []string{"mac key", "token", "tsig key"} {
-			if got := snapshot.SecretGrants(view, node).Values[secret]; got != want {
+			if got := GrantsOf(snapshot, view, node).Values[secret]; got != want {
 				t.Errorf("%s gets the %s: %t, want %t", node, secret, got, want)
 			}
 		}
@@ -126,7 +126,7 @@ func TestReplicaMayListBackupsAfterGiveUp(t *testing.T) {
 	}}})
 	view := grantsView()
 	view.GiveUps = []GiveUp{{Node: "node-1", Volume: "jaco_blog_data"}}
-	if grants := s.state.Read().SecretGrants(view, "node-1"); !grants.Repositories[BackupRepository{"ssh", "blog"}] {
+	if grants := GrantsOf(s.state.Read(), view, "node-1"); !grants.Repositories[BackupRepository{"ssh", "blog"}] {
 		t.Errorf("grants: %+v", grants)
 	}
 }

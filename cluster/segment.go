@@ -59,13 +59,13 @@ var ErrSegmentMissing = fmt.Errorf("%w on this node", ErrNotFound)
 // segments returns the table of the newest segment records of one kind.
 func segments(kind SegmentKind) table[Segment] {
 	return table[Segment]{
-		in:  func(t *txn) *rows { return &t.segments[kind] },
+		in:  func(t *tables) *rows { return &t.segments[kind] },
 		key: func(s *Segment) string { return numberKey(s.First) },
 	}
 }
 
 // lastSegment returns the newest segment of a kind, or the zero Segment if there is none.
-func lastSegment(tx *txn, kind SegmentKind) Segment {
+func lastSegment(tx *tables, kind SegmentKind) Segment {
 	if s := segments(kind).last(tx); s != nil {
 		return *s
 	}
@@ -74,7 +74,7 @@ func lastSegment(tx *txn, kind SegmentKind) Segment {
 
 // addSegment stores the next segment of its kind durably, and records it in the state. It computes
 // s.Hash. Any error wraps ErrStorage.
-func (t *tx) addSegment(s Segment, body []byte) error {
+func (t *applier) addSegment(s Segment, body []byte) error {
 	if err := t.putSegment(s, body); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (t *tx) addSegment(s Segment, body []byte) error {
 }
 
 // putSegment writes a segment's file and its record.
-func (t *tx) putSegment(s Segment, body []byte) (err error) {
+func (t *applier) putSegment(s Segment, body []byte) (err error) {
 	s.Hash = sha256.Sum256(body)
 	file := body
 	if t.needFormat(FormatDelivery) == nil {
@@ -103,12 +103,12 @@ func (t *tx) putSegment(s Segment, body []byte) (err error) {
 // zstdMagic starts a compressed file. The bodies of segments start with text.
 const zstdMagic = "\x28\xb5\x2f\xfd"
 
-func isPacked(file []byte) bool { return bytes.HasPrefix(file, []byte(zstdMagic)) }
+func IsPacked(file []byte) bool { return bytes.HasPrefix(file, []byte(zstdMagic)) }
 
 // PackSegment returns the compressed file for a segment's body. It returns a compressed file
 // unchanged, and also a body above MaxSegmentBytes, which UnpackSegment would refuse to decompress.
 func PackSegment(body []byte) ([]byte, error) {
-	if isPacked(body) || len(body) > MaxSegmentBytes {
+	if IsPacked(body) || len(body) > MaxSegmentBytes {
 		return body, nil
 	}
 	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
@@ -122,7 +122,7 @@ func PackSegment(body []byte) ([]byte, error) {
 // ErrCorrupt if the file is malformed, expands beyond MaxSegmentBytes or does not match s.Hash.
 func UnpackSegment(s Segment, file []byte) ([]byte, error) {
 	body := file
-	if isPacked(file) {
+	if IsPacked(file) {
 		decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(MaxSegmentBytes))
 		if err != nil {
 			return nil, err
@@ -151,4 +151,14 @@ func CheckSegment(s Segment, file []byte) error {
 		err = checkAuditSegment(s, body)
 	}
 	return err
+}
+
+// FileName returns the name of a segment's uncompressed file. It contains the hash, so that
+// segments written before and after a restore of the cluster state do not collide.
+func (s Segment) FileName() string {
+	name := fmt.Sprintf("%016d-%x.%s", s.First, s.Hash[:8], s.Kind)
+	if s.Catalog {
+		name += "-catalog"
+	}
+	return name
 }

@@ -17,7 +17,7 @@ const (
 const catalogMagic = "JACO segment catalog 1\n"
 
 // foldSegments moves old records into catalogs until the state holds at most maxSegmentRecords.
-func (t *tx) foldSegments(kind SegmentKind) error {
+func (t *applier) foldSegments(kind SegmentKind) error {
 	records := segments(kind).list(t.txn, allRecords())
 	for len(records) > maxSegmentRecords {
 		folded := records[:catalogRecords]

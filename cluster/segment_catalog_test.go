@@ -16,7 +16,7 @@ import (
 // addEvidenceSegments adds n small evidence segments to the state, and returns their records.
 func addEvidenceSegments(t *testing.T, r *rig, n int) []Segment {
 	t.Helper()
-	x := &tx{txn: r.state.current().begin(), segments: r.audit}
+	x := &applier{txn: r.state.current().begin(), segments: r.audit}
 	defer r.state.commit(x.txn)
 	var added []Segment
 	for range n {
@@ -67,14 +67,14 @@ func TestSegmentRecordsAreBounded(t *testing.T) {
 	if err := CheckHistory(r.audit, records); err != nil {
 		t.Error(err)
 	}
-	delete(r.audit.segments, all[0].fileName())
+	delete(r.audit.segments, all[0].FileName())
 	if err := CheckHistory(r.audit, records); !errors.Is(err, ErrSegmentMissing) {
 		t.Errorf("without the oldest segment: %v", err)
 	}
 	if err := CheckHistory(r.audit, records, all[0].String()); err != nil {
 		t.Errorf("with the oldest segment declared absent: %v", err)
 	}
-	delete(r.audit.segments, records[0].fileName())
+	delete(r.audit.segments, records[0].FileName())
 	if err := CheckHistory(r.audit, records, records[0].String()); err != nil {
 		t.Errorf("with the catalog declared absent: %v", err)
 	}
@@ -91,12 +91,12 @@ func TestSegmentRecordsAreBounded(t *testing.T) {
 func TestOldFormatsKeepPlainSegments(t *testing.T) {
 	r := initialized(t)
 	all := addEvidenceSegments(t, r, 3*maxSegmentRecords)
-	if got := r.state.Read().Segments(); len(got) != len(all) || isPacked(r.audit.segments[all[0].fileName()]) {
+	if got := r.state.Read().Segments(); len(got) != len(all) || IsPacked(r.audit.segments[all[0].FileName()]) {
 		t.Fatalf("%d of %d records remain, or a file is compressed", len(got), len(all))
 	}
 	r.must(&SetFormat{Format: FormatNewest})
 	all = append(all, addEvidenceSegments(t, r, 1)...)
-	if got := r.state.Read().Segments(); len(got) > maxSegmentRecords || !isPacked(r.audit.segments[all[len(all)-1].fileName()]) {
+	if got := r.state.Read().Segments(); len(got) > maxSegmentRecords || !IsPacked(r.audit.segments[all[len(all)-1].FileName()]) {
 		t.Errorf("%d records remain, or the new file is not compressed", len(got))
 	}
 	if got, err := segmentsAfter(r.state.Read(), 0); err != nil || !cmp.Equal(all, got) {
@@ -154,7 +154,7 @@ func TestLinkCoveredFindsSegmentsOfLostCatalog(t *testing.T) {
 	store, backup := &DiskSegments{dir: t.TempDir()}, &DiskSegments{dir: t.TempDir()}
 	var files, catalogs []Segment
 	for s, err := range r.state.Read().SegmentFiles(EvidenceSegment) {
-		if err = errors.Join(err, os.WriteFile(filepath.Join(store.dir, s.fileName()+packedSuffix), r.audit.segments[s.fileName()], 0o600)); err != nil {
+		if err = errors.Join(err, os.WriteFile(filepath.Join(store.dir, s.FileName()+packedSuffix), r.audit.segments[s.FileName()], 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		if files = append(files, s); s.Catalog {
@@ -170,7 +170,7 @@ func TestLinkCoveredFindsSegmentsOfLostCatalog(t *testing.T) {
 	if err = errors.Join(err, store.LinkCovered(backup.dir, lost)); err != nil || backup.HasSegment(lost) {
 		t.Fatalf("error %v; the backup has the damaged catalog: %v", err, backup.HasSegment(lost))
 	}
-	if err := errors.Join(backup.PutSegment(lost, r.audit.segments[lost.fileName()]), CheckHistory(backup, r.state.Read().Segments())); err != nil {
+	if err := errors.Join(backup.PutSegment(lost, r.audit.segments[lost.FileName()]), CheckHistory(backup, r.state.Read().Segments())); err != nil {
 		t.Error(err)
 	}
 }

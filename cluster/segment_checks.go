@@ -12,7 +12,7 @@ import (
 // outlast a restart.
 
 func (d *DiskSegments) damageMarkPath(s Segment) string {
-	return filepath.Join(d.dir, "index", s.fileName()+".damaged")
+	return filepath.Join(d.dir, "index", s.FileName()+".damaged")
 }
 
 func (d *DiskSegments) scrubMarkPath() string { return filepath.Join(d.dir, "index", "scrubbed") }

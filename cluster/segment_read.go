@@ -75,11 +75,11 @@ func readSegment(store SegmentStore, s Segment) ([]byte, error) {
 // Segments lists the segment records in the state: the audit records, then the evidence records,
 // each oldest first. The oldest record of a kind may be a catalog.
 func (s *Snapshot) Segments() []Segment {
-	return append(segments(AuditSegment).list(s.tx, allRecords()), segments(EvidenceSegment).list(s.tx, allRecords())...)
+	return append(segments(AuditSegment).list(s.tables, allRecords()), segments(EvidenceSegment).list(s.tables, allRecords())...)
 }
 
 // LastSegment returns the newest segment of a kind, or the zero Segment if there is none.
-func (s *Snapshot) LastSegment(kind SegmentKind) Segment { return lastSegment(s.tx, kind) }
+func (s *Snapshot) LastSegment(kind SegmentKind) Segment { return lastSegment(s.tables, kind) }
 
 // SegmentsAfter iterates over the segments of a kind whose Last is greater than number, oldest
 // first. It omits catalogs. It yields an error and stops if a catalog cannot be read.
@@ -107,7 +107,7 @@ func (s *Snapshot) SegmentsBackward(kind SegmentKind) iter.Seq2[Segment, error] 
 
 // SegmentFiles is like SegmentsBackward, but also yields each catalog, before it reads the catalog.
 func (s *Snapshot) SegmentFiles(kind SegmentKind) iter.Seq2[Segment, error] {
-	return walkSegments(segments(kind).list(s.tx, allRecords()), s.ReadSegment)
+	return walkSegments(segments(kind).list(s.tables, allRecords()), s.ReadSegment)
 }
 
 // CatalogFiles is like SegmentFiles, but starts at the given catalog.

@@ -10,8 +10,8 @@ import (
 
 // DataBranch identifies the data in one volume of a deployment.
 type DataBranch struct {
-	Engine string // the volume's name on the engine
-	Branch uint64 // Lineage.Branch of the copy that services use; 0 if unknown
+	DockerName string // the volume's name on the engine
+	Branch     uint64 // Lineage.Branch of the copy that services use; 0 if unknown
 }
 
 func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
@@ -30,7 +30,7 @@ func (c *ApplyPlan) hasRollbackData() bool {
 
 func services() table[Service] {
 	return table[Service]{
-		in:      func(t *txn) *rows { return &t.services },
+		in:      func(t *tables) *rows { return &t.services },
 		key:     func(s *Service) string { return serviceKey(s.Deployment, s.Name) },
 		indexes: map[string]func(*Service) string{moveTargetIndex: moveTarget},
 	}
@@ -41,7 +41,7 @@ func serviceKey(deployment, service string) string { return deployment + "/" + s
 
 // putService replaces a service's record. An identical record changes nothing. NextSerial must
 // not decrease, or replica ids would be reused.
-func (t *tx) putService(s Service) error {
+func (t *applier) putService(s Service) error {
 	if err := checkKey(ServiceKey{s.Deployment, s.Name}); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (t *tx) putService(s Service) error {
 // dropService deletes a service's record. It fails while the service has replicas. Deleting the
 // record resets NextSerial, so new replicas could otherwise reuse the serials of the remaining
 // replicas.
-func (t *tx) dropService(k ServiceKey) error {
+func (t *applier) dropService(k ServiceKey) error {
 	key := serviceKey(k.Deployment, k.Service)
 	if services().get(t.txn, key) == nil {
 		return fmt.Errorf("%w: no service %s to drop", ErrConflict, key)

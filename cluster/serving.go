@@ -74,7 +74,7 @@ func (r *Replica) LeftAt() uint64 {
 // replicas that ended with Drift set.
 func (s *Snapshot) LastRelease() uint64 {
 	var newest uint64
-	replicas().walk(s.tx, func(r *Replica) bool {
+	replicas().walk(s.tables, func(r *Replica) bool {
 		newest = max(newest, r.LeftAt())
 		return true
 	}, indexed(leavingIndex, leavingKey))

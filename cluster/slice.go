@@ -19,7 +19,7 @@ const maxNetworkName = 2*maxName + 6
 
 func meshSlices() table[Slice] {
 	return table[Slice]{
-		in:  func(t *txn) *rows { return &t.meshSlices },
+		in:  func(t *tables) *rows { return &t.meshSlices },
 		key: func(s *Slice) string { return sliceKey(s.Node, s.Network, s.Serial) },
 		indexes: map[string]func(*Slice) string{
 			"network": func(s *Slice) string { return s.Network },
@@ -28,7 +28,7 @@ func meshSlices() table[Slice] {
 }
 
 // slicesOnNode lists the slices of a node. Their keys start with the node's name.
-func slicesOnNode(tx *txn, node string) []Slice {
+func slicesOnNode(tx *tables, node string) []Slice {
 	return meshSlices().list(tx, keyPrefix(node+"/"))
 }
 
@@ -38,7 +38,7 @@ func sliceKey(node, network string, serial int) string {
 }
 
 // putSlice creates a slice.
-func (t *tx) putSlice(s Slice) error {
+func (t *applier) putSlice(s Slice) error {
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (n *MeshNode) holds(p netip.Prefix) bool {
 // dropSlice frees an unused slice (a network's subnet on one node). It fails while the node may
 // still have containers of lost replicas, because those containers could be using the subnet's
 // addresses.
-func (t *tx) dropSlice(k SliceKey) error {
+func (t *applier) dropSlice(k SliceKey) error {
 	key := sliceKey(k.Node, k.Network, k.Serial)
 	s := meshSlices().get(t.txn, key)
 	if s == nil {

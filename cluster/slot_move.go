@@ -75,7 +75,7 @@ func (r *Rollout) SetReason(text string) { r.Reason, r.SlotMove = text, SlotMove
 
 // MovesTo returns the services that have a replica moving to the node.
 func (s *Snapshot) MovesTo(node string) []Service {
-	return services().list(s.tx, indexed(moveTargetIndex, node))
+	return services().list(s.tables, indexed(moveTargetIndex, node))
 }
 
 // moveTargetIndex is the index of services by moveTarget.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // return shallow copies, so callers must not modify the slices in them. Lists are sorted by key
 // unless documented otherwise.
 type Snapshot struct {
-	tx      *txn // read-only
+	tables  *tables // read-only
 	objects ObjectStore
 	history *segmentAccess
 	state   *State              // may have advanced since
@@ -20,14 +21,14 @@ type Snapshot struct {
 }
 
 // Index returns the raft index of the last applied entry, or 0 if there is none.
-func (s *Snapshot) Index() uint64 { return readPosition(s.tx).Index }
+func (s *Snapshot) Index() uint64 { return readPosition(s.tables).Index }
 
 // Time returns the applied time of the last entry. That is the proposer's timestamp, raised if
 // necessary so that it never goes backwards.
-func (s *Snapshot) Time() time.Time { return readPosition(s.tx).Time }
+func (s *Snapshot) Time() time.Time { return readPosition(s.tables).Time }
 
 // AuditHead returns the number and hash of the newest audit entry.
-func (s *Snapshot) AuditHead() AuditHead { return readPosition(s.tx).Audit }
+func (s *Snapshot) AuditHead() AuditHead { return readPosition(s.tables).Audit }
 
 // Meta returns the cluster's metadata, or nil before InitCluster. If no pool is stored, Pool is set
 // to the default.
@@ -50,40 +51,40 @@ func (s *Snapshot) Sync() Sync {
 func (s *Snapshot) Node(name string) (Node, bool) { return find(s, nodes(), name) }
 
 // Nodes lists all nodes.
-func (s *Snapshot) Nodes() []Node { return nodes().list(s.tx, allRecords()) }
+func (s *Snapshot) Nodes() []Node { return nodes().list(s.tables, allRecords()) }
 
 // MeshNode returns a node's mesh record, or false if the node's edge has not reported yet. The
 // caller must not modify the record's blocks.
 func (s *Snapshot) MeshNode(node string) (MeshNode, bool) { return find(s, meshNodes(), node) }
 
 // MeshNodes lists the nodes of the mesh, by name.
-func (s *Snapshot) MeshNodes() []MeshNode { return meshNodes().list(s.tx, allRecords()) }
+func (s *Snapshot) MeshNodes() []MeshNode { return meshNodes().list(s.tables, allRecords()) }
 
 // Slices lists all slices, by node, network and serial.
-func (s *Snapshot) Slices() []Slice { return meshSlices().list(s.tx, allRecords()) }
+func (s *Snapshot) Slices() []Slice { return meshSlices().list(s.tables, allRecords()) }
 
 // SlicesOnNode lists the slices of a node.
-func (s *Snapshot) SlicesOnNode(node string) []Slice { return slicesOnNode(s.tx, node) }
+func (s *Snapshot) SlicesOnNode(node string) []Slice { return slicesOnNode(s.tables, node) }
 
 // SlicesOf lists the slices that a network has on all nodes.
 func (s *Snapshot) SlicesOf(network string) []Slice {
-	return meshSlices().list(s.tx, indexed("network", network))
+	return meshSlices().list(s.tables, indexed("network", network))
 }
 
 // Replica returns a replica by id.
 func (s *Snapshot) Replica(id string) (Replica, bool) { return find(s, replicas(), id) }
 
 // Replicas lists all replicas.
-func (s *Snapshot) Replicas() []Replica { return replicas().list(s.tx, allRecords()) }
+func (s *Snapshot) Replicas() []Replica { return replicas().list(s.tables, allRecords()) }
 
 // ReplicasOnNode lists the replicas of a node.
 func (s *Snapshot) ReplicasOnNode(node string) []Replica {
-	return replicas().list(s.tx, indexed("node", node))
+	return replicas().list(s.tables, indexed("node", node))
 }
 
 // ReplicasOf lists the replicas of a deployment.
 func (s *Snapshot) ReplicasOf(deployment string) []Replica {
-	return replicas().list(s.tx, indexed("deployment", deployment))
+	return replicas().list(s.tables, indexed("deployment", deployment))
 }
 
 // ReplicaByContainer returns the replica whose container id starts with id. The error wraps
@@ -91,7 +92,7 @@ func (s *Snapshot) ReplicasOf(deployment string) []Replica {
 // an index for this rare lookup would cost memory on every node.
 func (s *Snapshot) ReplicaByContainer(id string) (Replica, error) {
 	var found []Replica
-	replicas().walk(s.tx, func(r *Replica) bool {
+	replicas().walk(s.tables, func(r *Replica) bool {
 		if id != "" && strings.HasPrefix(r.ContainerID, id) {
 			found = append(found, *r)
 		}
@@ -112,7 +113,7 @@ func (s *Snapshot) Service(deployment, name string) (Service, bool) {
 }
 
 // Services lists all service records.
-func (s *Snapshot) Services() []Service { return services().list(s.tx, allRecords()) }
+func (s *Snapshot) Services() []Service { return services().list(s.tables, allRecords()) }
 
 // DeploymentStatus returns the record of a deployment.
 func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
@@ -121,12 +122,17 @@ func (s *Snapshot) DeploymentStatus(name string) (DeploymentStatus, bool) {
 
 // DeploymentStatuses lists all deployment records.
 func (s *Snapshot) DeploymentStatuses() []DeploymentStatus {
-	return deployments().list(s.tx, allRecords())
+	return deployments().list(s.tables, allRecords())
+}
+
+// AllDeploymentStatuses is like DeploymentStatuses, but copies nothing. The caller must not modify the records.
+func (s *Snapshot) AllDeploymentStatuses() iter.Seq[*DeploymentStatus] {
+	return func(yield func(*DeploymentStatus) bool) { deployments().walk(s.tables, yield, allRecords()) }
 }
 
 // LastClaim returns the newest claim, or false if there is none.
 func (s *Snapshot) LastClaim() (Claim, bool) {
-	if c := lastClaim(s.tx); c != nil {
+	if c := lastClaim(s.tables); c != nil {
 		return *c, true
 	}
 	return Claim{}, false
@@ -150,11 +156,11 @@ func (s *Snapshot) ClaimsAfter(number uint64) []Claim {
 }
 
 // Refusals lists the recent refusals, oldest first. Older refusals are only in the audit log.
-func (s *Snapshot) Refusals() []Refusal { return refusals().list(s.tx, allRecords()) }
+func (s *Snapshot) Refusals() []Refusal { return refusals().list(s.tables, allRecords()) }
 
 // LastRefusal returns the newest refusal, or false if there is none.
 func (s *Snapshot) LastRefusal() (Refusal, bool) {
-	if r := lastRefusal(s.tx); r != nil {
+	if r := lastRefusal(s.tables); r != nil {
 		return *r, true
 	}
 	return Refusal{}, false
@@ -164,13 +170,13 @@ func (s *Snapshot) LastRefusal() (Refusal, bool) {
 func (s *Snapshot) Sealed(name string) (SealedItem, bool) { return find(s, sealedItems(), name) }
 
 // SealedItems lists all sealed items.
-func (s *Snapshot) SealedItems() []SealedItem { return sealedItems().list(s.tx, allRecords()) }
+func (s *Snapshot) SealedItems() []SealedItem { return sealedItems().list(s.tables, allRecords()) }
 
 // Token returns a token by id. An expired token may already have been deleted.
 func (s *Snapshot) Token(id string) (Token, bool) { return find(s, tokens(), id) }
 
 // Tokens lists all tokens.
-func (s *Snapshot) Tokens() []Token { return tokens().list(s.tx, allRecords()) }
+func (s *Snapshot) Tokens() []Token { return tokens().list(s.tables, allRecords()) }
 
 // HasObject reports whether a git object is part of the state, which a retired object is not.
 func (s *Snapshot) HasObject(id signing.Hash) bool {
@@ -179,9 +185,12 @@ func (s *Snapshot) HasObject(id signing.Hash) bool {
 }
 
 func find[T any](s *Snapshot, t table[T], key string) (T, bool) {
-	if v := t.get(s.tx, key); v != nil {
+	if v := t.get(s.tables, key); v != nil {
 		return *v, true
 	}
 	var none T
 	return none, false
 }
+
+// CurrentObjects returns the git objects that have not been retired. Unlike Evidence, it never reads a segment.
+func (s *Snapshot) CurrentObjects() signing.Source { return s.objects }

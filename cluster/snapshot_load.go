@@ -23,7 +23,7 @@ const loadBatch = 4 << 20
 func (s *State) Load(r io.Reader) error {
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	l := &loader{tx: new(txn).begin(), objects: s.objects}
+	l := &loader{tx: new(tables).begin(), objects: s.objects}
 	if err := l.load(r); err != nil {
 		return fmt.Errorf("load snapshot: %w", err)
 	}
@@ -33,7 +33,7 @@ func (s *State) Load(r io.Reader) error {
 
 // loader reads a snapshot into empty tables.
 type loader struct {
-	tx      *txn
+	tx      *tables
 	objects ObjectStore
 	pending []StoredObject // objects that are not stored yet
 	size    int            // total bytes in pending
@@ -168,7 +168,7 @@ func (l *loader) record(kind recordKind, body []byte) error {
 	case recordInventory:
 		return loadRecord(l, body, &jacov1.Inventory{}, d.inventory, inventories())
 	case recordRunRequest:
-		return loadRecord(l, body, &jacov1.RunRequest{}, d.runRequest, runRequests())
+		return loadRecord(l, body, &jacov1.RunRequest{}, d.runRequest, tagRequests())
 	case recordBackup:
 		return loadRecord(l, body, &jacov1.Backup{}, d.backup, backups())
 	case recordBackupResult:
@@ -180,7 +180,7 @@ func (l *loader) record(kind recordKind, body []byte) error {
 	case recordObject:
 		return l.object(body)
 	case recordAudit:
-		e, err := decodeAuditEntry(body)
+		e, err := DecodeAuditEntry(body)
 		if err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (l *loader) checkAudit() error {
 	head := AuditHead{Number: sealed.Last, Hash: sealed.Head}
 	auditEntries().walk(l.tx, func(e *AuditEntry) bool {
 		if failed == nil {
-			failed = e.checkFollows(head)
+			failed = e.CheckFollows(head)
 		}
 		head = AuditHead{Number: e.Number, Hash: e.Hash}
 		return failed == nil
@@ -263,8 +263,8 @@ func (l *loader) checkAudit() error {
 	return nil
 }
 
-// readBody reads length bytes. The length is untrusted, so the buffer grows only as data arrives.
-func readBody(r io.Reader, length uint32) ([]byte, error) {
+// ReadBody reads length bytes. The length is untrusted, so the buffer grows only as data arrives.
+func ReadBody(r io.Reader, length uint32) ([]byte, error) {
 	var body bytes.Buffer
 	body.Grow(int(min(length, 1<<20)))
 	if _, err := io.CopyN(&body, r, int64(length)); err != nil {

@@ -60,8 +60,8 @@ const (
 	recordEnd      recordKind = 255
 )
 
-// maxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.
-const maxRecord = 64 << 20
+// MaxRecord limits the size of a record, so that a corrupt length cannot exhaust memory.
+const MaxRecord = 64 << 20
 
 // Save writes a snapshot of the current state. It may run concurrently with Apply. Two nodes at the
 // same index write the same bytes.
@@ -107,14 +107,14 @@ func (s *Snapshot) saveTables(rw *recordWriter) {
 	saveTable(s, rw, recordCertificateWriter, certificateWriters(), rw.encoder.certificateWriter)
 	saveTable(s, rw, recordVolume, volumes(), rw.encoder.volume)
 	saveTable(s, rw, recordInventory, inventories(), rw.encoder.inventory)
-	saveTable(s, rw, recordRunRequest, runRequests(), rw.encoder.runRequest)
+	saveTable(s, rw, recordRunRequest, tagRequests(), rw.encoder.runRequest)
 	saveTable(s, rw, recordBackup, backups(), rw.encoder.backup)
 	saveTable(s, rw, recordBackupResult, backupResults(), rw.encoder.backupResult)
 	saveTable(s, rw, recordHostPath, hostPaths(), rw.encoder.hostPath)
 }
 
 func saveTable[T any, M proto.Message](s *Snapshot, rw *recordWriter, kind recordKind, t table[T], convert func(T) M) {
-	t.walk(s.tx, func(v *T) bool {
+	t.walk(s.tables, func(v *T) bool {
 		rw.message(kind, convert(*v))
 		return rw.err == nil
 	}, allRecords())
@@ -133,8 +133,8 @@ func (s *Snapshot) saveBodies(rw *recordWriter) {
 	}))
 	saveTable(s, rw, recordSegment, segments(EvidenceSegment), rw.encoder.segment)
 	saveTable(s, rw, recordSegment, segments(AuditSegment), rw.encoder.segment)
-	auditEntries().walk(s.tx, func(e *AuditEntry) bool {
-		rw.record(recordAudit, e.encode())
+	auditEntries().walk(s.tables, func(e *AuditEntry) bool {
+		rw.record(recordAudit, e.Encode())
 		return rw.err == nil
 	}, allRecords())
 }
@@ -179,7 +179,7 @@ func (rw *recordWriter) write(b []byte) {
 }
 
 func (rw *recordWriter) record(kind recordKind, body []byte) {
-	if len(body) > maxRecord {
+	if len(body) > MaxRecord {
 		rw.fail(fmt.Errorf("a record of %d bytes is too large", len(body)))
 	}
 	rw.write(binary.BigEndian.AppendUint32([]byte{byte(kind)}, uint32(len(body))))
@@ -208,10 +208,10 @@ func (rr *recordReader) next() (recordKind, []byte, error) {
 		return 0, nil, err
 	}
 	kind, length := recordKind(head[0]), binary.BigEndian.Uint32(head[1:])
-	if length > maxRecord {
+	if length > MaxRecord {
 		return 0, nil, fmt.Errorf("%w: a record of %d bytes is too large", ErrCorrupt, length)
 	}
-	body, err := readBody(rr.r, length)
+	body, err := ReadBody(rr.r, length)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -37,7 +37,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		lock       CertificateLock
 		volume     Volume
 		inventory  Inventory
-		request    RunRequest
+		request    TagRequest
 		backup     Backup
 		result     BackupResult
 		path       HostPath
@@ -53,7 +53,7 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 		refusals().put(tx, refusal), sealedItems().put(tx, sealed), tokens().put(tx, token),
 		meshNodes().put(tx, place), meshSlices().put(tx, piece),
 		certificates().put(tx, value), certificateLocks().put(tx, lock), certificateWriters().put(tx, writer),
-		volumes().put(tx, volume), inventories().put(tx, inventory), runRequests().put(tx, request), backups().put(tx, backup), backupResults().put(tx, result),
+		volumes().put(tx, volume), inventories().put(tx, inventory), tagRequests().put(tx, request), backups().put(tx, backup), backupResults().put(tx, result),
 		hostPaths().put(tx, path),
 		knownObjects().put(tx, knownObject{ID: o.ID, Index: 77, Size: 4}), r.objects.Put([]StoredObject{o}),
 	} {
@@ -69,27 +69,27 @@ func TestEveryFieldSurvivesASnapshot(t *testing.T) {
 	// Read every table. The count below fails if a new table is missing here.
 	s := other.state.Read()
 	got := []any{
-		*metas().get(s.tx, single), *syncs().get(s.tx, single), *nodes().get(s.tx, node.Name), *replicas().get(s.tx, replica.ID),
-		*services().get(s.tx, serviceKey(service.Deployment, service.Name)), *deployments().get(s.tx, deployment.Name),
-		*claims().get(s.tx, numberKey(claim.Number)), *refusals().get(s.tx, numberKey(refusal.CreateIndex)),
-		*sealedItems().get(s.tx, sealed.Name), *tokens().get(s.tx, token.ID), *knownObjects().get(s.tx, string(o.ID[:])),
-		*meshNodes().get(s.tx, place.Node), *meshSlices().get(s.tx, sliceKey(piece.Node, piece.Network, piece.Serial)),
-		*certificates().get(s.tx, value.Key), *certificateLocks().get(s.tx, lock.Name), *certificateWriters().get(s.tx, writer.Node),
-		readCertificateTotals(s.tx), *volumes().get(s.tx, VolumeKey(volume.Node, volume.Engine)), *inventories().get(s.tx, inventory.Node),
-		*runRequests().get(s.tx, string(request.ID[:])), *backups().get(s.tx, backup.Deployment+"/"+backup.Volume), *backupResults().get(s.tx, result.key()), *positions().get(s.tx, single), *auditEntries().get(s.tx, numberKey(1)),
-		*hostPaths().get(s.tx, path.Key()),
+		*metas().get(s.tables, single), *syncs().get(s.tables, single), *nodes().get(s.tables, node.Name), *replicas().get(s.tables, replica.ID),
+		*services().get(s.tables, serviceKey(service.Deployment, service.Name)), *deployments().get(s.tables, deployment.Name),
+		*claims().get(s.tables, numberKey(claim.Number)), *refusals().get(s.tables, numberKey(refusal.CreateIndex)),
+		*sealedItems().get(s.tables, sealed.Name), *tokens().get(s.tables, token.ID), *knownObjects().get(s.tables, string(o.ID[:])),
+		*meshNodes().get(s.tables, place.Node), *meshSlices().get(s.tables, sliceKey(piece.Node, piece.Network, piece.Serial)),
+		*certificates().get(s.tables, value.Key), *certificateLocks().get(s.tables, lock.Name), *certificateWriters().get(s.tables, writer.Node),
+		readCertificateTotals(s.tables), *volumes().get(s.tables, VolumeKey(volume.Node, volume.DockerName)), *inventories().get(s.tables, inventory.Node),
+		*tagRequests().get(s.tables, string(request.ID[:])), *backups().get(s.tables, backup.Deployment+"/"+backup.Volume), *backupResults().get(s.tables, result.key()), *positions().get(s.tables, single), *auditEntries().get(s.tables, numberKey(1)),
+		*hostPaths().get(s.tables, path.Key()),
 	}
 	before := r.state.Read()
 	want := []any{
 		meta, sync, node, replica, service, deployment, claim, refusal, sealed, token, knownObject{ID: o.ID, Index: 77, Size: 4},
 		place, piece,
 		value, lock, writer, certificateTotals{Values: 1, Bytes: int64(len(value.Ciphertext))}, volume, inventory,
-		request, backup, result, readPosition(before.tx), *auditEntries().get(before.tx, numberKey(1)), path,
+		request, backup, result, readPosition(before.tables), *auditEntries().get(before.tables, numberKey(1)), path,
 	}
 	if diff := cmp.Diff(want, got, addresses); diff != "" {
 		t.Errorf("a field was lost (-want +got):\n%s", diff)
 	}
-	if tables := reflect.TypeFor[txn]().NumField() - 1; tables != len(got)+1 { // segment_catalog_test.go covers the segments
+	if tables := reflect.TypeFor[tables]().NumField() - 1; tables != len(got)+1 { // segment_catalog_test.go covers the segments
 		t.Errorf("%d tables, %d are compared", tables, len(got)+1)
 	}
 	if body, err := other.objects.Object(o.ID); err != nil || string(body.Data) != "body" {
@@ -222,7 +222,7 @@ func TestLoadRefusesWhatDoesNotHoldTogether(t *testing.T) {
 }
 
 func TestLoadDoesNotTrustLengths(t *testing.T) {
-	huge := binary.BigEndian.AppendUint32(append([]byte(snapshotMagic), byte(recordNode)), maxRecord)
+	huge := binary.BigEndian.AppendUint32(append([]byte(snapshotMagic), byte(recordNode)), MaxRecord)
 	if err := newRig(t).state.Load(bytes.NewReader(huge)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a length without a body: %v", err)
 	}

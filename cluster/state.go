@@ -20,7 +20,7 @@ type State struct {
 	applying sync.Mutex // held by Apply and by Load while they write
 
 	mu      sync.Mutex // guards the fields below
-	tx      *txn       // read-only
+	tx      *tables    // read-only
 	changed chan struct{}
 }
 
@@ -45,13 +45,13 @@ type position struct {
 
 func positions() table[position] {
 	return table[position]{
-		in:  func(t *txn) *rows { return &t.positions },
+		in:  func(t *tables) *rows { return &t.positions },
 		key: func(*position) string { return single },
 	}
 }
 
 // readPosition returns the current position, which is zero if no entry has been applied.
-func readPosition(tx *txn) position {
+func readPosition(tx *tables) position {
 	if p := positions().get(tx, single); p != nil {
 		return *p
 	}
@@ -61,7 +61,7 @@ func readPosition(tx *txn) position {
 // NewState returns an empty state that uses the two stores. They need not be empty: existing
 // content is reused if the log or a snapshot refers to it, and is harmless otherwise.
 func NewState(store ObjectStore, segments SegmentStore) *State {
-	return &State{objects: store, history: &segmentAccess{store: segments}, tx: new(txn), changed: make(chan struct{})}
+	return &State{objects: store, history: &segmentAccess{store: segments}, tx: new(tables), changed: make(chan struct{})}
 }
 
 // Apply applies the entry at index. Entries must arrive in log order, and an entry that was already
@@ -81,7 +81,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 		result.Err = err
 		return result
 	}
-	t := &tx{objects: s.objects, segments: s.history.store, index: index, proposed: entry.Time, now: entry.Time}
+	t := &applier{objects: s.objects, segments: s.history.store, index: index, proposed: entry.Time, now: entry.Time}
 	if t.now.Before(last.Time) {
 		t.now = last.Time
 	}
@@ -108,7 +108,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 
 // Read returns a snapshot of the current state.
 func (s *State) Read() *Snapshot {
-	return &Snapshot{tx: s.current(), objects: s.objects, history: s.history, state: s}
+	return &Snapshot{tables: s.current(), objects: s.objects, history: s.history, state: s}
 }
 
 // Changed returns a channel that is closed when the next entry is applied or refused, or a snapshot
@@ -137,7 +137,7 @@ func (s *State) WaitIndex(ctx context.Context, index uint64) error {
 }
 
 // current returns the latest committed txn.
-func (s *State) current() *txn {
+func (s *State) current() *tables {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.tx
@@ -145,7 +145,7 @@ func (s *State) current() *txn {
 
 // commit makes a writable txn read-only and current, and wakes the goroutines that are waiting on
 // Changed.
-func (s *State) commit(t *txn) {
+func (s *State) commit(t *tables) {
 	t.stamp = nil
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 
 func syncs() table[Sync] {
 	return table[Sync]{
-		in:  func(t *txn) *rows { return &t.syncs },
+		in:  func(t *tables) *rows { return &t.syncs },
 		key: func(*Sync) string { return single },
 	}
 }
 
-func (t *tx) setSync(c *SetSync) error {
+func (t *applier) setSync(c *SetSync) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}

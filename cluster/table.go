@@ -12,7 +12,7 @@ import (
 // Records are stored by pointer and must not be modified after they are inserted.
 type table[T any] struct {
 	// in returns the field of a transaction that holds the table's records.
-	in  func(*txn) *rows
+	in  func(*tables) *rows
 	key func(*T) string
 	// indexes returns a record's value in each secondary index. A record with an empty value is left
 	// out of that index.
@@ -38,21 +38,21 @@ func keyPrefix(prefix string) selection     { return selection{prefix: prefix} }
 func indexed(index, value string) selection { return selection{index: index, value: value} }
 
 // get returns the record with the given key, or nil if there is none.
-func (t table[T]) get(tx *txn, key string) *T {
+func (t table[T]) get(tx *tables, key string) *T {
 	found, _ := t.in(tx).all.entries.Get(key)
 	record, _ := found.(*T)
 	return record
 }
 
 // last returns the record with the greatest key, or nil if the table is empty.
-func (t table[T]) last(tx *txn) *T {
+func (t table[T]) last(tx *tables) *T {
 	_, found, _ := t.in(tx).all.entries.Max()
 	record, _ := found.(*T)
 	return record
 }
 
 // set returns the records that match a selection's index and value.
-func (t table[T]) set(tx *txn, which selection) *tree {
+func (t table[T]) set(tx *tables, which selection) *tree {
 	if which.index == "" {
 		return &t.in(tx).all
 	}
@@ -64,7 +64,7 @@ func (t table[T]) set(tx *txn, which selection) *tree {
 
 // walk calls yield for each selected record, in key order, until yield returns false. The callback
 // must not modify the table.
-func (t table[T]) walk(tx *txn, yield func(*T) bool, which selection) {
+func (t table[T]) walk(tx *tables, yield func(*T) bool, which selection) {
 	t.set(tx, which).entries.Ascend(which.prefix, func(key string, found any) bool {
 		record, _ := found.(*T)
 		return strings.HasPrefix(key, which.prefix) && yield(record)
@@ -72,7 +72,7 @@ func (t table[T]) walk(tx *txn, yield func(*T) bool, which selection) {
 }
 
 // list returns copies of the selected records, in key order.
-func (t table[T]) list(tx *txn, which selection) []T {
+func (t table[T]) list(tx *tables, which selection) []T {
 	count := 0 // records are large, so allocate the result once
 	t.walk(tx, func(*T) bool {
 		count++
@@ -90,10 +90,10 @@ func (t table[T]) list(tx *txn, which selection) []T {
 }
 
 // put inserts or replaces a record.
-func (t table[T]) put(tx *txn, v T) error { return t.replace(tx, t.key(&v), &v) }
+func (t table[T]) put(tx *tables, v T) error { return t.replace(tx, t.key(&v), &v) }
 
 // drop deletes the record with the given key, if it exists.
-func (t table[T]) drop(tx *txn, key string) error {
+func (t table[T]) drop(tx *tables, key string) error {
 	if t.get(tx, key) == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (t table[T]) drop(tx *txn, key string) error {
 }
 
 // replace stores a record under a key and updates the indexes. A nil record deletes the key.
-func (t table[T]) replace(tx *txn, key string, record *T) error {
+func (t table[T]) replace(tx *tables, key string, record *T) error {
 	switch {
 	case tx.stamp == nil:
 		return fmt.Errorf("%w: write of %T in a read-only transaction", ErrStorage, record)

@@ -13,7 +13,7 @@ import (
 
 // tableModel is a committed txn, and the replicas that it must hold by ID.
 type tableModel struct {
-	tx   *txn
+	tx   *tables
 	want map[string]*Replica
 }
 
@@ -59,7 +59,7 @@ func (m tableModel) drawTxn(t *rapid.T) tableModel {
 func TestTableMatchesModel(t *testing.T) {
 	selections := []selection{allRecords(), keyPrefix("a"), keyPrefix("ab"), indexed("node", "n"), indexed("node", "n1"), indexed("deployment", "d")}
 	rapid.Check(t, func(t *rapid.T) {
-		models := []tableModel{{new(txn), map[string]*Replica{}}}
+		models := []tableModel{{new(tables), map[string]*Replica{}}}
 		for range 6 {
 			models = append(models, models[len(models)-1-rapid.IntRange(0, len(models)-1).Draw(t, "age of the base")].drawTxn(t))
 		}
@@ -77,7 +77,7 @@ func TestTableMatchesModel(t *testing.T) {
 					t.Fatalf("txn %d, %+v: the records changed, but the version did not", i, which)
 				}
 			}
-			changed := (&Snapshot{tx: m.tx}).ChangedDeployments(&Snapshot{tx: other.tx})
+			changed := (&Snapshot{tables: m.tx}).ChangedDeployments(&Snapshot{tables: other.tx})
 			for _, name := range []string{"d", "d1", "e"} {
 				if which := indexed("deployment", name); !changed[name] && !slices.Equal(m.selected(which), other.selected(which)) {
 					t.Fatalf("txn %d: deployment %s changed, but ChangedDeployments returns %v", i, name, changed)
@@ -88,14 +88,14 @@ func TestTableMatchesModel(t *testing.T) {
 }
 
 func TestTableChangeKeepsOtherVersions(t *testing.T) {
-	before := new(txn).begin()
+	before := new(tables).begin()
 	err := errors.Join(replicas().put(before, Replica{ID: "a", Deployment: "shop"}), replicas().put(before, Replica{ID: "b", Deployment: "blog"}))
 	before.stamp = nil
 	after := before.begin()
 	if err = errors.Join(err, replicas().put(after, Replica{ID: "c", Deployment: "shop"})); err != nil {
 		t.Fatal(err)
 	}
-	if got := (&Snapshot{tx: after}).ChangedDeployments(&Snapshot{tx: before}); !maps.Equal(got, map[string]bool{"shop": true}) {
+	if got := (&Snapshot{tables: after}).ChangedDeployments(&Snapshot{tables: before}); !maps.Equal(got, map[string]bool{"shop": true}) {
 		t.Errorf("changed deployments = %v, want only shop", got)
 	}
 	if blog := indexed("deployment", "blog"); replicas().version(before, blog) != replicas().version(after, blog) {

@@ -7,10 +7,10 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// txn holds all tables at one point in the log. A read-only txn is immutable and safe for concurrent
+// tables holds all tables at one point in the log. A read-only txn is immutable and safe for concurrent
 // use. A writable txn shares its data with the txn that it began from, and copies the parts that it
 // changes. To abort a writable txn, discard it.
-type txn struct {
+type tables struct {
 	stamp *stamp // nil if the txn is read-only
 
 	auditEntries       rows
@@ -45,7 +45,7 @@ type txn struct {
 type stamp struct{ _ byte }
 
 // begin returns a writable copy of a read-only txn.
-func (t *txn) begin() *txn {
+func (t *tables) begin() *tables {
 	writable := *t
 	writable.stamp = new(stamp)
 	return &writable

@@ -220,12 +220,3 @@ func (t TakeOver) Withheld() map[string]string {
 func ReclaimProblem(engine, holder, remedy string) string {
 	return fmt.Sprintf("%s holds the data of deployment %s; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
 }
-
-// restoreLimitSlack allows for the difference between the clocks of the leader and of a backup's node.
-const restoreLimitSlack = 5 * time.Second
-
-// MayRestore reports whether the revision may restore a backup of the given time into a Docker volume; see
-// Accepted.RestoreLimits. The receiver may be nil.
-func (a *Accepted) MayRestore(engine string, backup time.Time) bool {
-	return a == nil || a.RestoreLimits[engine].IsZero() || !backup.After(a.RestoreLimits[engine].Add(restoreLimitSlack))
-}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // JoinReasons joins the non-empty reasons with semicolons.
@@ -27,4 +29,37 @@ func ListNames(names []string) string {
 		return strings.Join(names, ", ")
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
+
+// NameSet is a small set of non-empty strings.
+type NameSet []string
+
+// Add adds a name, unless it is empty or already in the set.
+func (s *NameSet) Add(v string) {
+	if v != "" && !slices.Contains(*s, v) {
+		*s = append(*s, v)
+	}
+}
+
+// Join returns the sorted names as one string.
+func (s NameSet) Join() string {
+	slices.Sort(s)
+	return strings.Join(s, listSeparator)
+}
+
+// RevisionText returns the full hash, or "" for the zero hash.
+// revisionText returns a revision in full, or "" if it is zero.
+func RevisionText(h signing.Hash) string {
+	if h.IsZero() {
+		return ""
+	}
+	return h.String()
+}
+
+// WithReason appends a colon and the reason to a text, unless the reason is empty.
+func WithReason(text, reason string) string {
+	if reason == "" {
+		return text
+	}
+	return text + ": " + reason
 }

@@ -102,7 +102,7 @@ func CheckTokenName(name string) error {
 
 func tokens() table[Token] {
 	return table[Token]{
-		in:  func(t *txn) *rows { return &t.tokens },
+		in:  func(t *tables) *rows { return &t.tokens },
 		key: func(k *Token) string { return k.ID },
 	}
 }
@@ -136,7 +136,7 @@ func (c *PutToken) describe() string {
 	return fmt.Sprintf("%s, with the name %s and the owner %s", text, k.DisplayName(), k.Owner)
 }
 
-func (t *tx) putToken(c *PutToken) error {
+func (t *applier) putToken(c *PutToken) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (t *tx) putToken(c *PutToken) error {
 }
 
 // checkTokenDetails validates the fields that FormatRevocation added, and enforces MaxTokensPerNode.
-func (t *tx) checkTokenDetails(k *Token) error {
+func (t *applier) checkTokenDetails(k *Token) error {
 	if err := t.needFormat(FormatRevocation); err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (t *tx) checkTokenDetails(k *Token) error {
 
 // pruneInactiveTokens deletes a node's oldest inactive tokens, so that at most MaxTokensPerNode of
 // them remain.
-func (t *tx) pruneInactiveTokens(node string) error {
+func (t *applier) pruneInactiveTokens(node string) error {
 	inactive := slices.DeleteFunc(tokens().list(t.txn, allRecords()), func(k Token) bool {
 		return k.Node != node || k.State(t.proposed) == TokenActive
 	})

@@ -33,7 +33,7 @@ func RevokeReason(s *Snapshot, view *View, k *Token) string {
 	if k.RevokeReason != "" || k.UsedBy != "" {
 		return k.RevokeReason
 	}
-	if k.issuerRemoved(nodes().get(s.tx, k.Node)) {
+	if s.IssuerRemoved(k) {
 		return "the issuing node " + k.Node + " was removed"
 	}
 	if view == nil || k.Owner == "" {

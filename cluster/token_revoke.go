@@ -23,7 +23,7 @@ type RevokeToken struct {
 // Kind implements Command.
 func (*RevokeToken) Kind() CommandKind { return KindRevokeToken }
 
-func (t *tx) revokeToken(c *RevokeToken) error {
+func (t *applier) revokeToken(c *RevokeToken) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -63,4 +63,9 @@ func (s *Snapshot) FindToken(nameOrID string) *Token {
 		}
 	}
 	return newest
+}
+
+// IssuerRemoved reports whether the node that issued a token has left the cluster since.
+func (s *Snapshot) IssuerRemoved(k *Token) bool {
+	return k.issuerRemoved(nodes().get(s.tables, k.Node))
 }

@@ -123,7 +123,7 @@ func (t *TraceReport) listFacts(desired FactSource) {
 	add(desired, "deployment", t.Deployment)
 	add(desired, "service", t.Service)
 	add(desired, "spec_hash", t.SpecHash)
-	add(desired, "revision", revisionText(t.Revision))
+	add(desired, "revision", RevisionText(t.Revision))
 	if t.Claim.Number > 0 {
 		add(FactReported, "claim", strconv.FormatUint(t.Claim.Number, 10))
 		add(FactReported, "index", strconv.FormatUint(t.Claim.Index, 10))
@@ -163,7 +163,7 @@ func findReplica(s *Snapshot, id string) (r Replica, forgotten bool, err error) 
 // forgottenReplica reconstructs a removed replica from the audit log. It reads backwards through
 // the node's reports until it reaches the plan that created the replica.
 func forgottenReplica(s *Snapshot, id string) (Replica, error) {
-	if !validReplicaID(id) {
+	if !ValidReplicaID(id) {
 		var err error
 		if id, err = replicaOfContainer(s, id); err != nil {
 			return Replica{}, err
@@ -211,17 +211,4 @@ func replicaOfContainer(s *Snapshot, container string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("container or replica %q: %w", container, ErrNotFound)
-}
-
-// Applied returns the command in an audit entry, or nil if the command was refused or this
-// version cannot decode it.
-func (e *AuditEntry) Applied() Command {
-	if e.Outcome != "" {
-		return nil
-	}
-	entry, err := Decode(e.Received)
-	if err != nil {
-		return nil
-	}
-	return entry.Command
 }

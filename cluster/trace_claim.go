@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"encoding/hex"
-	"errors"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -29,7 +28,7 @@ func claimOfReplica(e *Evidence, view *View, r *Replica) (TraceClaim, error) {
 			return TraceClaim{}, err
 		}
 		if c.Commit == r.Revision || c.Number == accepted.Claim {
-			return traceClaim(e.snapshot, c)
+			return traceClaim(e.Snapshot(), c)
 		}
 	}
 	return TraceClaim{}, nil
@@ -39,16 +38,16 @@ func claimOfReplica(e *Evidence, view *View, r *Replica) (TraceClaim, error) {
 // revision or descends from it. It reads retired evidence only if no recent claim introduced the
 // revision.
 func claimOf(e *Evidence, revision signing.Hash) (TraceClaim, error) {
-	s := e.snapshot
+	s := e.Snapshot()
 	retired, seen := s.RetiredClaim(), map[signing.Hash]bool{}
 	var c Claim
 	var err error
 	older := false
 	if first, found := s.Claim(retired + 1); found && retired > 0 {
-		older, err = reaches(s.objects, first.From, revision, seen)
+		older, err = reaches(s.CurrentObjects(), first.From, revision, seen)
 	}
 	if err == nil && !older {
-		c, err = firstClaimWith(e, s.objects, retired, revision, seen)
+		c, err = firstClaimWith(e, s.CurrentObjects(), retired, revision, seen)
 	}
 	if err == nil && c.Number == 0 && retired > 0 {
 		c, err = firstClaimWith(e, e, 0, revision, map[signing.Hash]bool{})
@@ -114,10 +113,4 @@ func reaches(src signing.Source, tip, commit signing.Hash, seen map[signing.Hash
 		}
 	}
 	return false, nil
-}
-
-// IsSegmentError reports whether a read failed because this node's copy of the history is
-// incomplete or damaged.
-func IsSegmentError(err error) bool {
-	return errors.Is(err, ErrSegmentMissing) || errors.Is(err, ErrCorrupt)
 }

@@ -49,17 +49,17 @@ func (t *TraceReport) SetCommand(c *TraceCommand) {
 // CommandRecord holds the unverified tags of a one-off command, as of the plan that assigned the
 // command to a node.
 type CommandRecord struct {
-	Request   RunRequest
-	Approvals []RunRequest // oldest first
+	Request   TagRequest
+	Approvals []TagRequest // oldest first
 	Index     uint64       // the plan's raft index
 	Time      time.Time    // the plan's time
 }
 
-// CommandRecord returns the tags for the replica of a one-off command. It reads the audit log,
+// FindCommand returns the tags for the replica of a one-off command. It reads the audit log,
 // because the state drops old replicas and requests. The error wraps ErrNotFound if the log has no
 // request for the replica.
-func (s *Snapshot) CommandRecord(replica string) (*CommandRecord, error) {
-	plan, request, err := s.assignmentOf(replica)
+func FindCommand(s *Snapshot, replica string) (*CommandRecord, error) {
+	plan, request, err := assignmentOf(s, replica)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (s *Snapshot) CommandRecord(replica string) (*CommandRecord, error) {
 
 // assignmentOf returns the audit entry of the plan that created a replica, and the replica's request.
 // The error wraps ErrNotFound if either is missing.
-func (s *Snapshot) assignmentOf(replica string) (AuditEntry, RunID, error) {
+func assignmentOf(s *Snapshot, replica string) (AuditEntry, RunID, error) {
 	for e, err := range s.SearchAudit(AuditSearch{Replica: replica, NewestFirst: true}) {
 		if err != nil {
 			return AuditEntry{}, RunID{}, err

@@ -75,7 +75,7 @@ func TraceRevision(s *Snapshot, view *View, nodes []NodeCommit, revision signing
 	evidence := s.Evidence()
 	commit, err := signing.ReadCommit(evidence, revision)
 	if err == nil {
-		text := commitText(commit)
+		text := TextOf(commit)
 		t.Subject, t.Body, t.Author, t.AuthoredAt = text.Subject, text.Body, text.Author, commit.Author.Time
 	}
 	for _, r := range s.Refusals() {
@@ -196,7 +196,7 @@ func (t *RevisionTrace) add(e AuditEntry, found map[string]*DeploymentTrace, ref
 				of(event.Deployment).WaitedAt = e.Time
 			case event.Type == EventConverged:
 				of(event.Deployment).ConvergedAt = e.Time
-			case event.Type == EventTakenBack, event.Type == EventInvalid:
+			case event.Type == EventRolledBack, event.Type == EventInvalid:
 				d := of(event.Deployment)
 				d.FailedAt, d.Reason = e.Time, event.Message
 			}
@@ -225,40 +225,4 @@ func verdicts(s *Snapshot, nodes []NodeCommit, claim uint64, refused map[string]
 		out = append(out, v)
 	}
 	return out
-}
-
-// EntryProof is an audit entry and the result of checking it against the hash chain.
-type EntryProof struct {
-	Record         AuditRecord
-	Previous, Hash [32]byte
-	Size           int       // size of the log entry as received, in bytes
-	Head           AuditHead // current head of the chain
-	// Checked is the last entry up to which the chain was checked. It is Head.Number, unless the
-	// entry is more than maxProofEntries old.
-	Checked uint64
-	// Problem is set if the entry does not match its hash, or the chain from the entry to Checked
-	// is broken.
-	Problem error
-}
-
-// maxProofEntries limits how far ProveEntry follows the hash chain.
-const maxProofEntries = 16 * segmentEntries
-
-// ProveEntry checks an audit entry and the hash chain from that entry towards the head.
-func ProveEntry(s *Snapshot, number uint64) (*EntryProof, error) {
-	e, err := s.AuditEntry(number)
-	if err != nil {
-		return nil, err
-	}
-	record, _ := Describe(e) // an entry that this version cannot decode still gets a record
-	p := &EntryProof{Record: record, Previous: e.Previous, Hash: e.Hash, Size: len(e.Received), Head: s.AuditHead()}
-	if p.Checked = number + maxProofEntries; p.Checked >= s.LastSegment(AuditSegment).First {
-		p.Checked = p.Head.Number
-	}
-	if e.Hash != e.sum() {
-		p.Problem = fmt.Errorf("%w: entry %d does not match its hash", ErrCorrupt, number)
-	} else {
-		p.Problem = s.auditPassesUntil(AuditHead{Number: number, Hash: e.Hash}, p.Checked)
-	}
-	return p, nil
 }

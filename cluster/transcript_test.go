@@ -250,7 +250,7 @@ func (p *transcript) dump() []string {
 	lines = append(lines, printAll(p, "token", s.Tokens())...)
 	lines = append(lines, printAll(p, "mesh", s.MeshNodes())...)
 	lines = append(lines, printAll(p, "slice", s.Slices())...)
-	return append(lines, printAll(p, "object", knownObjects().list(s.tx, allRecords()))...)
+	return append(lines, printAll(p, "object", knownObjects().list(s.tables, allRecords()))...)
 }
 
 func printAll[T any](p *transcript, what string, records []T) []string {

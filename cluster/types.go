@@ -239,7 +239,7 @@ type Replica struct {
 	CreatedAt time.Time
 	Restarts  Restarts
 	// Due is the time for which a job's run was scheduled, or at which it was requested. Request
-	// identifies the RunRequest of a requested run. Both are written from FormatJobs on. Request is
+	// identifies the TagRequest of a requested run. Both are written from FormatJobs on. Request is
 	// also set for a one-off command, and for the replicas that a restart or retry tag starts.
 	Due     time.Time
 	Request RunID
@@ -347,11 +347,11 @@ type DeploymentStatus struct {
 	// revision has converged.
 	Converged   signing.Hash
 	ConvergedAt time.Time
-	// TakenBack is the last revision that was rolled back, and Failure is the reason. While
-	// TakenBack is the newest revision, its RollbackTarget runs instead. Both are written from
-	// FormatTakeBack on.
-	TakenBack signing.Hash
-	Failure   string
+	// RolledBack is the last revision that was rolled back, and Failure is the reason. While
+	// RolledBack is the newest revision, its RollbackTarget runs instead. Both are written from
+	// FormatRollback on.
+	RolledBack signing.Hash
+	Failure    string
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
 	// before FormatTypedReasons, so read it with BlamedService.
 	FailedService string

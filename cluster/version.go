@@ -9,48 +9,50 @@ type Version struct {
 }
 
 // version returns the version of the selected records.
-func (t table[T]) version(tx *txn, which selection) Version {
+func (t table[T]) version(tx *tables, which selection) Version {
 	return Version{valid: true, written: t.set(tx, which).written}
 }
 
 // NodesVersion returns the version of the result of Nodes.
-func (s *Snapshot) NodesVersion() Version { return nodes().version(s.tx, allRecords()) }
+func (s *Snapshot) NodesVersion() Version { return nodes().version(s.tables, allRecords()) }
 
 // MeshNodesVersion returns the version of the result of MeshNodes.
-func (s *Snapshot) MeshNodesVersion() Version { return meshNodes().version(s.tx, allRecords()) }
+func (s *Snapshot) MeshNodesVersion() Version { return meshNodes().version(s.tables, allRecords()) }
 
 // VolumesVersion returns the version of the result of Volumes.
-func (s *Snapshot) VolumesVersion() Version { return volumes().version(s.tx, allRecords()) }
+func (s *Snapshot) VolumesVersion() Version { return volumes().version(s.tables, allRecords()) }
 
 // SlicesVersion returns the version of the result of Slices.
-func (s *Snapshot) SlicesVersion() Version { return meshSlices().version(s.tx, allRecords()) }
+func (s *Snapshot) SlicesVersion() Version { return meshSlices().version(s.tables, allRecords()) }
 
 // SlicesOfVersion returns the version of the result of SlicesOf.
 func (s *Snapshot) SlicesOfVersion(network string) Version {
-	return meshSlices().version(s.tx, indexed("network", network))
+	return meshSlices().version(s.tables, indexed("network", network))
 }
 
 // ReplicasVersion returns the version of the result of Replicas.
-func (s *Snapshot) ReplicasVersion() Version { return replicas().version(s.tx, allRecords()) }
+func (s *Snapshot) ReplicasVersion() Version { return replicas().version(s.tables, allRecords()) }
 
 // ServicesVersion returns the version of the result of Services.
-func (s *Snapshot) ServicesVersion() Version { return services().version(s.tx, allRecords()) }
+func (s *Snapshot) ServicesVersion() Version { return services().version(s.tables, allRecords()) }
 
 // CertificatesVersion returns the version of all values in the certificate storage.
-func (s *Snapshot) CertificatesVersion() Version { return certificates().version(s.tx, allRecords()) }
+func (s *Snapshot) CertificatesVersion() Version {
+	return certificates().version(s.tables, allRecords())
+}
 
 // TokensVersion returns the version of the result of Tokens.
-func (s *Snapshot) TokensVersion() Version { return tokens().version(s.tx, allRecords()) }
+func (s *Snapshot) TokensVersion() Version { return tokens().version(s.tables, allRecords()) }
 
 // DeploymentStatusesVersion returns the version of the result of DeploymentStatuses.
 func (s *Snapshot) DeploymentStatusesVersion() Version {
-	return deployments().version(s.tx, allRecords())
+	return deployments().version(s.tables, allRecords())
 }
 
 // ChangedDeployments returns the deployments whose replicas or status may differ in another snapshot.
 func (s *Snapshot) ChangedDeployments(other *Snapshot) map[string]bool {
 	changed := map[string]bool{}
-	s.tx.replicas.indexes["deployment"].addDifferences(other.tx.replicas.indexes["deployment"], changed)
-	s.tx.deployments.all.addDifferences(&other.tx.deployments.all, changed)
+	s.tables.replicas.indexes["deployment"].addDifferences(other.tables.replicas.indexes["deployment"], changed)
+	s.tables.deployments.all.addDifferences(&other.tables.deployments.all, changed)
 	return changed
 }

@@ -96,7 +96,7 @@ type View struct {
 type PrunedVolume struct {
 	Deployment string       `json:"deployment"`
 	Volume     string       `json:"volume"`   // the name in the compose file
-	Engine     string       `json:"engine"`   // the name on the engine
+	DockerName string       `json:"engine"`   // the name on the engine
 	Revision   signing.Hash `json:"revision"` // the revision that removed the volume
 }
 
@@ -104,7 +104,7 @@ type PrunedVolume struct {
 type SkippedVolume struct {
 	Deployment string `json:"deployment"`
 	Volume     string `json:"volume"` // the name in the compose file
-	Engine     string `json:"engine"` // the name on the engine
+	DockerName string `json:"engine"` // the name on the engine
 }
 
 // GiveUp identifies a copy of a volume that a root signer discarded with a Give-Up commit trailer.
@@ -134,7 +134,7 @@ type LeftVolume struct {
 	Deployment string       `json:"deployment"`
 	Volume     string       `json:"volume"` // the declared name in both deployments
 	From       string       `json:"from"`   // the removed deployment
-	Engine     string       `json:"engine"` // the engine name of the removed deployment's volume
+	DockerName string       `json:"engine"` // the engine name of the removed deployment's volume
 	Commit     signing.Hash `json:"commit"`
 	// Uncertain is set if two commits made the change, and the folders' contents differ.
 	Uncertain bool `json:"uncertain,omitempty"`

@@ -14,8 +14,8 @@ import (
 // services that use the volume must run. It is kept as long as the data may exist, even after those
 // services are removed.
 type Volume struct {
-	Node   string
-	Engine string // the volume's name on the engine
+	Node       string
+	DockerName string // the volume's name on the engine
 	// Deployment is the deployment that declared the volume, and Name is the volume's name in the
 	// compose file. Both are "" for a volume that JACO did not create. An unnamed volume has a
 	// Deployment but no Name.
@@ -32,16 +32,16 @@ type Volume struct {
 	CreatedAt time.Time // when the record was created
 	UsedAt    time.Time // when a replica was last assigned to it; zero if not since the record was created
 	Size      int64     // bytes at the last measurement; 0 before the first
-	// Begun is true if a replica has run on the volume, or the volume was found on its node.
+	// HasData is true if a replica has run on the volume, or the volume was found on its node.
 	// Otherwise the volume is empty.
-	Begun bool
+	HasData bool
 	// GivenUp is the commit whose Give-Up trailer discarded the data, or zero. No replica starts on
 	// a discarded copy, and no service waits for it.
 	GivenUp signing.Hash
-	// Heard is the raft index up to which Give-Up commit trailers have been handled for this
+	// GiveUpIndex is the raft index up to which Give-Up commit trailers have been handled for this
 	// volume. A trailer in a claim at or before that index does not discard the volume's current
 	// content.
-	Heard uint64
+	GiveUpIndex uint64
 	// Fenced is true if the node has promised to stop the volume's writers when it loses contact
 	// with the cluster (ReportFencing).
 	Fenced bool
@@ -58,9 +58,9 @@ type VolumeState string
 // The states of a volume.
 const (
 	// VolumePlanned is a volume that will be created for the first replica that uses it. It holds
-	// no data. The replica starts only after the state has changed to VolumeHeld.
+	// no data. The replica starts only after the state has changed to VolumePresent.
 	VolumePlanned VolumeState = "planned"
-	VolumeHeld    VolumeState = "held"    // the volume exists on the engine
+	VolumePresent VolumeState = "held"    // the volume exists on the engine
 	VolumeMissing VolumeState = "missing" // the volume has disappeared from the engine
 	// VolumeCopying is an incomplete copy, on which no replica starts. If the copy was abandoned,
 	// its Source is empty.
@@ -70,9 +70,9 @@ const (
 	VolumeSuperseded VolumeState = "superseded"
 )
 
-// Binds reports whether a service that declares the volume has to run where this copy is.
-func (v *Volume) Binds() bool {
-	return (v.State == VolumeHeld || v.State == VolumeMissing) && v.GivenUp.IsZero() && !v.FailingOver()
+// PinsService reports whether a service that declares the volume has to run where this copy is.
+func (v *Volume) PinsService() bool {
+	return (v.State == VolumePresent || v.State == VolumeMissing) && v.GivenUp.IsZero() && !v.FailingOver()
 }
 
 // FailingOver reports whether this copy's node was lost and a backup is being restored on another
@@ -117,7 +117,7 @@ const (
 const KindReportVolumes CommandKind = "volumes-reported"
 
 // ReportVolumes reports the volumes on a node's Docker Engine. A reported volume in the state
-// VolumeMissing returns to VolumeHeld. If Complete is set, a volume in the state VolumeHeld that is
+// VolumeMissing returns to VolumePresent. If Complete is set, a volume in the state VolumePresent that is
 // not reported changes to VolumeMissing.
 //
 // Apply returns ErrInvalid for an invalid name or more than MaxVolumeReports volumes. It returns
@@ -136,7 +136,7 @@ type ReportVolumes struct {
 // VolumeReport describes one volume of a node. Deployment, Name, Service, Slot and Target have the
 // same meaning as in Volume, and come from the volume's labels.
 type VolumeReport struct {
-	Engine     string
+	DockerName string
 	Deployment string
 	Name       string
 	Service    string
@@ -161,18 +161,18 @@ func (*ReportVolumes) Kind() CommandKind { return KindReportVolumes }
 
 func volumes() table[Volume] {
 	return table[Volume]{
-		in:  func(t *txn) *rows { return &t.volumes },
-		key: func(v *Volume) string { return VolumeKey(v.Node, v.Engine) },
+		in:  func(t *tables) *rows { return &t.volumes },
+		key: func(v *Volume) string { return VolumeKey(v.Node, v.DockerName) },
 		indexes: map[string]func(*Volume) string{
 			"node":   func(v *Volume) string { return v.Node },
-			"engine": func(v *Volume) string { return v.Engine },
+			"engine": func(v *Volume) string { return v.DockerName },
 		},
 	}
 }
 
 func inventories() table[Inventory] {
 	return table[Inventory]{
-		in:  func(t *txn) *rows { return &t.inventories },
+		in:  func(t *tables) *rows { return &t.inventories },
 		key: func(i *Inventory) string { return i.Node },
 	}
 }
@@ -180,22 +180,22 @@ func inventories() table[Inventory] {
 // check validates the fields of a volume, independently of the state.
 func (v *Volume) check() error {
 	switch {
-	case v.Engine == "" || len(v.Engine) > maxVolumeName || strings.Contains(v.Engine, "/"):
-		return fmt.Errorf("%w: volume name of %d characters on node %q", ErrInvalid, len(v.Engine), v.Node)
+	case v.DockerName == "" || len(v.DockerName) > maxVolumeName || strings.Contains(v.DockerName, "/"):
+		return fmt.Errorf("%w: volume name of %d characters on node %q", ErrInvalid, len(v.DockerName), v.Node)
 	case len(v.Target) > maxVolumeTarget:
-		return fmt.Errorf("%w: volume %s: path of %d characters", ErrInvalid, v.Engine, len(v.Target))
+		return fmt.Errorf("%w: volume %s: path of %d characters", ErrInvalid, v.DockerName, len(v.Target))
 	case len(v.Path) > maxVolumeTarget || len(v.Parent) > 2*maxVolumeName:
-		return fmt.Errorf("%w: volume %s: its path or parent is too long", ErrInvalid, v.Engine)
+		return fmt.Errorf("%w: volume %s: its path or parent is too long", ErrInvalid, v.DockerName)
 	case v.Slot < 0 || v.Size < 0:
-		return fmt.Errorf("%w: volume %s: slot %d, size %d", ErrInvalid, v.Engine, v.Slot, v.Size)
-	case v.State != VolumePlanned && v.State != VolumeHeld && v.State != VolumeMissing && !v.IsCopy():
-		return fmt.Errorf("%w: volume %s: state %q", ErrInvalid, v.Engine, v.State)
+		return fmt.Errorf("%w: volume %s: slot %d, size %d", ErrInvalid, v.DockerName, v.Slot, v.Size)
+	case v.State != VolumePlanned && v.State != VolumePresent && v.State != VolumeMissing && !v.IsCopy():
+		return fmt.Errorf("%w: volume %s: state %q", ErrInvalid, v.DockerName, v.State)
 	}
 	return checkName("node", v.Node)
 }
 
 // putVolume creates or replaces a volume's record. An identical record changes nothing.
-func (t *tx) putVolume(v Volume) error {
+func (t *applier) putVolume(v Volume) error {
 	if err := t.needFormat(FormatVolumes); err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (t *tx) putVolume(v Volume) error {
 		return err
 	}
 	v.CreatedAt, v.Since, v.CreateIndex, v.ModifyIndex = t.now, t.now, t.index, t.index
-	if old := volumes().get(t.txn, VolumeKey(v.Node, v.Engine)); old != nil {
+	if old := volumes().get(t.txn, VolumeKey(v.Node, v.DockerName)); old != nil {
 		v.CreatedAt, v.CreateIndex, v.ModifyIndex = old.CreatedAt, old.CreateIndex, old.ModifyIndex
 		if v.State == old.State {
 			v.Since = old.Since
@@ -232,7 +232,7 @@ func (t *tx) putVolume(v Volume) error {
 	return volumes().put(t.txn, v)
 }
 
-func (t *tx) reportVolumes(c *ReportVolumes) error {
+func (t *applier) reportVolumes(c *ReportVolumes) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 	}
 	told := make(map[string]bool, len(c.Volumes))
 	for i := range c.Volumes {
-		told[c.Volumes[i].Engine] = true
+		told[c.Volumes[i].DockerName] = true
 		if err := t.putVolume(t.reported(c, &c.Volumes[i])); err != nil {
 			return err
 		}
@@ -274,27 +274,27 @@ func (t *tx) reportVolumes(c *ReportVolumes) error {
 // UsedAt is set for a new volume if c.Complete is false, because that volume is about to be used. A
 // new volume in a complete report was used at an unknown time, and must not appear newer than a
 // copy that is in use.
-func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
+func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	lineage := t.hasLineage()
 	v := Volume{
-		Node: c.Node, Engine: r.Engine, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
+		Node: c.Node, DockerName: r.DockerName, Deployment: r.Deployment, Name: r.Name, Service: r.Service, Slot: r.Slot, Target: r.Target,
 	}
 	// The scheduler records a named volume before a node creates it. A named volume without a
 	// record was therefore created outside JACO, and may hold data.
-	v.Begun = c.Complete || r.Target == ""
+	v.HasData = c.Complete || r.Target == ""
 	if !c.Complete {
 		v.UsedAt = t.now
 	}
 	if inventories().get(t.txn, c.Node) != nil {
-		v.Heard = t.index // the volume is new, so no earlier Give-Up refers to it
+		v.GiveUpIndex = t.index // the volume is new, so no earlier Give-Up refers to it
 	}
 	if lineage {
 		v.Origin = OriginFound
-		if !v.Begun && r.Generation == 0 {
+		if !v.HasData && r.Generation == 0 {
 			v.Origin = OriginEmpty
 		}
 	}
-	old := volumes().get(t.txn, VolumeKey(c.Node, r.Engine))
+	old := volumes().get(t.txn, VolumeKey(c.Node, r.DockerName))
 	if old != nil {
 		v = *old
 	}
@@ -311,10 +311,10 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	case v.IsCopy():
 	case old == nil && lineage && !r.Restored.IsZero():
 		v.State, v.Origin = VolumeCopying, OriginBackup // its failover was cancelled
-	case r.Partial && v.State != VolumeHeld:
+	case r.Partial && v.State != VolumePresent:
 		v.State = VolumeCopying
 	default:
-		v.State = VolumeHeld
+		v.State = VolumePresent
 	}
 	// From FormatLineage on, a report cannot change the history of a recorded copy.
 	if old == nil || !lineage {
@@ -326,7 +326,7 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	if planned && !r.AsOf.IsZero() {
 		v.Origin, v.Parent, v.AsOf = OriginBackup, r.Parent, r.AsOf
 	}
-	if r.Size != 0 && !v.Follows() {
+	if r.Size != 0 && !v.IsFollowing() {
 		v.Size = r.Size
 	}
 	return v
@@ -338,17 +338,17 @@ func (t *tx) reported(c *ReportVolumes, r *VolumeReport) Volume {
 //   - The record of a discarded, superseded or abandoned copy is deleted.
 //   - A copy in progress is left unchanged.
 //   - A planned volume is left unchanged, unless it was discarded.
-func (t *tx) markVolumesMissing(node string, told map[string]bool) error {
+func (t *applier) markVolumesMissing(node string, told map[string]bool) error {
 	for _, v := range volumes().list(t.txn, indexed("node", node)) {
 		var err error
 		switch {
-		case told[v.Engine] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.Follows():
+		case told[v.DockerName] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.IsFollowing():
 			continue
 		case v.FailingOver() && v.GivenUp.IsZero() && t.hasLineage():
 			v.State = VolumeMissing // keep the record, or the replacement would start empty
 			err = t.putVolume(v)
 		case !v.GivenUp.IsZero() || v.IsCopy():
-			err = t.forgetVolume(node, v.Engine)
+			err = t.forgetVolume(node, v.DockerName)
 		default:
 			v.State = VolumeMissing
 			err = t.putVolume(v)
@@ -360,7 +360,7 @@ func (t *tx) markVolumesMissing(node string, told map[string]bool) error {
 	return nil
 }
 
-func (t *tx) forgetVolume(node, engine string) error {
+func (t *applier) forgetVolume(node, engine string) error {
 	key := VolumeKey(node, engine)
 	if volumes().get(t.txn, key) == nil {
 		return nil
@@ -371,7 +371,7 @@ func (t *tx) forgetVolume(node, engine string) error {
 
 // putInventory records that a node has reported all its volumes. Only the first such report changes
 // the state.
-func (t *tx) putInventory(node string) error {
+func (t *applier) putInventory(node string) error {
 	if inventories().get(t.txn, node) != nil {
 		return nil
 	}
@@ -382,7 +382,7 @@ func (t *tx) putInventory(node string) error {
 // dropNodeVolumes clears a node's Inventory, its checks of host paths and the Fenced flag of its
 // volumes. It is called when the node is removed or replaced by another machine. The volume records
 // remain until a new node of that name reports its volumes.
-func (t *tx) dropNodeVolumes(node string) error {
+func (t *applier) dropNodeVolumes(node string) error {
 	for _, v := range volumes().list(t.txn, indexed("node", node)) {
 		if !v.Fenced {
 			continue
@@ -399,16 +399,16 @@ func (t *tx) dropNodeVolumes(node string) error {
 }
 
 // Volumes lists the volumes of all nodes, by node and name.
-func (s *Snapshot) Volumes() []Volume { return volumes().list(s.tx, allRecords()) }
+func (s *Snapshot) Volumes() []Volume { return volumes().list(s.tables, allRecords()) }
 
 // VolumeCopies returns the records of an engine volume on all nodes.
 func (s *Snapshot) VolumeCopies(engine string) []Volume {
-	return volumes().list(s.tx, indexed("engine", engine))
+	return volumes().list(s.tables, indexed("engine", engine))
 }
 
 // VolumesOnNode lists the volumes of a node.
 func (s *Snapshot) VolumesOnNode(node string) []Volume {
-	return volumes().list(s.tx, indexed("node", node))
+	return volumes().list(s.tables, indexed("node", node))
 }
 
 // HasInventory reports whether a node has reported all its volumes.
@@ -424,8 +424,8 @@ func (s *Snapshot) HasInventory(node string) bool {
 //   - Some node has not reported its volumes yet.
 func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 	for _, v := range s.Volumes() {
-		if v.Node != r.Node && v.Target == target && v.Binds() && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot {
-			return fmt.Sprintf("the replica's volume %s is on node %s", v.Engine, v.Node)
+		if v.Node != r.Node && v.Target == target && v.PinsService() && v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot {
+			return fmt.Sprintf("the replica's volume %s is on node %s", v.DockerName, v.Node)
 		}
 	}
 	for _, n := range s.Nodes() {
@@ -437,7 +437,7 @@ func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 }
 
 // Inventories lists the nodes that have reported all their volumes.
-func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tx, allRecords()) }
+func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tables, allRecords()) }
 
 // describe returns the message of the command's audit record.
 func (c *ReportVolumes) describe() string {
@@ -446,7 +446,7 @@ func (c *ReportVolumes) describe() string {
 	}
 	names := make([]string, len(c.Volumes))
 	for i := range c.Volumes {
-		names[i] = c.Volumes[i].Engine
+		names[i] = c.Volumes[i].DockerName
 	}
 	text := fmt.Sprintf("node %s has volumes %s", c.Node, ListNames(names))
 	switch {
@@ -459,4 +459,16 @@ func (c *ReportVolumes) describe() string {
 		text += "; it removed " + ListNames(c.Removed)
 	}
 	return text
+}
+
+// DeclaredBy reports whether d contains the volume, either by name or as an unnamed volume of one
+// of its services.
+func (v *Volume) DeclaredBy(d *desired.Deployment) bool {
+	if d == nil {
+		return false
+	}
+	if s := d.Service(v.Service); v.Unnamed() && v.Deployment == d.Name && s != nil && !v.CoveredBy(s) {
+		return true
+	}
+	return slices.ContainsFunc(d.Volumes, func(o desired.Volume) bool { return d.EngineVolume(o.Name) == v.DockerName })
 }

@@ -39,8 +39,8 @@ type VolumeCopy struct {
 	Restored time.Time
 }
 
-// Follows reports whether the volume is being copied from another node.
-func (v *Volume) Follows() bool { return v.State == VolumeCopying && v.Source != "" }
+// IsFollowing reports whether the volume is being copied from another node.
+func (v *Volume) IsFollowing() bool { return v.State == VolumeCopying && v.Source != "" }
 
 // MaxCopyProblem limits ReportCopy.Problem, in bytes.
 const MaxCopyProblem = 1000
@@ -55,7 +55,7 @@ const KindReportCopy CommandKind = "copy-reported"
 // or if it reports CopyWhole before the writers were stopped.
 type ReportCopy struct {
 	Node       string
-	Engine     string
+	DockerName string
 	Generation uint64 // must match the volume's record
 	Step       CopyStep
 	Copied     int64
@@ -66,7 +66,7 @@ type ReportCopy struct {
 // Kind implements Command.
 func (*ReportCopy) Kind() CommandKind { return KindReportCopy }
 
-func (t *tx) reportCopy(c *ReportCopy) error {
+func (t *applier) reportCopy(c *ReportCopy) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -74,14 +74,14 @@ func (t *tx) reportCopy(c *ReportCopy) error {
 		return err
 	}
 	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > MaxCopyProblem {
-		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.Engine, c.Step, c.Copied, c.Size)
+		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.DockerName, c.Step, c.Copied, c.Size)
 	}
-	v := volumes().get(t.txn, VolumeKey(c.Node, c.Engine))
+	v := volumes().get(t.txn, VolumeKey(c.Node, c.DockerName))
 	switch {
-	case v == nil || !v.Follows() || v.Generation != c.Generation:
-		return fmt.Errorf("%w: node %s gets no copy %d of volume %s", ErrConflict, c.Node, c.Generation, c.Engine)
+	case v == nil || !v.IsFollowing() || v.Generation != c.Generation:
+		return fmt.Errorf("%w: node %s gets no copy %d of volume %s", ErrConflict, c.Node, c.Generation, c.DockerName)
 	case c.Step == CopyWhole && v.Step != CopyLast && v.Step != CopyWhole:
-		return fmt.Errorf("%w: the copy of volume %s on node %s cannot be whole while somebody may write", ErrConflict, c.Engine, c.Node)
+		return fmt.Errorf("%w: the copy of volume %s on node %s cannot be whole while somebody may write", ErrConflict, c.DockerName, c.Node)
 	}
 	next := *v
 	next.Copied, next.Size, next.Problem = c.Copied, c.Size, c.Problem
@@ -93,7 +93,7 @@ func (t *tx) reportCopy(c *ReportCopy) error {
 
 // describe returns the message of the command's audit record.
 func (c *ReportCopy) describe() string {
-	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, SizeText(c.Copied), SizeText(c.Size), c.Engine)
+	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, SizeText(c.Copied), SizeText(c.Size), c.DockerName)
 	switch {
 	case c.Problem != "":
 		return text + ", and is stalled: " + c.Problem

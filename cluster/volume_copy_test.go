@@ -13,11 +13,11 @@ func TestReportCopy(t *testing.T) {
 	put := func(step CopyStep, generation uint64) {
 		t.Helper()
 		s.must(&ApplyPlan{Volumes: []Volume{{
-			Node: "node-1", Engine: "jaco_shop_data", State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: generation, Source: "node-2", Step: step},
+			Node: "node-1", DockerName: "jaco_shop_data", State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: generation, Source: "node-2", Step: step},
 		}}})
 	}
 	report := func(generation uint64, step CopyStep) error {
-		return s.apply(&ReportCopy{Node: "node-1", Engine: "jaco_shop_data", Generation: generation, Step: step, Copied: 5, Size: 10}).Err
+		return s.apply(&ReportCopy{Node: "node-1", DockerName: "jaco_shop_data", Generation: generation, Step: step, Copied: 5, Size: 10}).Err
 	}
 	if err := report(1, CopyRuns); !errors.Is(err, ErrConflict) {
 		t.Errorf("of no copy: %v", err)
@@ -68,11 +68,11 @@ func TestCopiesAreToldOf(t *testing.T) {
 		}
 		return v
 	}
-	tell(VolumeReport{Engine: "data", Generation: 3, Partial: true})
-	if v := state(); v.State != VolumeCopying || v.Generation != 3 || v.Binds() || v.Follows() {
+	tell(VolumeReport{DockerName: "data", Generation: 3, Partial: true})
+	if v := state(); v.State != VolumeCopying || v.Generation != 3 || v.PinsService() || v.IsFollowing() {
 		t.Errorf("a copy that is not whole: %+v", v)
 	}
-	tell(VolumeReport{Engine: "data"})
+	tell(VolumeReport{DockerName: "data"})
 	if v := state(); v.State != VolumeCopying {
 		t.Errorf("told of again: %+v", v)
 	}
@@ -80,14 +80,14 @@ func TestCopiesAreToldOf(t *testing.T) {
 	if v := state(); v != (Volume{}) {
 		t.Errorf("removed by hand: %+v", v)
 	}
-	s.must(&ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: "data", State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: 4, Source: "node-2"}}}})
+	s.must(&ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: "data", State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: 4, Source: "node-2"}}}})
 	tell() // the node has not created the copy yet
-	if v := state(); !v.Follows() {
+	if v := state(); !v.IsFollowing() {
 		t.Errorf("not made yet: %+v", v)
 	}
-	s.must(&ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: "data", State: VolumeSuperseded, VolumeCopy: VolumeCopy{Generation: 4}}}})
-	tell(VolumeReport{Engine: "data", Size: 7})
-	if v := state(); v.State != VolumeSuperseded || v.Binds() {
+	s.must(&ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: "data", State: VolumeSuperseded, VolumeCopy: VolumeCopy{Generation: 4}}}})
+	tell(VolumeReport{DockerName: "data", Size: 7})
+	if v := state(); v.State != VolumeSuperseded || v.PinsService() {
 		t.Errorf("an old copy: %+v", v)
 	}
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -26,7 +25,7 @@ type ReportFencing struct {
 // Kind implements Command.
 func (*ReportFencing) Kind() CommandKind { return KindReportFencing }
 
-func (t *tx) reportFencing(c *ReportFencing) error {
+func (t *applier) reportFencing(c *ReportFencing) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -41,7 +40,7 @@ func (t *tx) reportFencing(c *ReportFencing) error {
 	}
 	fenced := slices.Sorted(slices.Values(c.Volumes))
 	for _, v := range volumes().list(t.txn, indexed("node", c.Node)) {
-		_, v.Fenced = slices.BinarySearch(fenced, v.Engine)
+		_, v.Fenced = slices.BinarySearch(fenced, v.DockerName)
 		if err := t.putVolume(v); err != nil {
 			return err
 		}
@@ -55,33 +54,4 @@ func (c *ReportFencing) describe() string {
 		return fmt.Sprintf("node %s no longer fences any volume when it loses contact with the cluster", c.Node)
 	}
 	return fmt.Sprintf("node %s will stop the containers that write to %s if it loses contact with the cluster for %s", c.Node, ListNames(c.Volumes), desired.FenceAfter)
-}
-
-// FailsOver returns the engine names of the volumes that have failover enabled in any revision that
-// may still run.
-func (v *View) FailsOver() map[string]bool {
-	found := map[string]bool{}
-	if v == nil {
-		return found
-	}
-	for _, a := range v.Deployments {
-		for d := range a.Revisions() {
-			for i := range d.Volumes {
-				if d.Volumes[i].Failover != nil {
-					found[d.EngineVolume(d.Volumes[i].Name)] = true
-				}
-			}
-		}
-	}
-	return found
-}
-
-// FencedAfter returns how long an unreachable node may need to stop the writers of a deployment's
-// volume, under any revision that may be running there.
-func (v *View) FencedAfter(deployment, volume string) time.Duration {
-	after := new(desired.Deployment).FencedAfter(volume) // the minimum, which also applies to a removed deployment
-	for d := range v.Deployments[deployment].Revisions() {
-		after = max(after, d.FencedAfter(volume))
-	}
-	return after
 }

@@ -23,19 +23,19 @@ func TestReportFencing(t *testing.T) {
 		var all []string
 		for _, v := range s.state.Read().Volumes() {
 			if v.Fenced {
-				all = append(all, VolumeKey(v.Node, v.Engine))
+				all = append(all, VolumeKey(v.Node, v.DockerName))
 			}
 		}
 		return strings.Join(all, " ")
 	}
 	for _, node := range []string{"node-1", "node-2"} {
-		s.must(&ReportVolumes{Node: node, Volumes: []VolumeReport{{Engine: "jaco_shop_data"}, {Engine: "jaco_shop_old"}}})
+		s.must(&ReportVolumes{Node: node, Volumes: []VolumeReport{{DockerName: "jaco_shop_data"}, {DockerName: "jaco_shop_old"}}})
 	}
 	s.must(promise)
 	if got := fenced(); got != "node-2/jaco_shop_data" {
 		t.Errorf("promised: %q", got)
 	}
-	s.must(&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{{Engine: "jaco_shop_data", Size: 1 << 30}}})
+	s.must(&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Size: 1 << 30}}})
 	if got := fenced(); got != "node-2/jaco_shop_data" {
 		t.Errorf("another report ends it: %q", got)
 	}
@@ -60,14 +60,14 @@ func TestReportFencing(t *testing.T) {
 // TestFormatOfFailover checks that the failover fields of a volume cannot be written before
 // FormatFailover.
 func TestFormatOfFailover(t *testing.T) {
-	restored := Volume{Node: "node-1", Engine: "jaco_shop_data", State: VolumePlanned, VolumeCopy: VolumeCopy{Restored: start}}
+	restored := Volume{Node: "node-1", DockerName: "jaco_shop_data", State: VolumePlanned, VolumeCopy: VolumeCopy{Restored: start}}
 	for name, c := range map[string]struct {
 		volume Volume
 		want   uint32
 	}{
 		"planned":  {Volume{State: VolumePlanned}, FormatVolumes},
 		"a copy":   {Volume{State: VolumeCopying}, FormatCopies},
-		"fenced":   {Volume{State: VolumeHeld, Fenced: true}, FormatFailover},
+		"fenced":   {Volume{State: VolumePresent, Fenced: true}, FormatFailover},
 		"restored": {restored, FormatFailover},
 	} {
 		if got := FormatOf(&ApplyPlan{Volumes: []Volume{c.volume}}); got != c.want {
@@ -81,8 +81,8 @@ func TestFormatOfFailover(t *testing.T) {
 	}
 	s.must(&SetFormat{Format: FormatNewest})
 	s.must(&ApplyPlan{Volumes: []Volume{restored}})
-	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "jaco_shop_data"}}})
-	if v := s.state.Read().VolumesOnNode("node-1")[0]; v.State != VolumeHeld || !v.Restored.Equal(start.Truncate(time.Nanosecond)) {
+	s.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data"}}})
+	if v := s.state.Read().VolumesOnNode("node-1")[0]; v.State != VolumePresent || !v.Restored.Equal(start.Truncate(time.Nanosecond)) {
 		t.Errorf("once it is made: %+v", v)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -60,3 +61,12 @@ func (v *View) LostTo(deployment, engine string) string {
 	}
 	return holder
 }
+
+// MayRestore reports whether the revision may restore a backup of the given time into a Docker volume; see
+// Accepted.RestoreLimits. The receiver may be nil.
+func (a *Accepted) MayRestore(engine string, backup time.Time) bool {
+	return a == nil || a.RestoreLimits[engine].IsZero() || !backup.After(a.RestoreLimits[engine].Add(restoreLimitSlack))
+}
+
+// restoreLimitSlack allows for the difference between the clocks of the leader and of a backup's node.
+const restoreLimitSlack = 5 * time.Second

@@ -16,17 +16,17 @@ func (s *Snapshot) CheckVolumeRoom(c *ReportVolumes) error {
 	}
 	count, size := 0, 0
 	for i := range c.Volumes {
-		if r := &c.Volumes[i]; volumes().get(s.tx, VolumeKey(c.Node, r.Engine)) == nil {
+		if r := &c.Volumes[i]; volumes().get(s.tables, VolumeKey(c.Node, r.DockerName)) == nil {
 			count++
-			size += len(r.Engine) + len(r.Deployment) + len(r.Name) + len(r.Service) + len(r.Target)
+			size += len(r.DockerName) + len(r.Deployment) + len(r.Name) + len(r.Service) + len(r.Target)
 		}
 	}
 	if count == 0 {
 		return nil
 	}
-	volumes().walk(s.tx, func(v *Volume) bool {
+	volumes().walk(s.tables, func(v *Volume) bool {
 		count++
-		size += len(v.Engine) + len(v.Deployment) + len(v.Name) + len(v.Service) + len(v.Target)
+		size += len(v.DockerName) + len(v.Deployment) + len(v.Name) + len(v.Service) + len(v.Target)
 		return true
 	}, indexed("node", c.Node))
 	if count > maxNodeVolumes || size > maxNodeVolumeBytes {

@@ -13,12 +13,12 @@ func TestCheckVolumeRoom(t *testing.T) {
 	many := func(node string, n int) *ReportVolumes {
 		c := &ReportVolumes{Node: node}
 		for i := range n {
-			c.Volumes = append(c.Volumes, VolumeReport{Engine: fmt.Sprint("v", i)})
+			c.Volumes = append(c.Volumes, VolumeReport{DockerName: fmt.Sprint("v", i)})
 		}
 		return c
 	}
 	large := func(node, engine string) *ReportVolumes {
-		return &ReportVolumes{Node: node, Volumes: []VolumeReport{{Engine: engine, Name: strings.Repeat("x", maxNodeVolumeBytes/2)}}}
+		return &ReportVolumes{Node: node, Volumes: []VolumeReport{{DockerName: engine, Name: strings.Repeat("x", maxNodeVolumeBytes/2)}}}
 	}
 	s.must(large("node-1", "first"))
 	for name, c := range map[string]struct {

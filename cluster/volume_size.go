@@ -20,3 +20,17 @@ func VolumeSizeText(bytes int64) string {
 	}
 	return fmt.Sprintf("~%.0f %s", size, unit)
 }
+
+// SizeText formats a number of bytes in binary units, such as "1.5 MiB".
+func SizeText(bytes int64) string {
+	if bytes < 1024 {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	size, unit := float64(bytes), ""
+	for _, unit = range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if size /= 1024; size < 1024 {
+			break
+		}
+	}
+	return fmt.Sprintf("%.1f %s", size, unit)
+}

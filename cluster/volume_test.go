@@ -23,7 +23,7 @@ func withVolumes(t *testing.T) *rig {
 func volumeLines(r *rig) string {
 	var b strings.Builder
 	for _, v := range r.state.Read().Volumes() {
-		fmt.Fprintf(&b, "%s %s %s", v.Node, v.Engine, v.State)
+		fmt.Fprintf(&b, "%s %s %s", v.Node, v.DockerName, v.State)
 		if !v.GivenUp.IsZero() {
 			b.WriteString(" given up")
 		}
@@ -37,8 +37,8 @@ func volumeLines(r *rig) string {
 
 func TestVolumesNeedTheirFormat(t *testing.T) {
 	r := initialized(t)
-	report := &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "data"}}}
-	plan := &ApplyPlan{Volumes: []Volume{{Node: "node-1", Engine: "data", State: VolumePlanned}}}
+	report := &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "data"}}}
+	plan := &ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: "data", State: VolumePlanned}}}
 	for _, c := range []Command{report, plan} {
 		if FormatOf(c) != FormatVolumes {
 			t.Errorf("%s is of format %d", c.Kind(), FormatOf(c))
@@ -69,13 +69,13 @@ func TestVolumeLife(t *testing.T) {
 			t.Fatalf("%s (-want +got):\n%s", what, diff)
 		}
 	}
-	data := Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "db", Slot: 1, State: VolumePlanned}
+	data := Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "db", Slot: 1, State: VolumePlanned}
 	step("a plan", "node-1 jaco_shop_data planned db.1\n", &ApplyPlan{Volumes: []Volume{data}})
 	step("its node has not made it yet", "node-1 jaco_shop_data planned db.1\n", &ReportVolumes{Node: "node-1", Complete: true})
-	step("it is made", "node-1 jaco_shop_data held db.1\n", &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "jaco_shop_data", Size: 7}}})
+	step("it is made", "node-1 jaco_shop_data held db.1\n", &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Size: 7}}})
 	step("it is gone", "node-1 jaco_shop_data missing db.1\n", &ReportVolumes{Node: "node-1", Complete: true})
 	step("it is back", "node-1 jaco_shop_data held db.1\n",
-		&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{Engine: "jaco_shop_data", Service: "other", Slot: 3}}})
+		&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{DockerName: "jaco_shop_data", Service: "other", Slot: 3}}})
 	if v := r.state.Read().Volumes()[0]; v.Size != 7 || !v.Since.Equal(r.now) || v.CreatedAt.Equal(r.now) {
 		t.Errorf("%+v", v)
 	}
@@ -83,10 +83,10 @@ func TestVolumeLife(t *testing.T) {
 	given.GivenUp = signing.Hash{1}
 	step("it is given up", "node-1 jaco_shop_data held given up db.1\n", &ApplyPlan{Volumes: []Volume{given}})
 	step("and is still there", "node-1 jaco_shop_data held given up db.1\n",
-		&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{Engine: "jaco_shop_data"}}})
+		&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{DockerName: "jaco_shop_data"}}})
 	step("until it is removed by hand", "", &ReportVolumes{Node: "node-1", Complete: true})
 	step("one that is found has what its labels say", "node-2 old held pg.2\n",
-		&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{{Engine: "old", Deployment: "shop", Name: "data", Service: "pg", Slot: 2}}})
+		&ReportVolumes{Node: "node-2", Volumes: []VolumeReport{{DockerName: "old", Deployment: "shop", Name: "data", Service: "pg", Slot: 2}}})
 	step("and goes when a commit had it removed", "", &ReportVolumes{Node: "node-2", Removed: []string{"old", "never there"}})
 }
 
@@ -94,11 +94,11 @@ func TestVolumeLife(t *testing.T) {
 // inventory, so that a replacement must report its volumes again.
 func TestVolumesOutliveTheirNode(t *testing.T) {
 	r := withVolumes(t)
-	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{Engine: "data"}}})
+	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{DockerName: "data"}}})
 	if got := r.state.Read().Inventories(); len(got) != 1 || got[0].Node != "node-2" {
 		t.Fatalf("inventories %+v", got)
 	}
-	if again := r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{Engine: "data"}}}); again.Changed {
+	if again := r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{DockerName: "data"}}}); again.Changed {
 		t.Error("the same again changed something")
 	}
 	r.must(&RemoveNode{Name: "node-2"})
@@ -111,8 +111,8 @@ func TestVolumesOutliveTheirNode(t *testing.T) {
 // recently used. Otherwise a service could return to old data.
 func TestFoundVolumeIsNotTheNewest(t *testing.T) {
 	r := withVolumes(t)
-	r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "data"}}})
-	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{Engine: "data"}}})
+	r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "data"}}})
+	r.must(&ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{{DockerName: "data"}}})
 	made, found := r.state.Read().Volumes()[0], r.state.Read().Volumes()[1]
 	if !made.UsedAt.Equal(made.CreatedAt) || !found.UsedAt.IsZero() {
 		t.Errorf("used at %s and %s", made.UsedAt, found.UsedAt)
@@ -123,11 +123,11 @@ func TestFoundVolumeIsNotTheNewest(t *testing.T) {
 // appeared on the node afterwards.
 func TestFoundVolumeWasNotGivenUp(t *testing.T) {
 	r := withVolumes(t)
-	r.must(&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{Engine: "first"}}})
-	result := r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "restored"}}})
+	r.must(&ReportVolumes{Node: "node-1", Complete: true, Volumes: []VolumeReport{{DockerName: "first"}}})
+	result := r.must(&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "restored"}}})
 	first, restored := r.state.Read().Volumes()[0], r.state.Read().Volumes()[1]
-	if !restored.Begun || first.Heard != 0 || restored.Heard != restored.CreateIndex || !result.Changed {
-		t.Errorf("heard %d and %d, made at %d", first.Heard, restored.Heard, restored.CreateIndex)
+	if !restored.HasData || first.GiveUpIndex != 0 || restored.GiveUpIndex != restored.CreateIndex || !result.Changed {
+		t.Errorf("heard %d and %d, made at %d", first.GiveUpIndex, restored.GiveUpIndex, restored.CreateIndex)
 	}
 }
 
@@ -143,10 +143,10 @@ func TestUnnamedElsewhere(t *testing.T) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	kept := VolumeReport{Engine: "x", Deployment: "shop", Service: "db", Slot: 2, Target: "/data"}
+	kept := VolumeReport{DockerName: "x", Deployment: "shop", Service: "db", Slot: 2, Target: "/data"}
 	step("node node-2 has not reported its volumes yet", &ReportVolumes{Node: "node-1", Complete: true})
 	step("", &ReportVolumes{Node: "node-2", Complete: true, Volumes: []VolumeReport{kept}})
-	kept.Engine, kept.Slot = "y", 1
+	kept.DockerName, kept.Slot = "y", 1
 	step("the replica's volume y is on node node-2", &ReportVolumes{Node: "node-2", Volumes: []VolumeReport{kept}})
 	given := r.state.Read().VolumesOnNode("node-2")[1]
 	given.GivenUp = signing.Hash{1}
@@ -160,10 +160,10 @@ func TestReportVolumesRefuses(t *testing.T) {
 	}{
 		"no member":     {&ReportVolumes{Node: "node-9"}, ErrConflict},
 		"no name":       {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{}}}, ErrInvalid},
-		"a path":        {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "a/b"}}}, ErrInvalid},
-		"a long name":   {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: strings.Repeat("a", 256)}}}, ErrInvalid},
-		"a long target": {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "a", Target: strings.Repeat("/a", 3000)}}}, ErrInvalid},
-		"slot -1":       {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{Engine: "a", Slot: -1}}}, ErrInvalid},
+		"a path":        {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "a/b"}}}, ErrInvalid},
+		"a long name":   {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: strings.Repeat("a", 256)}}}, ErrInvalid},
+		"a long target": {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "a", Target: strings.Repeat("/a", 3000)}}}, ErrInvalid},
+		"slot -1":       {&ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "a", Slot: -1}}}, ErrInvalid},
 		"too many":      {&ReportVolumes{Node: "node-1", Volumes: make([]VolumeReport, MaxVolumeReports+1)}, ErrInvalid},
 	}
 	for name, test := range tests {

@@ -2,14 +2,16 @@ package cluster
 
 import (
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // VolumeUse is a volume that a service mounts by name.
 type VolumeUse struct {
-	Engine string // the name on the engine
-	Name   string // the name in the compose file
+	DockerName string // the name on the engine
+	Name       string // the name in the compose file
 	// ReadOnly is true if all of the service's mounts of the volume are read-only.
 	ReadOnly bool
 	Shared   bool // x-jaco-shared
@@ -37,8 +39,8 @@ func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
 		if m.Kind != desired.VolumeMount || m.Volume == "" {
 			continue
 		}
-		u := VolumeUse{Engine: d.EngineVolume(m.Volume), Name: m.Volume, ReadOnly: m.ReadOnly, Path: m.Target}
-		if i := slices.IndexFunc(uses, func(o VolumeUse) bool { return o.Engine == u.Engine }); i >= 0 {
+		u := VolumeUse{DockerName: d.EngineVolume(m.Volume), Name: m.Volume, ReadOnly: m.ReadOnly, Path: m.Target}
+		if i := slices.IndexFunc(uses, func(o VolumeUse) bool { return o.DockerName == u.DockerName }); i >= 0 {
 			uses[i].ReadOnly = uses[i].ReadOnly && u.ReadOnly
 			continue
 		}
@@ -83,7 +85,7 @@ func (a *Accepted) use(engine, service string) *VolumeUse {
 		return nil
 	}
 	for _, u := range VolumesOf(a.Desired, a.Desired.Service(service)) {
-		if u.Engine == engine {
+		if u.DockerName == engine {
 			return &u
 		}
 	}
@@ -94,4 +96,56 @@ func (a *Accepted) use(engine, service string) *VolumeUse {
 func (v *View) Wants(k ServiceKey) bool {
 	a := v.Deployments[k.Deployment]
 	return a != nil && a.Desired != nil && a.Desired.Service(k.Service) != nil
+}
+
+// LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
+// differ from l.Engine, for example if the revision that declared that name was rolled back, or its
+// restore did not finish.
+func (l LeftVolume) LastUsed(all []Volume) *Volume {
+	var last *Volume
+	for i := range all {
+		v := &all[i]
+		related := desired.BaseVolume(v.DockerName) == desired.BaseVolume(l.DockerName) || v.Deployment == l.From && v.Name == l.Volume
+		if related && v.HasData && (v.PinsService() || v.FailingOver()) &&
+			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.DockerName == l.DockerName) {
+			last = v
+		}
+	}
+	return last
+}
+
+// FailsOver returns the engine names of the volumes that have failover enabled in any revision that
+// may still run.
+func (v *View) FailsOver() map[string]bool {
+	found := map[string]bool{}
+	if v == nil {
+		return found
+	}
+	for _, a := range v.Deployments {
+		for d := range a.Revisions() {
+			for i := range d.Volumes {
+				if d.Volumes[i].Failover != nil {
+					found[d.EngineVolume(d.Volumes[i].Name)] = true
+				}
+			}
+		}
+	}
+	return found
+}
+
+// FencedAfter returns how long an unreachable node may need to stop the writers of a deployment's
+// volume, under any revision that may be running there.
+func (v *View) FencedAfter(deployment, volume string) time.Duration {
+	after := new(desired.Deployment).FencedAfter(volume) // the minimum, which also applies to a removed deployment
+	for d := range v.Deployments[deployment].Revisions() {
+		after = max(after, d.FencedAfter(volume))
+	}
+	return after
+}
+
+// CrossesEnvironments reports whether the two deployments belong to different environments.
+func (l LeftVolume) CrossesEnvironments(environments []string) bool {
+	_, from := signing.SplitUnitName(environments, l.From)
+	_, to := signing.SplitUnitName(environments, l.Deployment)
+	return from != to
 }

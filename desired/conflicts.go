@@ -28,6 +28,16 @@ const (
 	resourceDomain  = "domain" // Route.Domain
 )
 
+// Volume returns the volume with the given name in the compose file, or nil.
+func (d *Deployment) Volume(name string) *Volume {
+	for i := range d.Volumes {
+		if d.Volumes[i].Name == name {
+			return &d.Volumes[i]
+		}
+	}
+	return nil
+}
+
 // EngineVolume returns the engine's name for one of the deployment's named volumes.
 func (d *Deployment) EngineVolume(volume string) string {
 	for _, v := range d.Volumes {

@@ -73,11 +73,11 @@ func (p *pass) retryRequested() {
 		if i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name }); i >= 0 {
 			st = p.in.Deployments[i]
 		}
-		if p.in.frozen[name] || a.TakenBack(st) && (!a.CanRetry(st) || !p.readyForRetry(name, q.CreateIndex)) {
+		if p.in.frozen[name] || a.RolledBack(st) && (!a.CanRetry(st) || !p.readyForRetry(name, q.CreateIndex)) {
 			continue
 		}
 		p.expectStatus(name, &st)
-		if a.TakenBack(st) {
+		if a.RolledBack(st) {
 			st = a.Retried(st)
 		}
 		st.Request = q.ID

@@ -28,7 +28,7 @@ func (p *pass) declaredBy(s *service) *service {
 // indexCommandRequests finds the oldest approved request of each service that can begin now.
 func (p *pass) indexCommandRequests() {
 	for _, q := range p.actions {
-		if q.Action() != signing.ActionExec || !q.Waits(p.now) || q.Overtaken(p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
+		if q.Action() != signing.ActionExec || !q.Waits(p.now) || cluster.Overtaken(q, p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
 			continue
 		}
 		declared := p.byKey[cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}]
@@ -58,7 +58,7 @@ func (p *pass) indexCommandVolumes(s *service) {
 			continue
 		}
 		for _, u := range p.usesOfReplica(s, r) {
-			if d := p.copyOn(u.Engine, r.Node); d != nil {
+			if d := p.copyOn(u.DockerName, r.Node); d != nil {
 				d.used = true
 			}
 		}
@@ -69,7 +69,7 @@ func (p *pass) indexCommandVolumes(s *service) {
 // before its start is reported, so each writable copy counts as written from now on.
 func (p *pass) lendVolumes(s *service, node string) {
 	for _, u := range s.usesOf(s.spec) {
-		d := p.copyOn(u.Engine, node)
+		d := p.copyOn(u.DockerName, node)
 		d.used, d.changed = true, true // writing the record makes the plan conditional on it
 		if !u.ReadOnly {
 			d.UsedAt = p.now
@@ -181,12 +181,12 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 		sl.pin = node
 	}
 	for _, u := range uses {
-		d := p.copyOn(u.Engine, node)
-		if d == nil || !d.Binds() {
-			return nil, "", fmt.Sprintf("waiting for service %s to create or restore volume %s", declared.key.Service, u.Engine)
+		d := p.copyOn(u.DockerName, node)
+		if d == nil || !d.PinsService() {
+			return nil, "", fmt.Sprintf("waiting for service %s to create or restore volume %s", declared.key.Service, u.DockerName)
 		}
 		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
-			return nil, "", fmt.Sprintf("waiting for volume %s to move to node %s", u.Engine, c.Node)
+			return nil, "", fmt.Sprintf("waiting for volume %s to move to node %s", u.DockerName, c.Node)
 		}
 		sl.home, sl.data, sl.ranOnHome = d, append(sl.data, d), true
 		why = cmp.Or(why, p.unavailableReason(d))

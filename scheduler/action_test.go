@@ -14,9 +14,9 @@ import (
 )
 
 // pushTag records a request for an action in shop's newest revision, and returns its ID.
-func (m *sim) pushTag(action signing.Action, service string, change ...func(*cluster.RunRequest)) cluster.RunID {
+func (m *sim) pushTag(action signing.Action, service string, change ...func(*cluster.TagRequest)) cluster.RunID {
 	n := len(m.requests) + 1
-	q := cluster.RunRequest{
+	q := cluster.TagRequest{
 		ID: cluster.RunID{byte(n)}, Tag: fmt.Sprintf("%s/shop/%s/%d", action, service, n), Deployment: "shop", Signer: "alice", SignedAt: m.now, Content: []byte("tag"),
 		ActionDetails: cluster.ActionDetails{Service: service, Revision: m.view.Deployments["shop"].Revision, Command: "true", Timeout: time.Hour},
 	}
@@ -163,8 +163,8 @@ func TestRetryKeepsData(t *testing.T) {
 	m.fate["v2-db@restored"] = crashes
 	revision := m.commit("restored", dbService("v2"))
 	m.wantHeld(true)
-	q := cluster.RunRequest{Tag: "retry/shop/1", Deployment: "shop"}
-	if _, err := m.state.Read().ActionRevision(m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes or backs up a volume") {
+	q := cluster.TagRequest{Tag: "retry/shop/1", Deployment: "shop"}
+	if _, err := cluster.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes or backs up a volume") {
 		t.Errorf("the tag is not refused: %v", err)
 	}
 	before := m.startsOf("v2-db@restored")
@@ -181,8 +181,8 @@ func TestRetryNeedsValidApprovals(t *testing.T) {
 	revision := m.commit("", svc("web", "v2", 1))
 	m.wantHeld(true)
 	m.view.Deployments["shop"].Outdated = &cluster.Outdated{Suspect: true, Reason: "the key is compromised"}
-	q := cluster.RunRequest{Tag: "retry/shop/1", Deployment: "shop"}
-	if _, err := m.state.Read().ActionRevision(m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "compromised") {
+	q := cluster.TagRequest{Tag: "retry/shop/1", Deployment: "shop"}
+	if _, err := cluster.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "compromised") {
 		t.Errorf("the tag is not refused: %v", err)
 	}
 	before := m.startsOf("v2-web")
@@ -195,9 +195,9 @@ func TestCommandNeedsApprovals(t *testing.T) {
 	m := newRollbackSim(t, "n1", "n2", "n3")
 	m.commit("", svc("web", "v1", 1, hostPort(80), maxPerNode(1)))
 	m.run()
-	id := m.pushTag(signing.ActionExec, "web", func(q *cluster.RunRequest) { q.Need, q.Eligible, q.Command = 2, []string{"alice", "bob"}, "echo 'a b'" })
+	id := m.pushTag(signing.ActionExec, "web", func(q *cluster.TagRequest) { q.Need, q.Eligible, q.Command = 2, []string{"alice", "bob"}, "echo 'a b'" })
 	approve := func(signer string) {
-		m.pushTag(signing.ActionExec, "web", func(q *cluster.RunRequest) { q.Approves, q.Signer = id, signer })
+		m.pushTag(signing.ActionExec, "web", func(q *cluster.TagRequest) { q.Approves, q.Signer = id, signer })
 		m.rounds(10)
 	}
 	approve("alice")
@@ -279,7 +279,7 @@ func TestCommandBorrowsVolumes(t *testing.T) {
 			data.copy(m.sim, never)
 		}
 		return slices.ContainsFunc(byValue(m.volumes.records), func(v *cluster.Volume) bool {
-			return v.Node == "n3" && (v.State == cluster.VolumeHeld || v.Step == cluster.CopyLast || v.Step == cluster.CopyWhole)
+			return v.Node == "n3" && (v.State == cluster.VolumePresent || v.Step == cluster.CopyLast || v.Step == cluster.CopyWhole)
 		})
 	}
 	if moved() {

@@ -245,7 +245,7 @@ func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
 // service is reported.
 func (p *pass) addUnplacedReason(s *service, q *request) {
 	if home := q.slot.home; home != nil && !p.isReady(home.Node) {
-		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s", home.Engine, home.Node, p.node(home.Node).stateText()))
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s", home.DockerName, home.Node, p.node(home.Node).stateText()))
 		return
 	}
 	if home := q.slot.home; home != nil {

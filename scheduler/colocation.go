@@ -42,7 +42,9 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 // sharesNewVolume reports whether s mounts one of the given volumes that has no copy yet.
 func (p *pass) sharesNewVolume(uses []volumeUse, s *service) bool {
 	return len(uses) > 0 && slices.ContainsFunc(s.usesOf(s.spec), func(o volumeUse) bool {
-		return slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == o.Engine && len(p.volumes.copies[u.Engine]) == 0 })
+		return slices.ContainsFunc(uses, func(u volumeUse) bool {
+			return u.DockerName == o.DockerName && len(p.volumes.copies[u.DockerName]) == 0
+		})
 	})
 }
 

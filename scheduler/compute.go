@@ -37,7 +37,7 @@ type Input struct {
 	Services    []cluster.Service
 	Deployments []cluster.DeploymentStatus
 	// Requests are the tags that request job runs and actions, oldest first.
-	Requests []cluster.RunRequest
+	Requests []cluster.TagRequest
 	// Pool, Mesh and Slices are the address pool and its current allocations (see
 	// cluster.AddressPlan). A zero Pool means cluster.DefaultPool.
 	Pool   netip.Prefix
@@ -50,7 +50,7 @@ type Input struct {
 	// HostPaths are the records of host paths. It is empty before cluster.FormatChanges.
 	HostPaths []cluster.HostPath
 	// Format is the version of the raft log's entries; 0 means the first version. Rolling back a
-	// failed revision requires at least cluster.FormatTakeBack.
+	// failed revision requires at least cluster.FormatRollback.
 	Format uint32
 	// Preview disables job runs by schedule or request, rebalancing, and waiting for backups. A
 	// preview sets it, so that it shows only the effects of a commit.

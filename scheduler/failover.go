@@ -100,7 +100,7 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 // shares a network namespace with s, or mounts a volume of the group.
 func (p *pass) failsOverWith(o, s *service, l *failoverGroup) bool {
 	return p.networkOwner(o) == s || p.networkOwner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
-		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.Engine == u.Engine })
+		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.DockerName == u.DockerName })
 	})
 }
 
@@ -110,7 +110,7 @@ func (p *pass) failoverOf(l *failoverGroup, d *volumeCopy) *desired.Volume {
 	for _, s := range l.services {
 		for i := range s.accepted.Desired.Volumes {
 			v := &s.accepted.Desired.Volumes[i]
-			if v.Failover != nil && !d.Unnamed() && s.accepted.Desired.EngineVolume(v.Name) == d.Engine {
+			if v.Failover != nil && !d.Unnamed() && s.accepted.Desired.EngineVolume(v.Name) == d.DockerName {
 				return v
 			}
 		}
@@ -131,7 +131,7 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 		case v == nil && d.Unnamed():
 			return fmt.Sprintf("%sthe unnamed volume at %s would be left behind; declare it as a named volume with x-jaco-failover", blocked, d.Target)
 		case v == nil:
-			return fmt.Sprintf("%svolume %s has no x-jaco-failover and would be left behind", blocked, d.Engine)
+			return fmt.Sprintf("%svolume %s has no x-jaco-failover and would be left behind", blocked, d.DockerName)
 		case !d.Fenced:
 			return fmt.Sprintf("%snode %s went down before it confirmed x-jaco-failover; bring the node back, or restore a backup with x-jaco-restore", blocked, l.node.name)
 		}
@@ -161,7 +161,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 		return time.Time{}
 	}
 	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
-	for _, o := range p.volumeCopies(d.Engine) {
+	for _, o := range p.volumeCopies(d.DockerName) {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
@@ -181,7 +181,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 // backup is usable.
 func (p *pass) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) (at time.Time, why string) {
 	if v.Backup == nil {
-		return at, fmt.Sprintf("volume %s has no x-jaco-backup", d.Engine)
+		return at, fmt.Sprintf("volume %s has no x-jaco-backup", d.DockerName)
 	}
 	target, err := p.in.View.Cluster.BackupTarget(v.Backup.Target)
 	if err != nil {
@@ -189,9 +189,9 @@ func (p *pass) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) 
 	}
 	switch at = p.failoverBackup(d, target.Name); {
 	case at.IsZero():
-		why = fmt.Sprintf("volume %s has no usable backup at target %s", d.Engine, target.Name)
+		why = fmt.Sprintf("volume %s has no usable backup at target %s", d.DockerName, target.Name)
 	case l.node.since.Sub(at) > v.Failover.MaxAge:
-		why = fmt.Sprintf("the newest backup of volume %s (%s) is older than its max_age of %s", d.Engine, timestamp(at), v.Failover.MaxAge)
+		why = fmt.Sprintf("the newest backup of volume %s (%s) is older than its max_age of %s", d.DockerName, timestamp(at), v.Failover.MaxAge)
 	}
 	return at, why
 }
@@ -252,7 +252,7 @@ func (p *pass) startFailover(l *failoverGroup) string {
 		if !p.hasLineage() {
 			d.State = cluster.VolumeSuperseded // older versions do not know CopyLost, and ignore only superseded copies
 		}
-		from = append(from, fmt.Sprintf("volume %s from the backup of %s or later", d.Engine, timestamp(at)))
+		from = append(from, fmt.Sprintf("volume %s from the backup of %s or later", d.DockerName, timestamp(at)))
 	}
 	return "failover is restoring " + strings.Join(from, ", ")
 }
@@ -270,7 +270,7 @@ func (p *pass) lostCopy(engine string) *volumeCopy {
 // planFailoverRestore records the backup from which a failover will restore the planned copy d. If
 // the volume is not failing over, it clears that backup time.
 func (p *pass) planFailoverRestore(d *volumeCopy) {
-	lost := p.lostCopy(d.Engine)
+	lost := p.lostCopy(d.DockerName)
 	switch {
 	case d.State != cluster.VolumePlanned:
 	case lost == nil:
@@ -288,15 +288,15 @@ func (p *pass) finishFailovers() {
 	}
 	pending := slices.DeleteFunc(p.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
 	for _, lost := range pending {
-		if replacement := newest(p.volumeCopies(lost.Engine), func(o *volumeCopy) bool {
-			return o.Binds() && !o.Found() && o.Generation > lost.Generation
+		if replacement := newest(p.volumeCopies(lost.DockerName), func(o *volumeCopy) bool {
+			return o.PinsService() && !o.Found() && o.Generation > lost.Generation
 		}); replacement != nil {
 			p.completeFailover(lost, replacement)
 		}
 	}
 	for _, lost := range pending {
 		returned := p.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
-		if v := p.declaration(lost.Engine); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
+		if v := p.declaration(lost.DockerName); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
 			p.cancelFailover(lost)
 		}
 	}
@@ -306,16 +306,16 @@ func (p *pass) finishFailovers() {
 // already completed its failover. Cancelling the lost copy's failover would then leave a service's
 // volumes on two nodes.
 func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
-	together := []string{lost.Engine}
+	together := []string{lost.DockerName}
 	for i := 0; i < len(together); i++ {
 		for _, s := range p.services {
 			uses := s.usesOf(s.spec)
-			if !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == together[i] }) {
+			if !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.DockerName == together[i] }) {
 				continue
 			}
 			for _, u := range uses {
-				if !slices.Contains(together, u.Engine) {
-					together = append(together, u.Engine)
+				if !slices.Contains(together, u.DockerName) {
+					together = append(together, u.DockerName)
 				}
 			}
 		}
@@ -336,7 +336,7 @@ func (p *pass) completeFailover(lost, replacement *volumeCopy) {
 	event := cluster.Event{
 		Type: cluster.EventFailedOver, Node: lost.Node, Deployment: replacement.Deployment, Service: replacement.Service,
 		Message: fmt.Sprintf("node %s was lost, and volume %s of %s/%s was restored on node %s from the backup of %s; later writes exist only on node %s",
-			lost.Node, lost.Engine, replacement.Deployment, replacement.Service, replacement.Node, timestamp(lost.Restored), lost.Node),
+			lost.Node, lost.DockerName, replacement.Deployment, replacement.Service, replacement.Node, timestamp(lost.Restored), lost.Node),
 	}
 	if a := p.in.View.Deployments[event.Deployment]; a != nil {
 		event.Revision = a.Revision
@@ -348,10 +348,10 @@ func (p *pass) completeFailover(lost, replacement *volumeCopy) {
 // as unfinished, so that no replica starts on them even if a restore still succeeds.
 func (p *pass) cancelFailover(lost *volumeCopy) {
 	if lost.State == cluster.VolumeSuperseded {
-		lost.State = cluster.VolumeHeld
+		lost.State = cluster.VolumePresent
 	}
 	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
-	for _, d := range p.volumeCopies(lost.Engine) {
+	for _, d := range p.volumeCopies(lost.DockerName) {
 		if d.State == cluster.VolumePlanned {
 			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
 			d.used, d.changed = false, true
@@ -366,7 +366,7 @@ func (p *pass) stopCancelledRestore(s *service, sl *slot) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.specOf(r)), func(u volumeUse) bool {
-			d := p.copyOn(u.Engine, r.Node)
+			d := p.copyOn(u.DockerName, r.Node)
 			return d != nil && d.State == cluster.VolumeCopying
 		}) {
 			p.stopReplica(s, sl, r, "the failover was cancelled")

@@ -36,7 +36,7 @@ func (m *sim) reportFencing() {
 	for _, node := range sortedKeys(m.nodes) {
 		report := &cluster.ReportFencing{Node: node}
 		for _, v := range copyRecords(m.volumes.records) {
-			report.Volumes = append(report.Volumes, v.Engine)
+			report.Volumes = append(report.Volumes, v.DockerName)
 		}
 		m.must(report)
 	}
@@ -68,7 +68,7 @@ func TestFailover(t *testing.T) {
 		}
 		for _, v := range m.volumes.records {
 			if v.State == cluster.VolumePlanned && !v.Restored.Equal(saved) {
-				t.Errorf("%s is planned on %s from the wrong backup, of %s", v.Engine, v.Node, v.Restored)
+				t.Errorf("%s is planned on %s from the wrong backup, of %s", v.DockerName, v.Node, v.Restored)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestFailover(t *testing.T) {
 	if len(m.places()) != 1 || holder == lost || len(events) != 1 || !strings.Contains(events[0], saved.Format(time.DateTime)) {
 		t.Fatalf("replicas at %v, events %q, reason %s", m.places(), events, m.reasonOf("shop/db"))
 	}
-	if old.State != cluster.VolumeSuperseded || old.Step != cluster.CopyRuns || now.State != cluster.VolumeHeld || now.Generation <= old.Generation {
+	if old.State != cluster.VolumeSuperseded || old.Step != cluster.CopyRuns || now.State != cluster.VolumePresent || now.Generation <= old.Generation {
 		t.Errorf("the old copy is %+v, and the new copy is %+v", old, now)
 	}
 
@@ -96,7 +96,7 @@ func TestFailover(t *testing.T) {
 	m.settle(100)
 	for _, v := range m.volumes.records {
 		if v.Node != holder && v.Node != lost && !v.Restored.IsZero() {
-			t.Errorf("%s is restored from a backup again: %+v", v.Engine, v)
+			t.Errorf("%s is restored from a backup again: %+v", v.DockerName, v)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestFailoverBack(t *testing.T) {
 	if got := m.places(); len(got) != 1 || got[0] != "shop/db.1@"+lost {
 		t.Errorf("got %v: %s", got, m.reasonOf("shop/db"))
 	}
-	if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumeHeld || !v.Restored.IsZero() {
+	if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumePresent || !v.Restored.IsZero() {
 		t.Errorf("the original copy: %+v", v)
 	}
 	if v := m.record(left, "jaco_shop_data"); v.State != cluster.VolumeSuperseded || !v.Restored.IsZero() {
@@ -142,7 +142,7 @@ func TestFailoverOfNamedNode(t *testing.T) {
 	delete(m.volumes.records, cluster.VolumeKey(lost, "jaco_shop_data"))
 	delete(m.volumes.disks, cluster.VolumeKey(lost, "jaco_shop_data"))
 	m.settle(20)
-	if v := m.record(lost, "jaco_shop_data"); v == nil || !v.Follows() {
+	if v := m.record(lost, "jaco_shop_data"); v == nil || !v.IsFollowing() {
 		t.Errorf("the volume was not copied back: %+v", v)
 	}
 }
@@ -183,7 +183,7 @@ func TestNoFailover(t *testing.T) {
 			if got := m.reasonOf("shop/db"); !strings.Contains(got, tt.want) || m.services["shop/db"].Code() != cluster.ServiceVolumeUnavailable {
 				t.Errorf("got %q", got)
 			}
-			if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumeHeld {
+			if v := m.record(lost, "jaco_shop_data"); v.State != cluster.VolumePresent {
 				t.Errorf("the copy is %s", v.State)
 			}
 		})
@@ -196,7 +196,7 @@ func (m *sim) volumeOf() *desired.Volume { return &m.view.Deployments["shop"].De
 func (m *sim) unnamedOn(node string) {
 	m.index++
 	m.volumes.records[cluster.VolumeKey(node, "jaco_shop_db.1_cache")] = &cluster.Volume{
-		Node: node, Engine: "jaco_shop_db.1_cache", Deployment: "shop", Service: "db", Slot: 1, Target: "/cache", State: cluster.VolumeHeld, Begun: true,
+		Node: node, DockerName: "jaco_shop_db.1_cache", Deployment: "shop", Service: "db", Slot: 1, Target: "/cache", State: cluster.VolumePresent, HasData: true,
 		GivenUp: signing.Hash{}, UsedAt: m.now, ModifyIndex: m.index,
 	}
 }

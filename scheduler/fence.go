@@ -41,7 +41,7 @@ func (p *pass) pendingFenceOf(s *service, r *cluster.Replica, n *node) *pendingF
 	var wait time.Duration
 	for _, v := range p.fencedOn(n.name) {
 		owned := v.Deployment == r.Deployment && v.Service == r.Service && v.Slot == r.Slot
-		if !owned && !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.Engine == v.Engine }) {
+		if !owned && !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.DockerName == v.DockerName }) {
 			continue
 		}
 		if v.FailingOver() {
@@ -85,7 +85,7 @@ func (p *pass) indexFence(s *service, r *cluster.Replica, n *node) {
 		p.volumes.pending = map[string]*pendingFence{}
 	}
 	for _, v := range f.volumes {
-		p.volumes.pending[desired.BaseVolume(v.Engine)] = f
+		p.volumes.pending[desired.BaseVolume(v.DockerName)] = f
 	}
 }
 
@@ -99,7 +99,7 @@ func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
 		return ""
 	}
 	for _, u := range uses {
-		f := p.volumes.pending[desired.BaseVolume(u.Engine)]
+		f := p.volumes.pending[desired.BaseVolume(u.DockerName)]
 		if f == nil {
 			continue
 		}
@@ -107,7 +107,7 @@ func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
 		if f.stuck {
 			remedy = jacodUnresponsive
 		}
-		return fmt.Sprintf("volume %s cannot be used yet, because replica %s may still be running on node %s; %s", u.Engine, replicaName(f.replica), f.replica.Node, remedy)
+		return fmt.Sprintf("volume %s cannot be used yet, because replica %s may still be running on node %s; %s", u.DockerName, replicaName(f.replica), f.replica.Node, remedy)
 	}
 	return ""
 }

@@ -166,7 +166,7 @@ func TestTwoFoundForOneSlot(t *testing.T) {
 			for _, node := range []string{"n1", "n2"} {
 				m.found(node, "jaco_shop_data", "db", 1)
 				v := m.volumes.records[cluster.VolumeKey(node, "jaco_shop_data")]
-				v.UsedAt, v.Begun = time.Time{}, true
+				v.UsedAt, v.HasData = time.Time{}, true
 			}
 			m.accept("shop", svc("db", "v1", 1, volume("data")))
 			m.settled(t)
@@ -196,7 +196,7 @@ func TestSameDataEverywhere(t *testing.T) {
 		for _, node := range []string{"n1", "n2"} {
 			m.found(node, "pages", "", 0)
 			v := m.volumes.records[cluster.VolumeKey(node, "pages")]
-			v.UsedAt, v.Begun = time.Time{}, true
+			v.UsedAt, v.HasData = time.Time{}, true
 		}
 		m.accept("shop", svc("web", "v1", 1, volume("pages"), func(s *desired.Service) { s.Mode = mode }))
 		m.options("shop", desired.Volume{Name: "pages", Engine: "pages", External: true})

@@ -92,7 +92,7 @@ func (h *hostPaths) volumeNode(u *pathUser) string {
 	node := ""
 	for _, use := range u.usesOf(u.spec) {
 		for i := range h.in.Volumes {
-			if v := &h.in.Volumes[i]; v.Engine == use.Engine && v.Binds() && (node == "" || v.Node < node) {
+			if v := &h.in.Volumes[i]; v.DockerName == use.DockerName && v.PinsService() && (node == "" || v.Node < node) {
 				node = v.Node
 			}
 		}

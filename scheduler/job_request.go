@@ -8,8 +8,8 @@ import (
 
 // nextRequest returns the oldest pending request to run the job s, or nil. Each request gets its
 // own run, after any run that is in progress or was due earlier.
-func (p *pass) nextRequest(s *service) *cluster.RunRequest {
-	i := slices.IndexFunc(p.in.Requests, func(q cluster.RunRequest) bool {
+func (p *pass) nextRequest(s *service) *cluster.TagRequest {
+	i := slices.IndexFunc(p.in.Requests, func(q cluster.TagRequest) bool {
 		return s.spec.OnDemand && q.Deployment == s.key.Deployment && q.Job == s.key.Service && q.Waits(p.now)
 	})
 	if i < 0 {

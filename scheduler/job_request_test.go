@@ -24,7 +24,7 @@ func onDemand(s *desired.Service) {
 // requestRun requests a run of shop/backup now.
 func (m *jobSim) requestRun() {
 	n := len(m.requests) + 1
-	m.must(&cluster.RequestRun{Request: cluster.RunRequest{
+	m.must(&cluster.RequestRun{Request: cluster.TagRequest{
 		ID: cluster.RunID{byte(n)}, Tag: fmt.Sprintf("run/shop/backup/%d", n), Deployment: "shop", Job: "backup",
 		Signer: "alice", SignedAt: m.now, Content: []byte("tag"),
 	}})

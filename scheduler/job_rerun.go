@@ -42,7 +42,7 @@ func (p *pass) rolledBackWithoutRerun(s *service, r, later *cluster.Replica) boo
 		return false
 	}
 	return slices.ContainsFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool {
-		return d.Name == s.key.Deployment && p.accepted.Deployments[d.Name].TakenBack(d)
+		return d.Name == s.key.Deployment && p.accepted.Deployments[d.Name].RolledBack(d)
 	})
 }
 

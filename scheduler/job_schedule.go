@@ -179,7 +179,7 @@ func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
 // not retried after a recovery has cancelled its request.
 func (p *pass) shouldRetryRun(last *cluster.Replica) bool {
 	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts) &&
-		(last.Request == cluster.RunID{} || slices.ContainsFunc(p.in.Requests, func(q cluster.RunRequest) bool { return q.ID == last.Request && q.Refused == "" }))
+		(last.Request == cluster.RunID{} || slices.ContainsFunc(p.in.Requests, func(q cluster.TagRequest) bool { return q.ID == last.Request && q.Refused == "" }))
 }
 
 // repeatRun retries a run that was lost or rejected. A failed run is not retried: repeatRun adds

@@ -44,7 +44,7 @@ func TestJobGate(t *testing.T) {
 	}
 
 	bad := m.accept("shop", migrate("v2"), web("v2"))
-	for m.statuses["shop"].TakenBack != bad {
+	for m.statuses["shop"].RolledBack != bad {
 		m.plan()
 		if r := m.get(t, "shop", "migrate", 1); r.SpecHash == "v2-migrate" && !r.Phase.Final() {
 			m.report(r, cluster.Running, "", 0)

@@ -46,7 +46,7 @@ func (p *pass) findKept() {
 	}
 	unnamed := map[cluster.ServiceKey][]*volumeCopy{}
 	for _, v := range p.in.Volumes {
-		if v.Unnamed() && v.Binds() {
+		if v.Unnamed() && v.PinsService() {
 			key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 			unnamed[key] = append(unnamed[key], &volumeCopy{Volume: v})
 		}
@@ -153,7 +153,7 @@ func (p *pass) recordKept() {
 		p.out.plan.Deployments = append(p.out.plan.Deployments, d)
 		p.expectStatus(d.Name, &d)
 		a, was := p.accepted.Deployments[d.Name], before[d.Name]
-		if !a.TakenBack(d) || !a.TakenBack(was) {
+		if !a.RolledBack(d) || !a.RolledBack(was) {
 			continue
 		}
 		if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {
@@ -247,12 +247,12 @@ func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCo
 	old := base.Desired.Service(name)
 	if old == nil { // a new or renamed service matters only if it took over data from the base revision
 		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
-			return anyPair(cluster.VolumesOf(base.Desired, &other), written, func(a, b cluster.VolumeUse) bool { return a.Name == b.Name || a.Engine == b.Engine })
+			return anyPair(cluster.VolumesOf(base.Desired, &other), written, func(a, b cluster.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
 		})
 	}
 	had := cluster.VolumesOf(base.Desired, old)
 	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
-		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.Engine == u.Engine })
+		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.DockerName == u.DockerName })
 	})
 }
 
@@ -298,6 +298,6 @@ func (p *pass) previousEndangersData(s *service) bool {
 			return changesData(before, source, k.Service, p.volumes.unnamed[s.key])
 		}
 		return anyPair(cluster.VolumesOf(before.Desired, s.previous), cluster.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
-			func(a, b cluster.VolumeUse) bool { return a.Name == b.Name && a.Engine != b.Engine })
+			func(a, b cluster.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })
 	})
 }

@@ -58,7 +58,7 @@ func (m *rollbackSim) commit(engine string, services ...desired.Service) signing
 func (m *rollbackSim) step() bool {
 	result, busy := m.round()
 	for _, e := range result.Events {
-		if e.Type == cluster.EventTakenBack {
+		if e.Type == cluster.EventRolledBack {
 			m.events = append(m.events, e.Message)
 		}
 	}
@@ -200,7 +200,7 @@ func TestRollbackKeepsUnnamedVolume(t *testing.T) {
 	m.commit("", svc("db", "v1", 1), frontend("v1"))
 	m.run()
 	m.volumes.records["n1/jaco_shop_db.1"] = &cluster.Volume{
-		Node: "n1", Engine: "jaco_shop_db.1", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, Begun: true, UsedAt: m.now,
+		Node: "n1", DockerName: "jaco_shop_db.1", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: m.now,
 	}
 	m.fate["v2-web"] = exitsAfterStart
 	m.commit("", svc("db", "v2", 1), frontend("v2"))
@@ -227,7 +227,7 @@ func TestDatabaseRollsBackWhenSafe(t *testing.T) {
 			held := m.commit(tt.engine, tt.db, frontend("v2"))
 			m.run()
 			m.wantRunning("v1-db:1 v1-web:1")
-			if st := m.statuses["shop"]; st.TakenBack != held || len(st.Kept) > 0 {
+			if st := m.statuses["shop"]; st.RolledBack != held || len(st.Kept) > 0 {
 				t.Errorf("recorded %+v", st)
 			}
 		})
@@ -322,7 +322,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 		m.run()
 		m.wantStarts("v1-db", 1)
 		m.wantStatus("rollout paused")
-		if m.statuses["shop"].TakenBack == last {
+		if m.statuses["shop"].RolledBack == last {
 			t.Error("the revision was rolled back")
 		}
 	})
@@ -348,7 +348,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 		m.commit("", dbService("v2"), frontend("v2"))
 		m.run()
 		m.wantRunning("v1-web:1 v2-db:1")
-		if st := m.statuses["shop"]; !st.TakenBack.IsZero() || st.Kept != nil {
+		if st := m.statuses["shop"]; !st.RolledBack.IsZero() || st.Kept != nil {
 			t.Errorf("recorded %+v", st)
 		}
 	})
@@ -387,7 +387,7 @@ func TestRollbackDoesNotMoveDataBack(t *testing.T) {
 	if err := m.settleData(data); err != nil {
 		t.Fatal(err)
 	}
-	if db := m.get(t, "shop", "db", 1); db.Node != "n2" || m.statuses["shop"].TakenBack.IsZero() || m.runs() != "v1-db:1 v1-web:1" {
+	if db := m.get(t, "shop", "db", 1); db.Node != "n2" || m.statuses["shop"].RolledBack.IsZero() || m.runs() != "v1-db:1 v1-web:1" {
 		t.Errorf("db is on %s; running %s, %+v", db.Node, m.runs(), m.statuses["shop"])
 	}
 }

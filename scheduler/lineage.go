@@ -38,7 +38,7 @@ func (p *pass) setLineage(d *volumeCopy, l cluster.Lineage) {
 // assignBranches assigns a branch ID (see newBranch) to each volume copy that holds data and has no
 // ID yet. Those copies were discovered by a node, or predate FormatLineage.
 func (p *pass) assignBranches() {
-	lacksBranch := func(v cluster.Volume) bool { return v.State == cluster.VolumeHeld && v.Branch == 0 }
+	lacksBranch := func(v cluster.Volume) bool { return v.State == cluster.VolumePresent && v.Branch == 0 }
 	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {
 		return
 	}
@@ -48,7 +48,7 @@ func (p *pass) assignBranches() {
 		}
 		l := d.Lineage
 		l.Branch = p.newBranch()
-		l.Written = l.Written || l.Origin == "" && d.Begun && !d.UsedAt.IsZero()
+		l.Written = l.Written || l.Origin == "" && d.HasData && !d.UsedAt.IsZero()
 		p.setLineage(d, l)
 	}
 }
@@ -73,7 +73,7 @@ func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 // replica, which may have started without reporting the start.
 func (p *pass) recordWrites(d *volumeCopy, r *cluster.Replica) {
 	d.markBegun(r)
-	if d.State == cluster.VolumeHeld && (!r.StartedAt.IsZero() || r.Phase == cluster.Lost) {
+	if d.State == cluster.VolumePresent && (!r.StartedAt.IsZero() || r.Phase == cluster.Lost) {
 		l := d.Lineage
 		l.Written = true
 		p.setLineage(d, l)
@@ -94,11 +94,11 @@ func (p *pass) recordPath(s *service, d *volumeCopy, u volumeUse) {
 // only from a node's report, its reported generation must not outrank copies that the cluster has
 // used. adopt therefore gives it their generation.
 func (p *pass) adopt(d *volumeCopy) {
-	if d.State != cluster.VolumeHeld || !d.Found() {
+	if d.State != cluster.VolumePresent || !d.Found() {
 		return
 	}
-	for _, o := range p.volumeCopies(d.Engine) {
-		if o != d && o.Binds() && (o.used || !o.Found()) {
+	for _, o := range p.volumeCopies(d.DockerName) {
+		if o != d && o.PinsService() && (o.used || !o.Found()) {
 			d.Generation = o.Generation
 		}
 	}
@@ -111,8 +111,8 @@ func (p *pass) confirmLive(copies []*volumeCopy) {
 	if len(copies) < 2 {
 		return
 	}
-	top := newest(copies, func(d *volumeCopy) bool { return d.Binds() })
-	serving := newest(copies, func(d *volumeCopy) bool { return d.Binds() && d.serving })
+	top := newest(copies, func(d *volumeCopy) bool { return d.PinsService() })
+	serving := newest(copies, func(d *volumeCopy) bool { return d.PinsService() && d.serving })
 	if serving == nil || top.serving {
 		return
 	}
@@ -129,11 +129,11 @@ func (p *pass) confirmLive(copies []*volumeCopy) {
 // has used.
 func (p *pass) supersedeOlder() {
 	for _, d := range p.allCopies() {
-		if d.Generation == 0 || d.State != cluster.VolumeHeld || !d.Binds() {
+		if d.Generation == 0 || d.State != cluster.VolumePresent || !d.PinsService() {
 			continue
 		}
-		for _, o := range p.volumeCopies(d.Engine) {
-			older := o.Generation < d.Generation && (o.State == cluster.VolumeHeld || o.State == cluster.VolumePlanned)
+		for _, o := range p.volumeCopies(d.DockerName) {
+			older := o.Generation < d.Generation && (o.State == cluster.VolumePresent || o.State == cluster.VolumePlanned)
 			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
 				continue
 			}
@@ -149,7 +149,7 @@ func (p *pass) supersedeOlder() {
 // revive returns a superseded volume copy to use, because x-jaco-home names its node. From now on
 // its writes diverge from the copy that replaced it, so the revived copy starts a new branch.
 func (p *pass) revive(d *volumeCopy) {
-	d.State, d.UsedAt, d.changed = cluster.VolumeHeld, p.now, true
+	d.State, d.UsedAt, d.changed = cluster.VolumePresent, p.now, true
 	d.VolumeCopy = cluster.VolumeCopy{Generation: p.nextGeneration()}
 	l := d.Lineage
 	l.Branch, l.Written = p.newBranch(), true
@@ -158,7 +158,7 @@ func (p *pass) revive(d *volumeCopy) {
 
 // redundant reports whether every write of a copy is known to exist elsewhere.
 func (p *pass) redundant(d *volumeCopy) bool {
-	return d.Redundant(p.recordsOf(d.Engine), func(name string) bool {
+	return d.Redundant(p.recordsOf(d.DockerName), func(name string) bool {
 		n := p.node(name)
 		return n != nil && !n.removed && !n.down()
 	})

@@ -28,12 +28,12 @@ func TestReportNeverSupersedesLiveCopy(t *testing.T) {
 			deploy("v1")
 			m.found("n3", shopData, "db", 1)
 			v := m.record("n3", shopData)
-			v.Deployment, v.Name, v.Begun, v.Generation, v.Origin, v.UsedAt = "shop", "data", true, 99, cluster.OriginFound, m.now.Add(time.Hour)
+			v.Deployment, v.Name, v.HasData, v.Generation, v.Origin, v.UsedAt = "shop", "data", true, 99, cluster.OriginFound, m.now.Add(time.Hour)
 			deploy("v2")
 			delete(m.view.Deployments, "shop")
 			m.settled(t)
 			deploy("v3")
-			if got := m.record("n1", shopData).State; got != cluster.VolumeHeld || strings.Join(m.places(), " ") != "shop/db.1@n1" {
+			if got := m.record("n1", shopData).State; got != cluster.VolumePresent || strings.Join(m.places(), " ") != "shop/db.1@n1" {
 				t.Errorf("the copy on n1 is %s, with replicas at %v", got, m.places())
 			}
 		})
@@ -52,7 +52,7 @@ func startFailover(t *testing.T) (m *sim, lost string, replacement *cluster.Volu
 			replacement = v
 		}
 	}
-	if v := m.record(lost, shopData); replacement == nil || v.State != cluster.VolumeHeld || !v.FailingOver() {
+	if v := m.record(lost, shopData); replacement == nil || v.State != cluster.VolumePresent || !v.FailingOver() {
 		t.Fatalf("before the restore has succeeded the lost copy is %+v, and its replacement %+v", v, replacement)
 	}
 	return m, lost, replacement
@@ -77,7 +77,7 @@ func TestFailoverIsCancelled(t *testing.T) {
 			m.silences = nil
 			m.settled(t)
 			v, abandoned := m.record(lost, shopData), m.record(replacement.Node, shopData)
-			if strings.Join(m.places(), " ") != "shop/db.1@"+lost || !v.Binds() || v.Branch != branch || abandoned.State != cluster.VolumeCopying {
+			if strings.Join(m.places(), " ") != "shop/db.1@"+lost || !v.PinsService() || v.Branch != branch || abandoned.State != cluster.VolumeCopying {
 				t.Errorf("replicas at %v use %+v; the replacement is %+v", m.places(), v, abandoned)
 			}
 		})
@@ -91,7 +91,7 @@ func TestFailoverIgnoresFoundCopy(t *testing.T) {
 	third := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(n string) bool { return n == lost || n == replacement.Node })[0]
 	m.found(third, shopData, "db", 1)
 	v := m.record(third, shopData)
-	v.Begun, v.Generation, v.Origin = true, 99, cluster.OriginFound
+	v.HasData, v.Generation, v.Origin = true, 99, cluster.OriginFound
 	m.settle(100)
 	if got := strings.Join(m.places(), " "); got != "shop/db.1@"+replacement.Node || m.record(lost, shopData).State != cluster.VolumeSuperseded {
 		t.Errorf("replicas at %q, want them on %s", got, replacement.Node)
@@ -113,7 +113,7 @@ func TestReturnAfterFailoverProtectsBothCopies(t *testing.T) {
 	}
 	m.giveUp(replacement.Node, shopData)
 	m.settle(20)
-	if v := m.record(replacement.Node, shopData); !v.Follows() {
+	if v := m.record(replacement.Node, shopData); !v.IsFollowing() {
 		t.Errorf("after it was given up the copy is %s: %s", v.State, m.reasonOf("shop/db"))
 	}
 }
@@ -242,7 +242,7 @@ func TestRenameNamesDataInUse(t *testing.T) {
 		delete(m.view.Deployments, "shop")
 		m.accept("store", svc("db", "v2", 1, volume("data")))
 		m.options("store", desired.Volume{Name: "data", Engine: "jaco_store_data.latest", Restore: &desired.VolumeRestore{}})
-		m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "store", Volume: "data", From: "shop", Engine: declared}}
+		m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "store", Volume: "data", From: "shop", DockerName: declared}}
 		m.settle(100)
 		if reason := m.reasonOf("store/db"); len(m.places()) > 0 || !strings.Contains(reason, "`x-jaco-from: shop/data.latest`") {
 			t.Errorf("after %s: replicas at %v, reason %q", declared, m.places(), reason)
@@ -255,7 +255,7 @@ func TestRevertedRenameDoesNotWait(t *testing.T) {
 	m, _ := newLossSim(t)
 	m.accept("shop", svc("db", "v2", 1, volume("data")))
 	m.options("shop", restoredData())
-	m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", Engine: "jaco_shop_data.latest"}}
+	m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_shop_data.latest"}}
 	m.settle(100)
 	if reason := m.reasonOf("shop/db"); strings.Contains(reason, "x-jaco-from") || m.volumes.records[cluster.VolumeKey(m.get(t, "shop", "db", 1).Node, "jaco_shop_data.latest")] == nil {
 		t.Errorf("the restore has not started: %q", reason)

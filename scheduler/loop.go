@@ -323,7 +323,7 @@ func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []clus
 	in := Input{
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
 		Services: services, Deployments: statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
-		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.RunRequests(), Backups: snap.Backups(),
+		Volumes: snap.Volumes(), Inventories: snap.Inventories(), Format: snap.Format(), Requests: snap.TagRequests(), Backups: snap.Backups(),
 		BackupResults: snap.BackupResults(), HostPaths: snap.HostPaths(),
 	}
 	if meta := snap.Meta(); meta != nil {

@@ -61,15 +61,15 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 	for _, name := range append(dataServicesOf(d, s.key.Service), s.key.Service) {
 		spec := d.Service(name)
 		for _, u := range writtenVolumes(d, spec) {
-			if slices.ContainsFunc(data, func(o cluster.DataBranch) bool { return o.Engine == u.Engine }) {
+			if slices.ContainsFunc(data, func(o cluster.DataBranch) bool { return o.DockerName == u.DockerName }) {
 				continue
 			}
-			now := cluster.DataBranch{Engine: u.Engine}
-			live := cluster.LiveCopy(p.recordsOf(u.Engine), u.Engine)
+			now := cluster.DataBranch{DockerName: u.DockerName}
+			live := cluster.LiveCopy(p.recordsOf(u.DockerName), u.DockerName)
 			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // otherwise each replica has its own copy
 				now.Branch = live.Branch
 			}
-			switch i := slices.IndexFunc(s.rec.GateData, func(o cluster.DataBranch) bool { return o.Engine == u.Engine }); {
+			switch i := slices.IndexFunc(s.rec.GateData, func(o cluster.DataBranch) bool { return o.DockerName == u.DockerName }); {
 			case i < 0:
 				added = true
 			case now.Branch == 0:
@@ -80,9 +80,9 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 			data = append(data, now)
 		}
 	}
-	slices.SortFunc(data, func(a, b cluster.DataBranch) int { return strings.Compare(a.Engine, b.Engine) })
+	slices.SortFunc(data, func(a, b cluster.DataBranch) int { return strings.Compare(a.DockerName, b.DockerName) })
 	removed := slices.ContainsFunc(s.rec.GateData, func(old cluster.DataBranch) bool {
-		return !slices.ContainsFunc(data, func(o cluster.DataBranch) bool { return o.Engine == old.Engine })
+		return !slices.ContainsFunc(data, func(o cluster.DataBranch) bool { return o.DockerName == old.DockerName })
 	})
 	return data, replaced || added && removed
 }

@@ -222,7 +222,7 @@ func (m *rollbackSim) changeLiveCopy(change func(*cluster.Volume)) {
 	m.index++
 	change(live)
 	live.ModifyIndex = m.index
-	m.volumes.records[cluster.VolumeKey(live.Node, live.Engine)] = live
+	m.volumes.records[cluster.VolumeKey(live.Node, live.DockerName)] = live
 }
 
 func TestGateAfterFailover(t *testing.T) {

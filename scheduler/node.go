@@ -165,8 +165,8 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	}
 	had := s.usesOf(s.likelySpecOf(r))
 	for _, u := range s.usesOf(s.spec) {
-		d := p.copyOn(u.Engine, r.Node)
-		if d != nil && p.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.Engine == u.Engine }) {
+		d := p.copyOn(u.DockerName, r.Node)
+		if d != nil && p.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
 			return true
 		}
 	}
@@ -178,7 +178,7 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 // holdsData reports whether the volume copy d may contain data. If the log format has no volume
 // records, any replica that was assigned to the node may have written to the copy.
 func (p *pass) holdsData(d *volumeCopy) bool {
-	return d.Binds() || !p.volumes.hasRecords && d.GivenUp.IsZero()
+	return d.PinsService() || !p.volumes.hasRecords && d.GivenUp.IsZero()
 }
 
 // dataRecordOf returns the replica whose record must not be deleted, because only that record shows

@@ -48,7 +48,7 @@ type pass struct {
 	// usersByOwner maps a service to the other services that use its network namespace.
 	usersByOwner map[cluster.ServiceKey][]*service
 	// actions holds the requests for restarts, retries and commands that have not expired.
-	actions []*cluster.RunRequest
+	actions []*cluster.TagRequest
 	least   *int // cache of leastLoad; nil until first used
 	out     builder
 }
@@ -138,7 +138,7 @@ type service struct {
 	// recorded is set if the plan already has the service's record, and must not change it again.
 	recorded bool
 	// command is the request for the next one-off command, or nil (action_exec.go).
-	command *cluster.RunRequest
+	command *cluster.TagRequest
 
 	quota    quota      // set by reconcile
 	requests []*request // at most one each for the current and the previous spec

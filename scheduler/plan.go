@@ -167,7 +167,7 @@ func (b *builder) dependOnMesh(n *node) {
 // read.
 func (b *builder) volume(v *cluster.Volume) {
 	b.plan.Volumes = append(b.plan.Volumes, *v)
-	b.expect[expectKey{cluster.ExpectVolume, cluster.VolumeKey(v.Node, v.Engine)}] = v.ModifyIndex
+	b.expect[expectKey{cluster.ExpectVolume, cluster.VolumeKey(v.Node, v.DockerName)}] = v.ModifyIndex
 }
 
 func (b *builder) create(r cluster.Replica, n *node, why string) {
@@ -232,7 +232,7 @@ func (b *builder) record(s *service) {
 		b.addDecision(Decision{Action: ActionWait, Deployment: s.key.Deployment, Service: s.key.Service, Why: s.rec.Reason})
 	}
 	rolledBack := slices.ContainsFunc(b.events, func(e cluster.Event) bool {
-		return e.Type == cluster.EventTakenBack && e.Deployment == s.key.Deployment
+		return e.Type == cluster.EventRolledBack && e.Deployment == s.key.Deployment
 	})
 	name := s.key.Deployment + "/" + s.key.Service
 	kind, msg := cluster.EventDegraded, degradation(name, was, s.rec)

@@ -145,7 +145,7 @@ func (w *world) actions() map[string]func(*rapid.T) {
 		"giveUp": func(t *rapid.T) {
 			if keys := sortedKeys(w.volumes.records); len(keys) > 0 {
 				v := w.volumes.records[rapid.SampledFrom(keys).Draw(t, "volume")]
-				w.giveUp(v.Node, v.Engine)
+				w.giveUp(v.Node, v.DockerName)
 			}
 		},
 		"time": func(t *rapid.T) {
@@ -282,9 +282,9 @@ func (w *world) bound(r *cluster.Replica, a *cluster.Accepted) bool {
 	return slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
 		v := w.volumes.records[cluster.VolumeKey(r.Node, a.Desired.EngineVolume(m.Volume))]
 		givenUp := v != nil && slices.ContainsFunc(w.view.GiveUps, func(g cluster.GiveUp) bool { // a give-up that no plan has recorded yet
-			return g.Node == v.Node && g.Volume == v.Engine && g.ClaimIndex > v.Heard
+			return g.Node == v.Node && g.Volume == v.DockerName && g.ClaimIndex > v.GiveUpIndex
 		})
-		return m.Volume != "" && mounts(a.Desired.Service(r.Service), m.Volume) && v != nil && v.Binds() && !givenUp
+		return m.Volume != "" && mounts(a.Desired.Service(r.Service), m.Volume) && v != nil && v.PinsService() && !givenUp
 	})
 }
 

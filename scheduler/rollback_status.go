@@ -12,9 +12,9 @@ import (
 func (p *pass) heldReasons() map[string]string {
 	reasons := map[string]string{}
 	for _, d := range p.in.Deployments {
-		if a := p.accepted.Deployments[d.Name]; a.TakenBack(d) {
+		if a := p.accepted.Deployments[d.Name]; a.RolledBack(d) {
 			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; %s",
-				a.Revision.Short(), a.Good(d).Revision.Short(), p.describeRollback(a, d), p.retryAdvice(a, d))
+				a.Revision.Short(), a.LastConverged(d).Revision.Short(), p.describeRollback(a, d), p.retryAdvice(a, d))
 		}
 	}
 	return reasons
@@ -24,11 +24,11 @@ func (p *pass) heldReasons() map[string]string {
 // is empty for the first event. When the event is repeated, it describes the difference from the
 // previous event.
 func (p *pass) recordRollbackEvent(a *cluster.Accepted, d cluster.DeploymentStatus, change string) {
-	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.Good(d).Revision.Short(), p.describeRollback(a, d))
+	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), p.describeRollback(a, d))
 	if change != "" {
 		message += "; " + change
 	}
-	p.out.events = append(p.out.events, cluster.Event{Type: cluster.EventTakenBack, Deployment: a.Name, Revision: a.Revision, Message: message})
+	p.out.events = append(p.out.events, cluster.Event{Type: cluster.EventRolledBack, Deployment: a.Name, Revision: a.Revision, Message: message})
 }
 
 // describeRollback describes why the given revision failed, and then lists the changes that the

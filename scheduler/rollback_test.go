@@ -42,7 +42,7 @@ func TestRollback(t *testing.T) {
 			if got := m.runs(); got != "v1-api:2 v1-db:1 v1-web:3" {
 				t.Errorf("after the failure: %s", got)
 			}
-			if st := m.statuses["shop"]; st.TakenBack != bad || st.Converged != good || !strings.HasPrefix(st.Failure, "web: slot ") {
+			if st := m.statuses["shop"]; st.RolledBack != bad || st.Converged != good || !strings.HasPrefix(st.Failure, "web: slot ") {
 				t.Errorf("recorded: %+v", st)
 			}
 			h := Health(m.input())[0]
@@ -113,7 +113,7 @@ func TestRepeatedRollback(t *testing.T) {
 		m.fate[version+"-web"] = crashes
 		rev := m.accept("shop", svc("web", version, 2))
 		m.settled(t)
-		if st := m.statuses["shop"]; m.runs() != "v1-web:2" || st.TakenBack != rev || st.Converged != good {
+		if st := m.statuses["shop"]; m.runs() != "v1-web:2" || st.RolledBack != rev || st.Converged != good {
 			t.Errorf("after %s: %s, %+v", version, m.runs(), st)
 		}
 	}
@@ -167,7 +167,7 @@ func TestRollbackWithinMonitor(t *testing.T) {
 		m.report(m.get(t, "shop", "web", 1), cluster.Failed, "exited with code 1", 1)
 	}
 	m.settled(t)
-	if st := m.statuses["shop"]; m.runs() != "v1-web:3" || st.TakenBack != bad || !strings.Contains(st.Failure, "did not stay up for 30s in 3 attempts: exited with code 1") {
+	if st := m.statuses["shop"]; m.runs() != "v1-web:3" || st.RolledBack != bad || !strings.Contains(st.Failure, "did not stay up for 30s in 3 attempts: exited with code 1") {
 		t.Errorf("afterwards: %s, %+v", m.runs(), st)
 	}
 }
@@ -263,7 +263,7 @@ func TestPauseInsteadOfRollback(t *testing.T) {
 			next := prepare(t, m)
 			rev := m.accept("shop", next)
 			m.settled(t)
-			if got := m.services["shop/web"].Rollout.State; got != cluster.RolloutPaused || m.statuses["shop"].TakenBack == rev {
+			if got := m.services["shop/web"].Rollout.State; got != cluster.RolloutPaused || m.statuses["shop"].RolledBack == rev {
 				t.Errorf("rollout %s, status %+v", got, m.statuses["shop"])
 			}
 			if !slices.ContainsFunc(byValue(m.replicas), func(r *cluster.Replica) bool { return r.SpecHash == "v1-web" && !r.Phase.Final() }) {

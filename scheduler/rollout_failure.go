@@ -94,14 +94,14 @@ func (p *pass) pauseIfFailing(s *service) {
 func (p *pass) rollBack(s *service, why string) {
 	a := p.accepted.Deployments[s.key.Deployment].Find(s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
-	if p.in.Format < cluster.FormatTakeBack || i < 0 || p.writesStatus(a.Name) {
+	if p.in.Format < cluster.FormatRollback || i < 0 || p.writesStatus(a.Name) {
 		return
 	}
 	status := p.in.Deployments[i]
 	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatLineage && len(p.kept[a.Name]) > 0 {
 		return
 	}
-	status.TakenBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
+	status.RolledBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
 	status.PullCredentials = p.failedCredentials(s)
 	p.out.plan.Deployments = append(p.out.plan.Deployments, status.ForFormat(p.in.Format))
 	p.expectStatus(a.Name, &p.in.Deployments[i])
@@ -114,7 +114,7 @@ func blamedServices(in Input) map[cluster.ServiceKey]string {
 	blamed := map[cluster.ServiceKey]string{}
 	for _, s := range in.Deployments {
 		a := in.View.Deployments[s.Name]
-		if !a.TakenBack(s) || a.Desired == nil {
+		if !a.RolledBack(s) || a.Desired == nil {
 			continue
 		}
 		name := s.BlamedService()
@@ -165,7 +165,7 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 // attempt would prolong the outage.
 func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 	return s.previous != nil && r.Phase == cluster.Failed && r.StartedAt.IsZero() && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool {
-		d := p.copyOn(u.Engine, r.Node)
+		d := p.copyOn(u.DockerName, r.Node)
 		return u.Restores() && d != nil && d.State == cluster.VolumePlanned && d.Restored.IsZero()
 	})
 }

@@ -143,7 +143,7 @@ func (p *pass) revisionClosedPort(s *service, r *cluster.Replica) bool {
 	if s.converged || i < 0 {
 		return false
 	}
-	good := p.accepted.Deployments[s.key.Deployment].Good(p.in.Deployments[i])
+	good := p.accepted.Deployments[s.key.Deployment].LastConverged(p.in.Deployments[i])
 	if good == nil {
 		return false
 	}

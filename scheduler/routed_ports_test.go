@@ -67,7 +67,7 @@ func (m *portSim) wantRuns(want string) {
 
 func (m *portSim) wantRolledBack(want bool) {
 	m.t.Helper()
-	if got := m.statuses["shop"].TakenBack == m.view.Deployments["shop"].Revision; got != want {
+	if got := m.statuses["shop"].RolledBack == m.view.Deployments["shop"].Revision; got != want {
 		m.t.Fatalf("rolled back = %t, want %t: %+v", got, want, m.statuses["shop"])
 	}
 }

@@ -69,7 +69,7 @@ func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but this service shares the network of service %s on node %s; "+
 			"copy the data to that node and set x-jaco-home to it, or %s",
-			sl.home.Engine, sl.home.Node, on.key.Service, at, sl.home.GiveUpAdvice(p.in.View))
+			sl.home.DockerName, sl.home.Node, on.key.Service, at, cluster.GiveUpAdvice(&sl.home.Volume, p.in.View))
 	default:
 		sl.pin = at
 	}
@@ -128,7 +128,7 @@ func (p *pass) unblockNetworkUsers(s *service) {
 func (p *pass) dataOf(s *service) *volumeCopy {
 	sets := slices.Clone(p.volumes.unnamed[s.key])
 	for _, u := range s.usesOf(s.spec) {
-		sets = append(sets, p.volumes.copies[u.Engine]...)
+		sets = append(sets, p.volumes.copies[u.DockerName]...)
 	}
 	return newest(sets, (*volumeCopy).binds)
 }

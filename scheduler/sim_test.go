@@ -64,7 +64,7 @@ type sim struct {
 	results    []cluster.BackupResult
 	gap        Gap
 	created    []string // the specs of all created replicas
-	requests   []cluster.RunRequest
+	requests   []cluster.TagRequest
 	emitted    []cluster.Event // the events of all plans
 	log        strings.Builder
 }

@@ -104,7 +104,7 @@ func holds(s *cluster.Snapshot, r cluster.Records) bool {
 		slices.Equal(s.Nodes(), r.Nodes) && slices.Equal(s.Replicas(), r.Replicas) &&
 		slices.Equal(s.Slices(), r.Slices) && slices.Equal(s.Volumes(), r.Volumes) &&
 		equalRecords(s.Services(), r.Services) && equalRecords(s.DeploymentStatuses(), r.Deployments) &&
-		equalRecords(s.MeshNodes(), r.MeshNodes) && equalRecords(s.RunRequests(), r.RunRequests) &&
+		equalRecords(s.MeshNodes(), r.MeshNodes) && equalRecords(s.TagRequests(), r.RunRequests) &&
 		slices.EqualFunc(s.Inventories(), r.Inventories, func(a, b cluster.Inventory) bool { return a.Node == b.Node })
 }
 
@@ -127,8 +127,8 @@ func (m *sim) refresh() {
 	refreshRecords(m.services, s.Services(), func(s *cluster.Service) string { return s.Deployment + "/" + s.Name })
 	refreshRecords(m.statuses, s.DeploymentStatuses(), func(d *cluster.DeploymentStatus) string { return d.Name })
 	refreshRecords(m.mesh.nodes, s.MeshNodes(), func(n *cluster.MeshNode) string { return n.Node })
-	refreshRecords(m.volumes.records, s.Volumes(), func(v *cluster.Volume) string { return cluster.VolumeKey(v.Node, v.Engine) })
-	m.mesh.slices, m.requests = s.Slices(), s.RunRequests()
+	refreshRecords(m.volumes.records, s.Volumes(), func(v *cluster.Volume) string { return cluster.VolumeKey(v.Node, v.DockerName) })
+	m.mesh.slices, m.requests = s.Slices(), s.TagRequests()
 	clear(m.volumes.inventoried)
 	for _, i := range s.Inventories() {
 		m.volumes.inventoried[i.Node] = true

@@ -46,7 +46,7 @@ func (v *simVolumes) inventory(node string) *cluster.ReportVolumes {
 	report := &cluster.ReportVolumes{Node: node, Complete: true}
 	for _, key := range sortedKeys(v.disks) {
 		if engine, here := strings.CutPrefix(key, cluster.VolumeKey(node, "")); here {
-			report.Volumes = append(report.Volumes, cluster.VolumeReport{Engine: engine})
+			report.Volumes = append(report.Volumes, cluster.VolumeReport{DockerName: engine})
 		}
 	}
 	return report
@@ -77,8 +77,8 @@ func (v *simVolumes) mount(m *sim, r *cluster.Replica, spec *desired.Service) bo
 	}
 	for _, key := range keys {
 		v.disks[key] = true
-		if rec := v.records[key]; rec != nil && rec.State != cluster.VolumeHeld {
-			m.must(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{Engine: rec.Engine}}})
+		if rec := v.records[key]; rec != nil && rec.State != cluster.VolumePresent {
+			m.must(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{DockerName: rec.DockerName}}})
 		}
 	}
 	return true

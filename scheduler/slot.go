@@ -104,7 +104,7 @@ func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
 	case sl.home == nil && p.nodes[i].status.keepsReplicas() && (sl.path.path != "" || sl.path.wait.text != ""):
 		return !sl.waits && sl.pin != r.Node
 	case !p.nodes[i].status.keepsReplicas() || hasVolume(s.spec) || sl.home != nil:
-		return p.nodes[i].status == nodeLeaving || sl.home != nil && sl.home.Binds() && sl.home.Node != r.Node
+		return p.nodes[i].status == nodeLeaving || sl.home != nil && sl.home.PinsService() && sl.home.Node != r.Node
 	}
 	return sl.pin != "" && sl.pin != r.Node || !p.isEligible(s, i) || p.replacedByDrain(s, sl, r)
 }

@@ -44,13 +44,13 @@ func (p *pass) lastData(s *service) map[int]*volumeCopy {
 	last := map[int]*volumeCopy{}
 	note := func(sets []*volumeCopy) {
 		for _, d := range sets {
-			if d.Begun && d.Binds() && p.owns(s, d) && (last[d.Slot] == nil || d.UsedAt.After(last[d.Slot].UsedAt)) {
+			if d.HasData && d.PinsService() && p.owns(s, d) && (last[d.Slot] == nil || d.UsedAt.After(last[d.Slot].UsedAt)) {
 				last[d.Slot] = d
 			}
 		}
 	}
 	for _, u := range s.usesOf(s.spec) {
-		note(p.volumes.copies[u.Engine])
+		note(p.volumes.copies[u.DockerName])
 	}
 	note(p.volumes.unnamed[s.key])
 	return last
@@ -90,7 +90,7 @@ func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
 // markBegun sets the Begun flag of a volume copy if the replica r, which mounts the copy, has
 // started.
 func (d *volumeCopy) markBegun(r *cluster.Replica) {
-	if !d.Begun && !r.StartedAt.IsZero() {
-		d.Begun, d.changed = true, true
+	if !d.HasData && !r.StartedAt.IsZero() {
+		d.HasData, d.changed = true, true
 	}
 }

@@ -20,22 +20,22 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 	case slices.ContainsFunc(sl.replicas, active):
 		return ""
 	case d.State == cluster.VolumePlanned:
-		return p.inventoryWait(d.Engine)
+		return p.inventoryWait(d.DockerName)
 	case !d.UsedAt.IsZero():
 		return ""
 	case p.volumes.unreportedReady != "":
-		return fmt.Sprintf("volume %s was found on node %s, but node %s has not reported its volumes yet and may have a newer copy", d.Engine, d.Node, p.volumes.unreportedReady)
+		return fmt.Sprintf("volume %s was found on node %s, but node %s has not reported its volumes yet and may have a newer copy", d.DockerName, d.Node, p.volumes.unreportedReady)
 	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica record shows which copy the slot used
 		return ""
 	}
-	for _, o := range p.volumeCopies(d.Engine) {
+	for _, o := range p.volumeCopies(d.DockerName) {
 		if slices.Contains(slices.Collect(maps.Values(allotted)), o) {
 			continue
 		}
-		if o.Slot == d.Slot && o != d && o.Begun && o.Binds() && o.UsedAt.IsZero() {
+		if o.Slot == d.Slot && o != d && o.HasData && o.PinsService() && o.UsedAt.IsZero() {
 			return fmt.Sprintf("volume %s exists on node %s and on node %s, and JACO cannot tell which copy is newer; "+
 				"choose a node with x-jaco-home, or discard a copy with a commit by a root signer that has the trailer %s or %s",
-				d.Engine, d.Node, o.Node, d.GiveUpTrailer(p.in.View), o.GiveUpTrailer(p.in.View))
+				d.DockerName, d.Node, o.Node, cluster.GiveUpTrailer(&d.Volume, p.in.View), cluster.GiveUpTrailer(&o.Volume, p.in.View))
 		}
 	}
 	return ""

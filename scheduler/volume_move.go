@@ -42,8 +42,8 @@ type volumeMove struct {
 
 // moveTargetOf returns the copy on another node into which a move is copying d, or nil.
 func (p *pass) moveTargetOf(d *volumeCopy) *volumeCopy {
-	for _, c := range p.volumeCopies(d.Engine) {
-		if c.Follows() && c.Source == d.Node {
+	for _, c := range p.volumeCopies(d.DockerName) {
+		if c.IsFollowing() && c.Source == d.Node {
 			return c
 		}
 	}
@@ -53,7 +53,7 @@ func (p *pass) moveTargetOf(d *volumeCopy) *volumeCopy {
 // inFinalPass reports whether d is the target of a move in its final pass. The source must not be
 // written to during that pass.
 func (d *volumeCopy) inFinalPass() bool {
-	return d.Follows() && (d.Step == cluster.CopyLast || d.Step == cluster.CopyWhole)
+	return d.IsFollowing() && (d.Step == cluster.CopyLast || d.Step == cluster.CopyWhole)
 }
 
 // finalPassReason returns the reason for a slot to wait if a move is making its final copy pass
@@ -61,7 +61,7 @@ func (d *volumeCopy) inFinalPass() bool {
 func (p *pass) finalPassReason(homes []*volumeCopy) reason {
 	for _, d := range homes {
 		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
-			return movingReason(d.Engine, c.Node, progressFinalPass)
+			return movingReason(d.DockerName, c.Node, progressFinalPass)
 		}
 	}
 	return reason{}
@@ -88,7 +88,7 @@ func (p *pass) finishVolumeMoves() {
 	unfinished := map[uint64]bool{}
 	var following []*volumeCopy
 	for _, d := range p.allCopies() {
-		if !d.Follows() {
+		if !d.IsFollowing() {
 			continue
 		}
 		following = append(following, d)
@@ -97,8 +97,8 @@ func (p *pass) finishVolumeMoves() {
 	for _, d := range following {
 		switch {
 		case !unfinished[d.Generation]:
-			d.State, d.Begun, d.UsedAt, d.changed = cluster.VolumeHeld, true, p.now, true
-			if source := p.onNode(d.Engine, d.Source); source != nil && !source.UsedAt.IsZero() {
+			d.State, d.HasData, d.UsedAt, d.changed = cluster.VolumePresent, true, p.now, true
+			if source := p.onNode(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
 				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
 			}
 			p.inheritLineage(d, p.now)
@@ -113,9 +113,9 @@ func (p *pass) finishVolumeMoves() {
 // inheritLineage records that the target copy of a move continues the write history of its source.
 // The parameter completed is the time at which the final copy pass ended, or zero before then.
 func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
-	if source := p.onNode(c.Engine, c.Source); source != nil {
+	if source := p.onNode(c.DockerName, c.Source); source != nil {
 		p.setLineage(c, cluster.Lineage{
-			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.Engine), AsOf: completed, Branch: source.Branch, Path: source.Path,
+			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.DockerName), AsOf: completed, Branch: source.Branch, Path: source.Path,
 		})
 	}
 }
@@ -132,8 +132,8 @@ func (p *pass) allCopies() []*volumeCopy {
 
 // hasSource reports whether the source of the move target c is still a usable copy.
 func (p *pass) hasSource(c *volumeCopy) bool {
-	d := p.onNode(c.Engine, c.Source)
-	return d != nil && d.Binds()
+	d := p.onNode(c.DockerName, c.Source)
+	return d != nil && d.PinsService()
 }
 
 // wantsCopy reports whether x-jaco-node still names the node of the move target c.
@@ -142,7 +142,7 @@ func (p *pass) wantsCopy(c *volumeCopy) bool {
 		if s.spec == nil || c.Unnamed() && !p.owns(s, c) {
 			continue
 		}
-		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Node == c.Node && (c.Unnamed() || u.Engine == c.Engine) }) {
+		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Node == c.Node && (c.Unnamed() || u.DockerName == c.DockerName) }) {
 			return true
 		}
 	}
@@ -195,7 +195,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	for _, m := range moves {
 		slices.SortFunc(m.sources, compareCopyKeys)
 		for _, d := range m.sources {
-			m.targets = append(m.targets, p.onNode(d.Engine, m.to))
+			m.targets = append(m.targets, p.onNode(d.DockerName, m.to))
 		}
 	}
 	return moves
@@ -210,7 +210,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 			continue
 		}
 		m.to = u.Node
-		if d := p.copyUsedBy(s, u.Engine); d != nil && d.Node != u.Node && d.State == cluster.VolumeHeld {
+		if d := p.copyUsedBy(s, u.DockerName); d != nil && d.Node != u.Node && d.State == cluster.VolumePresent {
 			m.sources = append(m.sources, d)
 		}
 	}
@@ -219,7 +219,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 	}
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
-			if d.Unnamed() && d.Node != m.to && d.State == cluster.VolumeHeld {
+			if d.Unnamed() && d.Node != m.to && d.State == cluster.VolumePresent {
 				m.sources = append(m.sources, d)
 			}
 		}
@@ -234,12 +234,12 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
-			if d.Engine == engine {
+			if d.DockerName == engine {
 				return d
 			}
 		}
 	}
-	return newest(p.volumes.copies[engine], func(d *volumeCopy) bool { return d.Binds() })
+	return newest(p.volumes.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
 }
 
 // onNode returns a node's copy of a volume, or nil.
@@ -249,12 +249,12 @@ func (p *pass) onNode(engine, node string) *volumeCopy {
 
 // reportProgress adds a reason with the progress of the move to each of its services.
 func (m *volumeMove) reportProgress(text string) {
-	m.addReason(movingReason(m.sources[0].Engine, m.to, text))
+	m.addReason(movingReason(m.sources[0].DockerName, m.to, text))
 }
 
 // reportStuck adds a reason with the obstacle to the move to each of its services.
 func (m *volumeMove) reportStuck(text string) {
-	m.addReason(reasonf(cluster.ServiceVolumeStuck, "volume %s cannot move to node %s: %s", m.sources[0].Engine, m.to, text))
+	m.addReason(reasonf(cluster.ServiceVolumeStuck, "volume %s cannot move to node %s: %s", m.sources[0].DockerName, m.to, text))
 }
 
 func (m *volumeMove) addReason(r reason) {
@@ -284,7 +284,7 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 		if why := p.overwriteBlocker(m.targets[i]); why != "" {
 			return why
 		}
-		if d.Unnamed() && !strings.HasPrefix(d.Engine, "jaco_") {
+		if d.Unnamed() && !strings.HasPrefix(d.DockerName, "jaco_") {
 			return fmt.Sprintf("the unnamed volume at %s was created by an older version of JACO and cannot be moved; declare it as a named volume", d.Target)
 		}
 		if d.node == nil || d.node.removed {
@@ -301,7 +301,7 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 		}
 		for _, o := range companions {
 			if d := p.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
-				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too", o.key.Service, d.Engine, m.to)
+				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too", o.key.Service, d.DockerName, m.to)
 			}
 		}
 	}
@@ -312,14 +312,14 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 // returns "" if overwriting c is safe.
 func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	switch {
-	case c == nil || c.Follows() || !c.GivenUp.IsZero():
+	case c == nil || c.IsFollowing() || !c.GivenUp.IsZero():
 		return ""
-	case c.State == cluster.VolumeHeld && c.Begun:
-		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice(p.in.View))
-	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.Begun && !c.Written:
+	case c.State == cluster.VolumePresent && c.HasData:
+		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.DockerName, cluster.GiveUpAdvice(&c.Volume, p.in.View))
+	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.HasData && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.Engine, c.GiveUpAdvice(p.in.View))
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.DockerName, cluster.GiveUpAdvice(&c.Volume, p.in.View))
 	}
 	return ""
 }
@@ -330,7 +330,7 @@ func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
 		if slices.Contains(m.services, s) || s.runsCommands() || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
 		}
-		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Engine == d.Engine && !u.ReadOnly }) {
+		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.DockerName == d.DockerName && !u.ReadOnly }) {
 			return s
 		}
 	}
@@ -344,7 +344,7 @@ func (p *pass) beginCopies(m *volumeMove) bool {
 	begun := true
 	for i, d := range m.sources {
 		c := m.targets[i]
-		begun = begun && c != nil && c.Follows() && c.Source == d.Node && c.Generation == m.targets[0].Generation
+		begun = begun && c != nil && c.IsFollowing() && c.Source == d.Node && c.Generation == m.targets[0].Generation
 	}
 	if begun {
 		return false
@@ -352,8 +352,8 @@ func (p *pass) beginCopies(m *volumeMove) bool {
 	generation := p.nextGeneration()
 	for i, d := range m.sources {
 		if m.targets[i] == nil {
-			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, Engine: d.Engine, Heard: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
-			slices.SortFunc(p.volumes.copies[d.Engine], compareCopyKeys)
+			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, DockerName: d.DockerName, GiveUpIndex: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
+			slices.SortFunc(p.volumes.copies[d.DockerName], compareCopyKeys)
 		}
 		c := m.targets[i]
 		c.Deployment, c.Name, c.Service, c.Slot, c.Target, c.Size = d.Deployment, d.Name, d.Service, d.Slot, d.Target, d.Size
@@ -372,7 +372,7 @@ func (p *pass) cancelFinalPass(m *volumeMove) {
 	}
 	generation := p.nextGeneration()
 	for _, c := range m.targets {
-		if c != nil && c.Follows() {
+		if c != nil && c.IsFollowing() {
 			c.Generation, c.Step, c.SteppedAt, c.changed = generation, cluster.CopyRuns, p.now, true
 		}
 	}

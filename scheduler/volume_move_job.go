@@ -39,7 +39,7 @@ func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
 			}
 			engines := p.in.View.EngineVolumes(r)
 			if slices.ContainsFunc(sets, func(d *volumeCopy) bool {
-				return d.Node == r.Node && (slices.Contains(engines, d.Engine) || d.Unnamed() && p.owns(s, d))
+				return d.Node == r.Node && (slices.Contains(engines, d.DockerName) || d.Unnamed() && p.owns(s, d))
 			}) {
 				return r
 			}

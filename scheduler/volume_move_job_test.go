@@ -71,7 +71,7 @@ func TestFrequentJobsDoNotStarveMove(t *testing.T) {
 				m.advance(r)
 				continue
 			}
-			if target != nil && target.Follows() && target.Step != cluster.CopyRuns && target.Step != cluster.CopyReady {
+			if target != nil && target.IsFollowing() && target.Step != cluster.CopyRuns && target.Step != cluster.CopyReady {
 				t.Fatalf("job %s runs during the final pass", r.Service)
 			}
 			if m.advance(r); m.now.Sub(r.CreatedAt) >= 100*time.Second {

@@ -43,13 +43,13 @@ func (d *simData) copy(m *sim, fails func() bool) bool {
 	busy := false
 	for _, key := range sortedKeys(m.volumes.records) {
 		v := m.volumes.records[key]
-		if !v.Follows() || v.Step == cluster.CopyReady || v.Step == cluster.CopyWhole ||
+		if !v.IsFollowing() || v.Step == cluster.CopyReady || v.Step == cluster.CopyWhole ||
 			m.nodes[v.Node].State != cluster.NodeReady || m.nodes[v.Source].State != cluster.NodeReady {
 			continue
 		}
 		next, problem := cluster.CopyReady, ""
 		if v.Step == cluster.CopyLast {
-			if d.writes(m, v.Source, v.Engine) {
+			if d.writes(m, v.Source, v.DockerName) {
 				continue
 			}
 			next = cluster.CopyWhole
@@ -57,7 +57,7 @@ func (d *simData) copy(m *sim, fails func() bool) bool {
 		if fails() {
 			next, problem = cluster.CopyRuns, "the disk has no room for the copy"
 		} else {
-			d.holds[key], m.volumes.disks[key] = d.holds[cluster.VolumeKey(v.Source, v.Engine)], true
+			d.holds[key], m.volumes.disks[key] = d.holds[cluster.VolumeKey(v.Source, v.DockerName)], true
 		}
 		if v.Step == next && v.Problem == problem {
 			continue
@@ -124,7 +124,7 @@ func TestDataMoves(t *testing.T) {
 	for _, v := range m.volumes.records {
 		states[v.State]++
 	}
-	if states[cluster.VolumeHeld] != 2 || states[cluster.VolumeSuperseded] != 4 {
+	if states[cluster.VolumePresent] != 2 || states[cluster.VolumeSuperseded] != 4 {
 		t.Errorf("got %v", states)
 	}
 	// A re-created cluster knows only the generations of the copies.
@@ -133,7 +133,7 @@ func TestDataMoves(t *testing.T) {
 	clear(m.services)
 	for key, v := range m.volumes.records {
 		m.volumes.records[key] = &cluster.Volume{
-			Node: v.Node, Engine: v.Engine, Service: "db", Slot: 1, State: cluster.VolumeHeld, Begun: true, ModifyIndex: m.index,
+			Node: v.Node, DockerName: v.DockerName, Service: "db", Slot: 1, State: cluster.VolumePresent, HasData: true, ModifyIndex: m.index,
 			VolumeCopy: cluster.VolumeCopy{Generation: v.Generation},
 		}
 	}
@@ -171,7 +171,7 @@ func TestDataDoesNotMove(t *testing.T) {
 		}, "the placement rules of service db exclude that node"},
 		"the target node has its own data": {func(m *sim) {
 			m.found("n2", "jaco_shop_data", "db", 1)
-			m.volumes.records[cluster.VolumeKey("n2", "jaco_shop_data")].Begun = true
+			m.volumes.records[cluster.VolumeKey("n2", "jaco_shop_data")].HasData = true
 		}, "that node already has a copy of jaco_shop_data"},
 	}
 	for name, tt := range tests {

@@ -37,7 +37,7 @@ func (p *pass) pinSlotsToData(s *service) {
 		for at, u := range uses {
 			d := allotted[at][sl.number]
 			if global {
-				d = p.copyOn(u.Engine, sl.pin)
+				d = p.copyOn(u.DockerName, sl.pin)
 			}
 			missing = cmp.Or(missing, p.switchWait(s, u, d))
 			if d != nil && !d.isVacant() {
@@ -72,7 +72,7 @@ func (p *pass) pinSlotsToData(s *service) {
 // is failing over from that node, its x-jaco-node is ignored until the node is Ready again.
 func (p *pass) namedNode(uses []volumeUse) string {
 	for _, u := range uses {
-		if u.Node != "" && (p.isReady(u.Node) || p.lostCopy(u.Engine) == nil) {
+		if u.Node != "" && (p.isReady(u.Node) || p.lostCopy(u.DockerName) == nil) {
 			return u.Node
 		}
 	}
@@ -90,7 +90,7 @@ func (p *pass) volumesInPlace(s *service) bool {
 			if !u.shared && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
 				return false // two replicas share a copy, which the spec no longer allows
 			}
-			if d := p.copyOn(u.Engine, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
+			if d := p.copyOn(u.DockerName, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
 				return false
 			}
 		}
@@ -107,7 +107,7 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 		switch {
 		case d.Node != home.Node:
 			sl.why = reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but volume %s is on node %s; set x-jaco-node to the same node for both, or %s",
-				home.Engine, home.Node, d.Engine, d.Node, d.GiveUpAdvice(p.in.View))
+				home.DockerName, home.Node, d.DockerName, d.Node, cluster.GiveUpAdvice(&d.Volume, p.in.View))
 		case sl.why.text == "":
 			sl.why = volumeReason(p.unavailableReason(d))
 		}
@@ -127,18 +127,18 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 // considered.
 func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 	var sets []*volumeCopy
-	failingOver := p.lostCopy(u.Engine) != nil // during a failover, only the replacement copy is considered
-	for _, d := range p.volumes.copies[u.Engine] {
+	failingOver := p.lostCopy(u.DockerName) != nil // during a failover, only the replacement copy is considered
+	for _, d := range p.volumes.copies[u.DockerName] {
 		if d.binds() && (u.Home == "" || u.Home == d.Node) && (!failingOver || d.State == cluster.VolumePlanned) {
 			sets = append(sets, d)
 		}
 	}
 	if u.Home != "" && len(sets) == 0 {
-		d := p.copyOn(u.Engine, u.Home)
+		d := p.copyOn(u.DockerName, u.Home)
 		if d != nil && d.State == cluster.VolumeSuperseded {
 			p.revive(d)
 		}
-		if d != nil && d.State == cluster.VolumeHeld {
+		if d != nil && d.State == cluster.VolumePresent {
 			if !d.GivenUp.IsZero() { // x-jaco-home overrides an earlier Give-Up of the copy
 				d.GivenUp, d.changed = signing.Hash{}, true
 			}
@@ -149,10 +149,10 @@ func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 	if len(sets) == 0 {
 		return found
 	}
-	if u.shared && slices.ContainsFunc(sets, func(d *volumeCopy) bool { return d.Begun }) {
+	if u.shared && slices.ContainsFunc(sets, func(d *volumeCopy) bool { return d.HasData }) {
 		// Replicas that share the volume use a copy with data, not an empty copy that was only
 		// planned.
-		sets = slices.DeleteFunc(sets, func(d *volumeCopy) bool { return !d.Begun && !d.used })
+		sets = slices.DeleteFunc(sets, func(d *volumeCopy) bool { return !d.HasData && !d.used })
 	}
 	taken := map[*volumeCopy]bool{}
 	take := func(sl *slot, d *volumeCopy) {
@@ -172,12 +172,12 @@ func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		take(sl, newest(sets, func(d *volumeCopy) bool {
-			return d.Slot == sl.number && d.Binds() && p.owns(s, d) && !taken[d]
+			return d.Slot == sl.number && d.PinsService() && p.owns(s, d) && !taken[d]
 		}))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		take(sl, newest(sets, func(d *volumeCopy) bool { return d.Slot == sl.number && d.Binds() && !taken[d] }))
+		take(sl, newest(sets, func(d *volumeCopy) bool { return d.Slot == sl.number && d.PinsService() && !taken[d] }))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -262,23 +262,23 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	switch {
 	case u.External && !p.volumes.hasRecords:
 		return ""
-	case u.External && slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds):
-		return fmt.Sprintf("volume %s is external, and another replica uses it; set `x-jaco-shared: true` to let replicas on one node share it", u.Engine)
+	case u.External && slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds):
+		return fmt.Sprintf("volume %s is external, and another replica uses it; set `x-jaco-shared: true` to let replicas on one node share it", u.DockerName)
 	case u.External && u.Home == "":
-		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run", u.Engine, u.Engine)
+		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run", u.DockerName, u.DockerName)
 	case u.Home != "":
-		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.Engine, u.Home)
+		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
 	case u.Node != "" && p.node(u.Node) == nil:
-		return fmt.Sprintf("volume %s cannot be created on node %s, which is not a cluster member; correct x-jaco-node", u.Engine, u.Node)
+		return fmt.Sprintf("volume %s cannot be created on node %s, which is not a cluster member; correct x-jaco-node", u.DockerName, u.Node)
 	case p.volumes.unreported != "":
-		return p.inventoryWait(u.Engine)
+		return p.inventoryWait(u.DockerName)
 	}
 	if why := p.renameWait(s, u); why != "" {
 		return why
 	}
-	if u.From != "" && !u.Restores() && p.lostCopy(u.Engine) == nil && !slices.ContainsFunc(p.volumes.copies[u.Engine], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
+	if u.From != "" && !u.Restores() && p.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
 		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
-			u.Engine, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
+			u.DockerName, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
 	}
 	return ""
 }
@@ -293,39 +293,39 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
 			continue
 		}
-		if slices.ContainsFunc(p.family(u.Engine), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
+		if slices.ContainsFunc(p.family(u.DockerName), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
 			continue // the deployment has run on its own data since the rename
 		}
-		if u.Restores() && desired.BaseVolume(d.Engine) == desired.BaseVolume(u.Engine) {
+		if u.Restores() && desired.BaseVolume(d.DockerName) == desired.BaseVolume(u.DockerName) {
 			continue // the rename was reverted, so x-jaco-from would name this volume itself
 		}
-		l.Engine = d.Engine
+		l.DockerName = d.DockerName
 		where := "the data is on node " + d.Node
 		if p.node(d.Node) == nil {
 			where += ", which is no longer a cluster member"
 		} else if !d.UsedAt.IsZero() {
 			where += ", last used " + timestamp(d.UsedAt)
 		}
-		return fmt.Sprintf("volume %s has not been created (%s): %s%s", u.Engine, where, l.Advice(p.accepted), p.otherFormerNames(s, u, l.Engine))
+		return fmt.Sprintf("volume %s has not been created (%s): %s%s", u.DockerName, where, l.Advice(p.accepted), p.otherFormerNames(s, u, l.DockerName))
 	}
 	return ""
 }
 
 // unavailableReason returns why no replica can use d now, or "" if d is available.
 func (p *pass) unavailableReason(d *volumeCopy) string {
-	where := "volume " + d.Engine + " is on node " + d.Node
+	where := "volume " + d.DockerName + " is on node " + d.Node
 	switch n := d.node; {
 	case !d.GivenUp.IsZero():
 		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; remove it with docker volume rm, or set x-jaco-home to that node to use it",
-			d.Engine, d.Node, d.GivenUp.Short())
+			d.DockerName, d.Node, d.GivenUp.Short())
 	case n == nil:
 		return fmt.Sprintf("%s, which is no longer a cluster member; %s", where, p.witness().LostAdvice(&d.Volume))
 	case n.removed:
-		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, d.GiveUpAdvice(p.in.View))
+		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, cluster.GiveUpAdvice(&d.Volume, p.in.View))
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:
-		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.Engine, d.Node, sinceText(d.Since), p.witness().LostAdvice(&d.Volume))
+		return fmt.Sprintf("volume %s is missing from node %s%s; %s", d.DockerName, d.Node, sinceText(d.Since), p.witness().LostAdvice(&d.Volume))
 	}
 	return ""
 }
@@ -380,7 +380,7 @@ func (p *pass) reportPlacementConflict(s *service) {
 		}
 		r := fixedRefusal(s.spec, &p.nodes[at])
 		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which %s; change the service's placement, or move the volume with x-jaco-node",
-			sl.home.Engine, sl.home.Node, describeRefusal(s.spec, r, 1)))
+			sl.home.DockerName, sl.home.Node, describeRefusal(s.spec, r, 1)))
 		return
 	}
 }
@@ -397,7 +397,7 @@ func (p *pass) conflictingCopy(q *request, n *node) *volumeCopy {
 		}
 	}
 	for _, u := range q.service.usesOf(q.spec) {
-		if d := p.copyOn(u.Engine, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || p.lostCopy(u.Engine) != nil) && (d.binds() || d.isLeftover())) {
+		if d := p.copyOn(u.DockerName, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || p.lostCopy(u.DockerName) != nil) && (d.binds() || d.isLeftover())) {
 			return d
 		}
 	}
@@ -417,7 +417,7 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 	}
 	var homes []*volumeCopy
 	for _, u := range s.usesOf(spec) {
-		d := p.copyOn(u.Engine, sl.pin)
+		d := p.copyOn(u.DockerName, sl.pin)
 		if s.spec.Mode != desired.Global {
 			d = p.assignCopies(s, u)[sl.number]
 		}

@@ -24,7 +24,7 @@ func (m *sim) found(node, engine, service string, slot int) {
 	m.index++
 	key := cluster.VolumeKey(node, engine)
 	m.volumes.disks[key] = true
-	m.volumes.records[key] = &cluster.Volume{Node: node, Engine: engine, Service: service, Slot: slot, State: cluster.VolumeHeld, UsedAt: m.now, ModifyIndex: m.index}
+	m.volumes.records[key] = &cluster.Volume{Node: node, DockerName: engine, Service: service, Slot: slot, State: cluster.VolumePresent, UsedAt: m.now, ModifyIndex: m.index}
 }
 
 // reasonOf returns a service's recorded reason without timestamps.
@@ -127,7 +127,7 @@ func waits() map[string]dataWaitCase {
 		"the folder was renamed without x-jaco-from": {
 			func(m *sim) {
 				m.found("n2", "jaco_store_data", "db", 1)
-				m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", Engine: "jaco_store_data", Commit: signing.Hash{1}}}
+				m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
 			"volume jaco_shop_data has not been created (the data is on node n2, last used 2026-03-01 12:00:00 UTC): volume data would start empty, but deployment store",
 			func(m *sim) {
@@ -322,7 +322,7 @@ func TestUnnamedVolumeStays(t *testing.T) {
 	m.settled(t)
 	m.index++
 	m.volumes.records["n1/jaco_shop_db.1_x"] = &cluster.Volume{
-		Node: "n1", Engine: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, ModifyIndex: m.index,
+		Node: "n1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, ModifyIndex: m.index,
 	}
 	m.volumes.disks["n1/jaco_shop_db.1_x"] = true
 	m.accept("shop", svc("db", "v2", 1))
@@ -381,7 +381,7 @@ func TestUnnamedVolumeIsUsedAgain(t *testing.T) {
 	m.settled(t)
 	m.index++
 	m.volumes.records["n1/x"] = &cluster.Volume{
-		Node: "n1", Engine: "x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, GivenUp: signing.Hash{1}, ModifyIndex: m.index,
+		Node: "n1", DockerName: "x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, GivenUp: signing.Hash{1}, ModifyIndex: m.index,
 	}
 	m.volumes.disks["n1/x"] = true
 	m.accept("shop", svc("db", "v2", 1))

@@ -23,9 +23,9 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 	}
 	for _, u := range uses {
 		why := ""
-		if d := newest(p.volumes.copies[u.Engine], (*volumeCopy).binds); d != nil {
+		if d := newest(p.volumes.copies[u.DockerName], (*volumeCopy).binds); d != nil {
 			why = p.implicitReturn(s, u, d)
-		} else if p.lostCopy(u.Engine) == nil {
+		} else if p.lostCopy(u.DockerName) == nil {
 			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
 		if why != "" {
@@ -40,28 +40,28 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 // copy explicitly: with a backup time, with `x-jaco-restore: none` or with x-jaco-from.
 func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	latest := u.Restores() && u.Restore.At.IsZero()
-	implicit := u.Restore == nil && u.Engine == desired.BaseVolume(u.Engine)
+	implicit := u.Restore == nil && u.DockerName == desired.BaseVolume(u.DockerName)
 	if !latest && !implicit || d.used || d.State == cluster.VolumePlanned || d.CreateIndex >= s.accepted.ClaimIndex {
 		return ""
 	}
 	live := p.laterData(s, u, d)
-	if live == nil || p.declared(live.Engine) {
+	if live == nil || p.declared(live.DockerName) {
 		return ""
 	}
-	stale := fmt.Sprintf("%s (last used %s), although %s has newer data", d.Engine, timestamp(d.UsedAt), live.Engine)
+	stale := fmt.Sprintf("%s (last used %s), although %s has newer data", d.DockerName, timestamp(d.UsedAt), live.DockerName)
 	deployment, place := s.key.Deployment, p.accepted.VolumePlace(s.key.Deployment, u.Name)
 	if latest {
 		return fmt.Sprintf("was restored from `latest` before, so the service would start on %s; to continue with the newer data, write `%s` %s, and %s; "+
 			"to return to the older volume, write `%s` instead; to restore again, write the time of a backup (see jaco status backups %s)",
-			stale, p.accepted.TakeOverLine(deployment, live.Engine), place, p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}),
-			p.accepted.TakeOverLine(deployment, d.Engine), deployment)
+			stale, p.accepted.TakeOverLine(deployment, live.DockerName), place, p.accepted.RemovalAdvice(deployment, []string{"x-jaco-restore"}),
+			p.accepted.TakeOverLine(deployment, d.DockerName), deployment)
 	}
 	also := ""
-	if home := p.copyOn(live.Engine, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
+	if home := p.copyOn(live.DockerName, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
 		also = ", and " + p.accepted.RemovalAdvice(deployment, []string{"x-jaco-home"})
 	}
 	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data%s",
-		stale, place, p.accepted.TakeOverLine(deployment, live.Engine), also, p.otherFormerNames(s, u, live.Engine))
+		stale, place, p.accepted.TakeOverLine(deployment, live.DockerName), also, p.otherFormerNames(s, u, live.DockerName))
 }
 
 // laterData returns the copy under another Docker name that has held a volume's data after the copy d, or nil. That is
@@ -69,11 +69,11 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCopy) {
 	consider := func(o *volumeCopy, runs bool) {
 		later := runs || o.UsedAt.After(d.UsedAt) // UsedAt is not updated while a replica runs
-		if o.Engine != u.Engine && o.Begun && o.GivenUp.IsZero() && !o.IsCopy() && later && (live == nil || o.UsedAt.After(live.UsedAt)) {
+		if o.DockerName != u.DockerName && o.HasData && o.GivenUp.IsZero() && !o.IsCopy() && later && (live == nil || o.UsedAt.After(live.UsedAt)) {
 			live = o
 		}
 	}
-	for _, o := range p.family(u.Engine) {
+	for _, o := range p.family(u.DockerName) {
 		if o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name {
 			consider(o, false)
 		}
@@ -89,7 +89,7 @@ func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCo
 	for _, l := range p.in.View.LeftVolumes {
 		if l.Deployment == s.key.Deployment && l.Volume == u.Name {
 			if last := p.lastUsed(l); last != nil {
-				consider(p.copyOn(last.Engine, last.Node), p.ownerRuns(last))
+				consider(p.copyOn(last.DockerName, last.Node), p.ownerRuns(last))
 			}
 		}
 	}
@@ -111,8 +111,8 @@ func (p *pass) otherFormerNames(s *service, u volumeUse, engine string) string {
 		if l.Deployment != s.key.Deployment || l.Volume != u.Name {
 			continue
 		}
-		if last := p.lastUsed(l); last != nil && last.Engine != engine {
-			lines = append(lines, "`"+p.accepted.TakeOverLine(s.key.Deployment, last.Engine)+"`")
+		if last := p.lastUsed(l); last != nil && last.DockerName != engine {
+			lines = append(lines, "`"+p.accepted.TakeOverLine(s.key.Deployment, last.DockerName)+"`")
 		}
 	}
 	if len(lines) == 0 {
@@ -127,7 +127,7 @@ func (p *pass) family(engine string) []*volumeCopy {
 	if p.volumes.families == nil {
 		p.volumes.families = map[string][]*volumeCopy{}
 		for _, d := range p.allCopies() {
-			base := desired.BaseVolume(d.Engine)
+			base := desired.BaseVolume(d.DockerName)
 			p.volumes.families[base] = append(p.volumes.families[base], d)
 		}
 	}
@@ -139,14 +139,14 @@ func (p *pass) family(engine string) []*volumeCopy {
 func (p *pass) lastUsed(l cluster.LeftVolume) *cluster.Volume {
 	var copies []cluster.Volume
 	for _, d := range p.allCopies() {
-		if d.Engine == l.Engine || !p.declared(d.Engine) {
+		if d.DockerName == l.DockerName || !p.declared(d.DockerName) {
 			copies = append(copies, d.Volume)
 		}
 	}
 	if last := l.LastUsed(copies); last != nil {
 		return last
 	}
-	if d := newest(p.volumeCopies(l.Engine), (*volumeCopy).binds); d != nil {
+	if d := newest(p.volumeCopies(l.DockerName), (*volumeCopy).binds); d != nil {
 		return &d.Volume
 	}
 	return nil
@@ -162,7 +162,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	var old *volumeCopy
 	for _, d := range p.copiesOwnedBy(s.key) {
 		atPath := d.Unnamed() && d.Target == u.Path || d.Path == u.Path
-		if atPath && d.Begun && d.Binds() && !p.declared(d.Engine) && (old == nil || d.UsedAt.After(old.UsedAt)) {
+		if atPath && d.HasData && d.PinsService() && !p.declared(d.DockerName) && (old == nil || d.UsedAt.After(old.UsedAt)) {
 			old = d
 		}
 	}
@@ -170,7 +170,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 		return ""
 	}
 	for _, d := range p.allCopies() { // the service may have had another name since
-		if d.Deployment != s.key.Deployment || d.Path != u.Path || !d.Begun || !d.Binds() || p.declared(d.Engine) {
+		if d.Deployment != s.key.Deployment || d.Path != u.Path || !d.HasData || !d.PinsService() || p.declared(d.DockerName) {
 			continue
 		}
 		if runs := p.ownerRuns(&d.Volume); runs && !p.ownerRuns(&old.Volume) || runs == p.ownerRuns(&old.Volume) && d.UsedAt.After(old.UsedAt) {
@@ -178,13 +178,13 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 		}
 	}
 	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
-		u.Path, old.Engine, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.Engine), desired.FromNothing)
+		u.Path, old.DockerName, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.DockerName), desired.FromNothing)
 }
 
 // missingBackup returns an explanation if a restore is certain to find no backup, or else "". This
 // avoids stopping the service for a restore that must fail.
 func (p *pass) missingBackup(s *service, u volumeUse) string {
-	v := p.declaration(u.Engine)
+	v := p.declaration(u.DockerName)
 	if v == nil || !v.Restores() || p.witness().Objection(s.key.Deployment, v) != "" { // an objection names the right line
 		return ""
 	}

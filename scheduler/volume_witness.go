@@ -36,7 +36,7 @@ func (p *pass) switchWait(s *service, u volumeUse, d *volumeCopy) string {
 	if d != nil && d.used && d.State != cluster.VolumePlanned {
 		return ""
 	}
-	if v := p.declaration(u.Engine); v != nil && (v.Backup != nil || v.Restores()) && (d == nil || d.isVacant() || d.State == cluster.VolumePlanned) {
+	if v := p.declaration(u.DockerName); v != nil && (v.Backup != nil || v.Restores()) && (d == nil || d.isVacant() || d.State == cluster.VolumePlanned) {
 		if why := p.witness().Objection(s.key.Deployment, v); why != "" {
 			return why
 		}
@@ -45,8 +45,8 @@ func (p *pass) switchWait(s *service, u volumeUse, d *volumeCopy) string {
 		return ""
 	}
 	// The writes of a run that outlives the switch would go to data that is no longer live.
-	replaced := slices.DeleteFunc(slices.Clone(p.family(u.Engine)), func(o *volumeCopy) bool {
-		return !p.isReady(o.Node) || o.Engine == u.Engine && (u.Home == "" || o.Node == u.Home) || o.Engine != u.Engine && p.declared(o.Engine)
+	replaced := slices.DeleteFunc(slices.Clone(p.family(u.DockerName)), func(o *volumeCopy) bool {
+		return !p.isReady(o.Node) || o.DockerName == u.DockerName && (u.Home == "" || o.Node == u.Home) || o.DockerName != u.DockerName && p.declared(o.DockerName)
 	})
 	if len(replaced) == 0 {
 		return ""

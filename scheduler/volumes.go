@@ -32,22 +32,24 @@ type volumeCopy struct {
 func (d *volumeCopy) Unnamed() bool { return d.Volume.Unnamed() && !d.named }
 
 // binds reports whether a service that declares the volume must run on this copy's node. Unlike
-// cluster.Volume.Binds, it includes a copy that a replica is about to fill.
+// cluster.Volume.PinsService, it includes a copy that a replica is about to fill.
 func (d *volumeCopy) binds() bool {
 	if d.IsCopy() || d.FailingOver() {
 		return false
 	}
-	return d.Binds() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.status.keepsReplicas())
+	return d.PinsService() || d.used && d.GivenUp.IsZero() && (d.guessed || d.node != nil && d.node.status.keepsReplicas())
 }
 
 // isLeftover reports whether a Give-Up trailer discarded the copy, but the copy still exists on its
 // node. No replica may start on the copy, and the volume cannot be created again on that node.
-func (d *volumeCopy) isLeftover() bool { return d.State == cluster.VolumeHeld && !d.GivenUp.IsZero() }
+func (d *volumeCopy) isLeftover() bool {
+	return d.State == cluster.VolumePresent && !d.GivenUp.IsZero()
+}
 
 // isVacant reports whether a Give-Up trailer discarded the copy and the copy no longer exists. The
 // volume can then be created again on that node.
 func (d *volumeCopy) isVacant() bool {
-	return d.State != cluster.VolumeHeld && !d.IsCopy() && !d.GivenUp.IsZero()
+	return d.State != cluster.VolumePresent && !d.IsCopy() && !d.GivenUp.IsZero()
 }
 
 // isServed reports whether a replica uses the copy on a node that is neither Down nor removed.
@@ -128,7 +130,7 @@ func (p *pass) indexVolumes() {
 }
 
 func compareCopyKeys(a, b *volumeCopy) int {
-	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Engine, b.Engine))
+	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.DockerName, b.DockerName))
 }
 
 // addCopy adds a volume copy to the pass's indexes. A copy of an unnamed volume is indexed both by
@@ -139,9 +141,9 @@ func (p *pass) addCopy(v cluster.Volume) *volumeCopy {
 	if v.Unnamed() {
 		key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 		p.volumes.unnamed[key] = append(p.volumes.unnamed[key], d)
-		d.named = p.declared(v.Engine)
+		d.named = p.declared(v.DockerName)
 	}
-	p.volumes.copies[v.Engine] = append(p.volumes.copies[v.Engine], d)
+	p.volumes.copies[v.DockerName] = append(p.volumes.copies[v.DockerName], d)
 	return d
 }
 
@@ -187,7 +189,7 @@ func (p *pass) indexVolumeUse(s *service) {
 			continue
 		}
 		for _, u := range p.usesOfReplica(s, r) {
-			d := p.copyOn(u.Engine, r.Node)
+			d := p.copyOn(u.DockerName, r.Node)
 			if d == nil {
 				d = p.inferCopy(s, r, u)
 			}
@@ -215,7 +217,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	uses := s.usesOf(s.likelySpecOf(r))
 	if s.specOf(r) == nil {
 		for i := range uses {
-			uses[i].Engine = cluster.MountedInPlaceOf(p.in.Volumes, r, &uses[i].VolumeUse)
+			uses[i].DockerName = cluster.MountedInPlaceOf(p.in.Volumes, r, &uses[i].VolumeUse)
 		}
 	}
 	return uses
@@ -224,7 +226,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 // markUsed marks the copies that r mounts as used.
 func (p *pass) markUsed(s *service, r *cluster.Replica) {
 	for _, u := range p.usesOfReplica(s, r) {
-		if d := p.copyOn(u.Engine, r.Node); d != nil {
+		if d := p.copyOn(u.DockerName, r.Node); d != nil {
 			d.used, d.serving = true, d.serving || !r.Stop
 		}
 	}
@@ -242,8 +244,8 @@ func (p *pass) markUsed(s *service, r *cluster.Replica) {
 // returns nil.
 func (p *pass) inferCopy(s *service, r *cluster.Replica, u volumeUse) *volumeCopy {
 	v := cluster.Volume{
-		Node: r.Node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name, Service: r.Service, Slot: r.Slot,
-		State: cluster.VolumeHeld, UsedAt: r.CreatedAt, Heard: r.CreateIndex,
+		Node: r.Node, DockerName: u.DockerName, Deployment: s.key.Deployment, Name: u.Name, Service: r.Service, Slot: r.Slot,
+		State: cluster.VolumePresent, UsedAt: r.CreatedAt, GiveUpIndex: r.CreateIndex,
 	}
 	switch told := p.volumes.inventoried[r.Node]; {
 	case active(r) && r.StartedAt.IsZero():
@@ -274,15 +276,15 @@ func (p *pass) applyGiveUps() {
 	}
 	for _, g := range p.in.View.GiveUps {
 		for _, d := range p.volumeCopies(g.Volume) {
-			if d.Node != g.Node || g.ClaimIndex <= d.Heard {
+			if d.Node != g.Node || g.ClaimIndex <= d.GiveUpIndex {
 				continue
 			}
 			switch {
 			// A trailer from before a recovery may refer to data that the lost part of the log has replaced.
 			case d.isServed() || p.rollbackNeeds(d) || p.in.Era.Recovered && g.Date.Before(p.in.Era.Since):
-				d.Heard, d.changed = g.ClaimIndex, true
+				d.GiveUpIndex, d.changed = g.ClaimIndex, true
 			case d.matchesGiveUp(g, p.volumeCopies(g.Volume)):
-				d.Heard, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
+				d.GiveUpIndex, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
 			}
 		}
 	}
@@ -304,7 +306,7 @@ func (d *volumeCopy) matchesGiveUp(g cluster.GiveUp, sets []*volumeCopy) bool {
 	if d.guessed {
 		return d.node == nil || d.node.state != cluster.NodeDown || g.ClaimIndex > d.node.modifyIndex
 	}
-	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *volumeCopy) bool { return o != d && o.State == cluster.VolumeHeld && o.Binds() })
+	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *volumeCopy) bool { return o != d && o.State == cluster.VolumePresent && o.PinsService() })
 }
 
 // revokeGiveUpsInUse clears the given-up mark of each copy that is in use on a Ready node.
@@ -324,16 +326,16 @@ func (p *pass) volumeCopies(engine string) []*volumeCopy { return p.volumes.copi
 // yet.
 func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node string) {
 	for _, u := range s.usesOf(spec) {
-		d := p.copyOn(u.Engine, node)
+		d := p.copyOn(u.DockerName, node)
 		if d == nil {
 			if u.External {
 				continue // external volumes are recorded only from a node's report
 			}
 			d = p.addCopy(cluster.Volume{
-				Node: node, Engine: u.Engine, Deployment: s.key.Deployment, Name: u.Name,
-				State: cluster.VolumePlanned, Heard: p.in.View.ClaimIndex, VolumeCopy: cluster.VolumeCopy{Generation: p.peerGeneration(u.Engine)},
+				Node: node, DockerName: u.DockerName, Deployment: s.key.Deployment, Name: u.Name,
+				State: cluster.VolumePlanned, GiveUpIndex: p.in.View.ClaimIndex, VolumeCopy: cluster.VolumeCopy{Generation: p.peerGeneration(u.DockerName)},
 			})
-			slices.SortFunc(p.volumes.copies[u.Engine], compareCopyKeys)
+			slices.SortFunc(p.volumes.copies[u.DockerName], compareCopyKeys)
 		}
 		d.revokeGiveUp() // a given-up copy gets here only if it is gone or x-jaco-home names it
 		p.adopt(d)
@@ -386,7 +388,7 @@ func (d *volumeCopy) revokeGiveUp() {
 func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 	var left []*volumeCopy
 	for _, u := range s.usesOf(s.specOf(r)) {
-		if d := p.copyOn(u.Engine, r.Node); d != nil {
+		if d := p.copyOn(u.DockerName, r.Node); d != nil {
 			left = append(left, d)
 		}
 	}
@@ -406,8 +408,8 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 // is either a restore of the same base volume, or is mounted at the same path.
 func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
 	return slices.ContainsFunc(p.copiesOwnedBy(owner), func(o *volumeCopy) bool {
-		inPlace := desired.BaseVolume(o.Engine) == desired.BaseVolume(d.Engine) || o.Path != "" && o.Path == d.Path
-		return inPlace && o.Engine != d.Engine && o.Slot == d.Slot && o.Begun && o.UsedAt.After(d.UsedAt)
+		inPlace := desired.BaseVolume(o.DockerName) == desired.BaseVolume(d.DockerName) || o.Path != "" && o.Path == d.Path
+		return inPlace && o.DockerName != d.DockerName && o.Slot == d.Slot && o.HasData && o.UsedAt.After(d.UsedAt)
 	})
 }
 
@@ -415,7 +417,7 @@ func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
 // the volume. If so, that service remains the recorded user of d.
 func (p *pass) ownerStillMounts(d *volumeCopy) bool {
 	s := p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}]
-	return s != nil && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Engine == d.Engine })
+	return s != nil && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.DockerName == d.DockerName })
 }
 
 // maxVolumeWrites is the maximum number of volume records in one plan. The next plan writes the

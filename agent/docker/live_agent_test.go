@@ -59,10 +59,10 @@ func (s liveSnapshot) Backup(string, string) (cluster.Backup, bool)    { return 
 func (s liveSnapshot) HasInventory(string) bool                        { return true }
 func (s liveSnapshot) UnnamedElsewhere(cluster.Replica, string) string { return "" }
 func (s liveSnapshot) HadCommit(signing.Hash) (bool, error)            { return true, nil }
-func (s liveSnapshot) RunRequest(cluster.RunID) (cluster.RunRequest, bool) {
-	return cluster.RunRequest{}, false
+func (s liveSnapshot) TagRequest(cluster.RunID) (cluster.TagRequest, bool) {
+	return cluster.TagRequest{}, false
 }
-func (liveSnapshot) RunRequests() []cluster.RunRequest                 { return nil }
+func (liveSnapshot) TagRequests() []cluster.TagRequest                 { return nil }
 func (liveSnapshot) BackupResults() []cluster.BackupResult             { return nil }
 func (liveSnapshot) Witness(*cluster.View, time.Time) *cluster.Witness { return &cluster.Witness{} }
 func (liveSnapshot) Backups() []cluster.Backup                         { return nil }

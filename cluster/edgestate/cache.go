@@ -51,7 +51,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *cluster.View) {
 	if accepted == c.accepted && statuses == c.statuses && !c.mayHold {
 		return
 	}
-	if v := s.RunningView(accepted); !reflect.DeepEqual(v, c.source) { // DeepEqual skips identical pointers
+	if v := cluster.RunningView(s, accepted); !reflect.DeepEqual(v, c.source) { // DeepEqual skips identical pointers
 		*c = viewSummary{
 			source: v, names: slices.Sorted(maps.Keys(v.Deployments)), declared: v.NetworksAfter(c.source, c.declared),
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),

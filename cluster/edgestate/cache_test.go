@@ -108,9 +108,9 @@ func recordFeatures(seen map[string]bool, h *history, e *State, message []byte) 
 		record("ready backend", len(e.Routes[i].Backends) > 0 && e.Routes[i].Backends[0].Ready)
 	}
 	s := h.State.Read()
-	record("hold", s.ScheduledView(h.view).Deployments["b"] != h.view.Deployments["b"] && h.view.InForce(s.DeploymentStatuses()) == h.view)
+	record("hold", cluster.ScheduledView(s, h.view).Deployments["b"] != h.view.Deployments["b"] && h.view.InForce(s.DeploymentStatuses()) == h.view)
 	for _, status := range s.DeploymentStatuses() {
-		record("rollback", h.view.Deployments[status.Name].TakenBack(status))
+		record("rollback", h.view.Deployments[status.Name].RolledBack(status))
 	}
 }
 

@@ -124,7 +124,7 @@ func (h *history) changeStatus() {
 	}
 	status := pick(h,
 		cluster.DeploymentStatus{Converged: a.Revision}, cluster.DeploymentStatus{Converged: a.Previous.Revision},
-		cluster.DeploymentStatus{Converged: a.Previous.Revision, TakenBack: a.Revision},
+		cluster.DeploymentStatus{Converged: a.Previous.Revision, RolledBack: a.Revision},
 	)
 	status.Name = name
 	h.Apply(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{status}})
@@ -132,7 +132,7 @@ func (h *history) changeStatus() {
 
 // beginRollout sets the specs that deployment b rolls out, which starts or ends a wait for a backup.
 func (h *history) beginRollout() {
-	plan := &cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", Engine: "jaco_b_data", State: cluster.VolumeHeld, Begun: true}}}
+	plan := &cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_b_data", State: cluster.VolumePresent, HasData: true}}}
 	for _, service := range historyServices {
 		plan.Services = append(plan.Services, cluster.Service{
 			Deployment: "b", Name: service, NextSerial: h.serial + 1, Rollout: cluster.Rollout{SpecHash: pick(h, "one", "two")},

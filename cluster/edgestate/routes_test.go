@@ -248,7 +248,7 @@ func TestRoutesFollowHold(t *testing.T) {
 			{Deployment: "shop", Name: "web", NextSerial: 2, Rollout: cluster.Rollout{SpecHash: "spec-web"}},
 			{Deployment: "shop", Name: "db", NextSerial: 2, Rollout: cluster.Rollout{SpecHash: "spec-db"}},
 		},
-		Volumes: []cluster.Volume{{Node: "node-1", Engine: "jaco_shop_data", State: cluster.VolumeHeld, Begun: true}},
+		Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent, HasData: true}},
 	})
 	revision := func(n byte, web, dbHash string) *cluster.Accepted {
 		db := attached("db", "front")

@@ -106,7 +106,7 @@ func outcomeOf(event cluster.EventType) (Outcome, bool) {
 	switch event {
 	case cluster.EventConverged:
 		return Deployed, true
-	case cluster.EventTakenBack:
+	case cluster.EventRolledBack:
 		return RolledBack, true
 	case cluster.EventDegraded:
 		return Failed, true

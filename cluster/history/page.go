@@ -150,10 +150,10 @@ func correctOutcomes(s *cluster.Snapshot, newest *cluster.Accepted, all []entry,
 		switch {
 		case e.commit == recorded.Converged:
 			e.outcome = Deployed
-		case isNewest && newest.TakenBack(recorded) && e.outcome != RolledBack:
+		case isNewest && newest.RolledBack(recorded) && e.outcome != RolledBack:
 			e.outcome, e.reason = RolledBack, recorded.Failure
 		case e.outcome != RollingOut:
-		case isNewest && s.HasPausedRollout(newest):
+		case isNewest && cluster.HasPausedRollout(s, newest):
 			e.outcome, e.reason = Failed, "the rollout is paused"
 		case !isNewest && complete:
 			e.outcome = Superseded

@@ -97,12 +97,12 @@ func summarize(p *Page) (lines []string) {
 func TestOutcomesAndImages(t *testing.T) {
 	s := newShop(t)
 	s.deploy("crashed later", cluster.EventConverged, cluster.EventDegraded)
-	s.deploy("bad", cluster.EventTakenBack, cluster.EventDegraded)
+	s.deploy("bad", cluster.EventRolledBack, cluster.EventDegraded)
 	s.deploy("stuck", cluster.EventDegraded)
 	s.page(Query{Limit: 20}) // the next page must add the later entries
 	s.record(s.commit("typo"), cluster.EventInvalid)
 	s.deploy("hasty")
-	s.deploy("retried", cluster.EventTakenBack, cluster.EventRetried, cluster.EventConverged)
+	s.deploy("retried", cluster.EventRolledBack, cluster.EventRetried, cluster.EventConverged)
 	s.deploy("new")
 	s.record(s.commit("not accepted"), cluster.EventConverged)
 	s.record(s.commit("another typo"), cluster.EventInvalid)
@@ -131,7 +131,7 @@ func TestOutcomesAndImages(t *testing.T) {
 func TestStateDecidesWithoutEvents(t *testing.T) {
 	s := newShop(t)
 	good, bad := s.deploy("good"), s.deploy("bad")
-	s.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: good, TakenBack: bad, Failure: "api: exited"}}})
+	s.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: good, RolledBack: bad, Failure: "api: exited"}}})
 	want := []string{"bad: Rolled back (api: exited) api:1>api:2", "good: Deployed () >api:1"}
 	if diff := cmp.Diff(want, summarize(s.page(Query{Limit: 5}))); diff != "" {
 		t.Errorf("revisions (-want +got):\n%s", diff)

@@ -106,7 +106,7 @@ func UnitKeysOf(s *cluster.Snapshot, v *cluster.View, node string) map[string]bo
 		units[ClusterUnit] = true
 	}
 	if v != nil && v.Cluster.IngressNode(node) {
-		running := s.RunningView(v)
+		running := cluster.RunningView(s, v)
 		for _, c := range slices.Concat(edgestate.RouteCertificates(v), edgestate.RouteCertificates(running)) {
 			units[c.Deployment] = true
 		}

@@ -16,7 +16,7 @@ func TestFailoverNotice(t *testing.T) {
 	from := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	st := &status.Status{Volumes: []status.Volume{
 		{Node: "n1", Deployment: "shop", Name: "data", State: cluster.VolumeSuperseded, RestoredFrom: &from},
-		{Node: "n2", Deployment: "shop", Name: "data", State: cluster.VolumeHeld, RestoredFrom: &from},
+		{Node: "n2", Deployment: "shop", Name: "data", State: cluster.VolumePresent, RestoredFrom: &from},
 		{Node: "n1", Deployment: "shop", Name: "moved", State: cluster.VolumeSuperseded},
 	}}
 	facts := channelFacts(input{status: st})

@@ -32,7 +32,7 @@ func addActions(in Input, deployments []Deployment) {
 	if in.View == nil {
 		return
 	}
-	all := in.Snapshot.RunRequests()
+	all := in.Snapshot.TagRequests()
 	for i := range slices.Backward(all) {
 		q := &all[i]
 		at := slices.IndexFunc(deployments, func(d Deployment) bool { return d.Name == q.Deployment })
@@ -50,7 +50,7 @@ func addActions(in Input, deployments []Deployment) {
 // last day.
 func actionWarnings(in Input) []string {
 	var out []string
-	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		if q.Action() != "" && q.Refused != "" && in.Now.Sub(q.CreatedAt) < tagWarningPeriod {
 			out = append(out, fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused))
 		}
@@ -64,7 +64,7 @@ func actionWarnings(in Input) []string {
 
 // actionTagState returns the state of an accepted request for an action. The result blocking is
 // false for a command that lacks approvals, which must not make the wait for a later commit hang.
-func actionTagState(in Input, q *cluster.RunRequest, all []cluster.RunRequest) (state TagState, reason string, blocking bool) {
+func actionTagState(in Input, q *cluster.TagRequest, all []cluster.TagRequest) (state TagState, reason string, blocking bool) {
 	a := actionStatus(in, q, all)
 	switch {
 	case a.Approve != "":
@@ -76,14 +76,14 @@ func actionTagState(in Input, q *cluster.RunRequest, all []cluster.RunRequest) (
 }
 
 // actionStatus describes the accepted request q, which is one of all requests.
-func actionStatus(in Input, q *cluster.RunRequest, all []cluster.RunRequest) Action {
+func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Action {
 	a := Action{Tag: q.Tag, Action: q.Action(), Service: q.Service, Signers: []string{q.Signer}, Command: q.Command, Need: q.Need}
 	if q.Need > 1 {
 		a.Signers = q.Signers(all)
 	}
 	begun := !q.BeganAt.IsZero()
 	switch {
-	case !begun && a.Action != signing.ActionRestart && q.Overtaken(in.View):
+	case !begun && a.Action != signing.ActionRestart && cluster.Overtaken(q, in.View):
 		a.State, a.Reason = TagFailed, "a commit changed the deployment before the tag took effect: push a new tag"
 	case !begun && !q.Waits(in.Now):
 		a.State, a.Reason = TagFailed, fmt.Sprintf("the tag did not take effect within %s: push a new tag", cluster.RunRequestAge)
@@ -105,7 +105,7 @@ func actionStatus(in Input, q *cluster.RunRequest, all []cluster.RunRequest) Act
 }
 
 // setRun describes the replica of a command that has begun.
-func (a *Action) setRun(in Input, q *cluster.RunRequest) {
+func (a *Action) setRun(in Input, q *cluster.TagRequest) {
 	r, found := in.Snapshot.Replica(q.Replica)
 	if !found {
 		a.State, a.Reason = TagFailed, "the record of the command was removed: find its result with jaco audit --type "+string(cluster.EventExecEnded)
@@ -129,7 +129,7 @@ func (a *Action) setRun(in Input, q *cluster.RunRequest) {
 }
 
 // restartState returns the state of a restart that has begun or is still waiting.
-func restartState(in Input, q *cluster.RunRequest) (TagState, string) {
+func restartState(in Input, q *cluster.TagRequest) (TagState, string) {
 	service, found := in.Snapshot.Service(q.Deployment, q.Service)
 	switch begun := !q.BeganAt.IsZero(); {
 	case !found && !in.View.Wants(cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}):
@@ -145,17 +145,17 @@ func restartState(in Input, q *cluster.RunRequest) (TagState, string) {
 }
 
 // retryState returns the state of a retry that has begun or is still waiting.
-func retryState(in Input, q *cluster.RunRequest) (TagState, string) {
+func retryState(in Input, q *cluster.TagRequest) (TagState, string) {
 	a := in.View.Deployments[q.Deployment]
 	recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment)
 	switch {
 	case q.BeganAt.IsZero():
 		return TagPending, "the retry begins when the rollback has started and the nodes have checked their images"
-	case q.Overtaken(in.View) || recorded.Request != q.ID:
+	case cluster.Overtaken(q, in.View) || recorded.Request != q.ID:
 		return TagDone, "a later commit or retry has followed"
-	case a.TakenBack(recorded):
+	case a.RolledBack(recorded):
 		return TagFailed, "the revision was rolled back again: " + recorded.Failure
-	case in.Snapshot.HasPausedRollout(a):
+	case cluster.HasPausedRollout(in.Snapshot, a):
 		return TagFailed, "a rollout is paused again"
 	case recorded.Converged != q.Revision:
 		return TagPending, "revision " + q.Revision.Short() + " is being rolled out"
@@ -164,9 +164,9 @@ func retryState(in Input, q *cluster.RunRequest) (TagState, string) {
 }
 
 // approveCommand returns the shell command that approves the request q, which is one of all requests.
-func approveCommand(q *cluster.RunRequest, all []cluster.RunRequest) string {
+func approveCommand(q *cluster.TagRequest, all []cluster.TagRequest) string {
 	var name string
-	for n := 2; name == "" || slices.ContainsFunc(all, func(o cluster.RunRequest) bool { return o.Tag == name }); n++ {
+	for n := 2; name == "" || slices.ContainsFunc(all, func(o cluster.TagRequest) bool { return o.Tag == name }); n++ {
 		name = fmt.Sprint(q.Tag, signing.ApprovalSeparator, n)
 	}
 	message := "-m " + ShellQuote(q.Command)
@@ -178,10 +178,10 @@ func approveCommand(q *cluster.RunRequest, all []cluster.RunRequest) string {
 
 // RetryCommand returns the shell command that retries revision a of the view. The parameter requests
 // holds the recorded tags, whose names it avoids.
-func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.RunRequest) string {
+func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.TagRequest) string {
 	deployment := signing.QualifiedName(signing.SplitUnitName(v.Environments, a.Name))
 	var name string
-	for n := 1; name == "" || slices.ContainsFunc(requests, func(o cluster.RunRequest) bool { return o.Tag == name }); n++ {
+	for n := 1; name == "" || slices.ContainsFunc(requests, func(o cluster.TagRequest) bool { return o.Tag == name }); n++ {
 		name = fmt.Sprintf("%s/%s/%s-%d", signing.ActionRetry, deployment, a.Revision.Short(), n)
 	}
 	return tagCommand("-m Retry", name, a.Revision)

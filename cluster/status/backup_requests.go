@@ -61,7 +61,7 @@ func backupRequestStatuses(in Input) []BackupRequest {
 		}
 	}
 	view := in.View.InForce(state.Statuses)
-	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		if a := view.Deployments[q.Deployment]; q.Refused == "" && a != nil && a.Desired != nil {
 			out = append(out, backupTagStatuses(&state, &q, a, in.Now)...)
 		}
@@ -78,7 +78,7 @@ func backupRequestStatuses(in Input) []BackupRequest {
 
 // backupTagStatuses returns the status of each backup that a tag requests. It skips volumes that
 // have no x-jaco-backup in the given revision.
-func backupTagStatuses(s *cluster.HoldState, q *cluster.RunRequest, a *cluster.Accepted, now time.Time) []BackupRequest {
+func backupTagStatuses(s *cluster.HoldState, q *cluster.TagRequest, a *cluster.Accepted, now time.Time) []BackupRequest {
 	var out []BackupRequest
 	status := BackupRequest{Deployment: q.Deployment, Tag: q.Tag, Signer: q.Signer}
 	for _, v := range a.Desired.Volumes {
@@ -123,7 +123,7 @@ func (s BackupRequest) done(r *cluster.BackupResult) BackupRequest {
 func backupTagWarnings(in Input) []string {
 	var out []string
 	accepted := map[string]bool{} // an accepted tag hides earlier refusals of a tag with the same name
-	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		switch {
 		case !q.IsBackup():
 		case q.Refused == "":

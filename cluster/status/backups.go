@@ -118,7 +118,7 @@ func backupStatuses(in Input) []Backup {
 	}
 	view, records := in.View.InForce(in.Snapshot.DeploymentStatuses()), in.Snapshot.Backups()
 	var queue []dueBackup
-	witness := in.Snapshot.Witness(in.View, in.Now)
+	witness := cluster.NewWitness(in.Snapshot, in.View, in.Now)
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
@@ -296,8 +296,8 @@ func backupWarnings(in Input) []string {
 	}
 	records := in.Snapshot.Backups()
 	for _, v := range in.Snapshot.Volumes() {
-		if declared := in.View.DeclaredVolume(cluster.DataName{Deployment: v.Deployment, Volume: v.Name}); v.Binds() && declared != nil &&
-			declared.EngineName(v.Deployment) == v.Engine && isFromFailedBackup(&v, records) {
+		if declared := in.View.DeclaredVolume(cluster.DataName{Deployment: v.Deployment, Volume: v.Name}); v.PinsService() && declared != nil &&
+			declared.EngineName(v.Deployment) == v.DockerName && isFromFailedBackup(&v, records) {
 			out = append(out, fmt.Sprintf("volume %s/%s was restored from the backup of %s, which failed verification: check the data, or restore another backup (see jaco status backups %[1]s)",
 				v.Deployment, v.Name, v.AsOf.UTC().Format(time.RFC3339)))
 		}

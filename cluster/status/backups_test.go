@@ -28,7 +28,7 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 	} {
 		s := clustertest.Initialized(t)
 		s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
-		s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{Engine: test.recordEngine}}, Complete: true})
+		s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: test.recordEngine}}, Complete: true})
 		report := backupReport(s, "node-1", test.recordEngine, test.recordOf)
 		report.Backup.Warnings = []cluster.BackupWarning{{Kind: cluster.BackupNotVerified, Message: "no space"}, {Kind: cluster.BackupShrank, Message: "it shrank", Remedy: "restore it"}}
 		s.Must(report)
@@ -80,7 +80,7 @@ func TestBackupStatus(t *testing.T) {
 			s := clustertest.Initialized(t)
 			s.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 			s.Now = now.Add(-50 * time.Hour)
-			s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true})
+			s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true})
 			b, v := good, *view
 			if c.change != nil {
 				c.change(&b)
@@ -89,7 +89,7 @@ func TestBackupStatus(t *testing.T) {
 				c.view(&v)
 			}
 			if !b.Began.IsZero() {
-				s.Must(&cluster.ReportBackup{Node: "node-1", Engine: "jaco_shop_data", Backup: b})
+				s.Must(&cluster.ReportBackup{Node: "node-1", DockerName: "jaco_shop_data", Backup: b})
 			}
 			in := Input{Snapshot: s.State.Read(), View: &v, Now: now}
 			got := backupStatuses(in)
@@ -163,7 +163,7 @@ func TestBackupRequestStatus(t *testing.T) {
 			t.Errorf("after %s: state %q and warnings %q, want %q and %q", after, got, warnings, state, warning)
 		}
 	}
-	r.Must(&cluster.RequestRun{Request: cluster.RunRequest{ID: cluster.RunID{1}, Tag: "backup/shop/1", Refused: "upgrade every node"}})
+	r.Must(&cluster.RequestRun{Request: cluster.TagRequest{ID: cluster.RunID{1}, Tag: "backup/shop/1", Refused: "upgrade every node"}})
 	expect(0, "", "the backup tag backup/shop/1 was refused: upgrade every node")
 	r.Must(backupTag())
 	expect(0, BackupRequestWaiting, "")
@@ -179,7 +179,7 @@ func TestBackupRequestStatus(t *testing.T) {
 func TestQueuedBackupNamesTheBackupAhead(t *testing.T) {
 	s := clustertest.Initialized(t)
 	s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
-	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{Engine: "jaco_a_data"}, {Engine: "jaco_b_data"}}, Complete: true})
+	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_a_data"}, {DockerName: "jaco_b_data"}}, Complete: true})
 	view := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
 	for _, name := range []string{"a", "b"} {

@@ -262,7 +262,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		slices.Sort(state.Signers)
 		state.Signers = slices.Compact(state.Signers) // a signer may have signed several commits
 		running := accepted
-		if accepted.TakenBack(recorded) {
+		if accepted.RolledBack(recorded) {
 			running = accepted.RollbackTarget(recorded)
 		}
 		if running.Desired != nil {
@@ -281,7 +281,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 		}
 	}
 	setSyncAxis(&state, accepted, pending)
-	if state.Sync == AxisOutOfSync && accepted.TakenBack(recorded) && !in.View.RetriesPull(recorded) {
+	if state.Sync == AxisOutOfSync && accepted.RolledBack(recorded) && !in.View.RetriesPull(recorded) {
 		state.Sync = AxisHeld
 	}
 	return state

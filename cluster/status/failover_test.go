@@ -17,8 +17,8 @@ func TestStatusAfterFailover(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	markConverged(r, newCommit)
-	left := cluster.Volume{Node: "node-2", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeSuperseded, VolumeCopy: cluster.VolumeCopy{Restored: clustertest.Start}}
-	next := cluster.Volume{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeHeld, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: clustertest.Start}}
+	left := cluster.Volume{Node: "node-2", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeSuperseded, VolumeCopy: cluster.VolumeCopy{Restored: clustertest.Start}}
+	next := cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: clustertest.Start}}
 	r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{left, next}})
 	status := statusOf(r, viewOf(a))
 	services := status.Deployments[0].Services

@@ -12,17 +12,17 @@ import (
 )
 
 func backupReport(s *clustertest.Rig, node, engine, deployment string) *cluster.ReportBackup {
-	return &cluster.ReportBackup{Node: node, Engine: engine, Backup: cluster.Backup{
+	return &cluster.ReportBackup{Node: node, DockerName: engine, Backup: cluster.Backup{
 		Deployment: deployment, Volume: "data", Target: "main", Began: s.Now, Ended: s.Now, Saved: s.Now, Proved: s.Now, Kept: []time.Time{s.Now},
 	}}
 }
 
 func shopData() *cluster.ReportVolumes {
-	return &cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{Engine: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
+	return &cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_shop_data", Deployment: "shop", Name: "data"}}, Complete: true}
 }
 
 func backupTag() *cluster.RequestRun {
-	return &cluster.RequestRun{Request: cluster.RunRequest{
+	return &cluster.RequestRun{Request: cluster.TagRequest{
 		ID: cluster.RunID{7, 7, 7}, Tag: "backup/shop/1", Deployment: "shop", Volumes: []string{"data"}, Signer: "alice", SignedAt: clustertest.Start, Content: []byte("tag"),
 	}}
 }
@@ -33,7 +33,7 @@ func tagResult(problem string) *cluster.ReportBackupResult {
 	if problem == "" {
 		r.Saved, r.KeepUntil = clustertest.Start, clustertest.Start.Add(100*time.Hour)
 	}
-	return &cluster.ReportBackupResult{Engine: "jaco_shop_data", Result: r}
+	return &cluster.ReportBackupResult{DockerName: "jaco_shop_data", Result: r}
 }
 
 func sealedAs(name string) cluster.SealedItem {
@@ -59,7 +59,7 @@ func putNamedToken(number int, kind cluster.TokenKind, name string) *cluster.Put
 // heldShop returns a view in which revision 2 is held and db is kept at it.
 func heldShop(first, second func(d *desired.Deployment)) (*cluster.View, cluster.DeploymentStatus) {
 	return &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": shopRevision(2, shopRevision(1, nil, first), second)}},
-		cluster.DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, TakenBack: signing.Hash{2}, Kept: []cluster.KeptService{{Service: "db", Healthy: signing.Hash{2}}}}
+		cluster.DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, RolledBack: signing.Hash{2}, Kept: []cluster.KeptService{{Service: "db", Healthy: signing.Hash{2}}}}
 }
 
 // shopRevision returns revision n of a deployment with the services db and web. The spec hash of

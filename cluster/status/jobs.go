@@ -28,7 +28,7 @@ type Job struct {
 	Runs   []Run  `json:"runs"` // newest first
 }
 
-// RunRequest describes the signed tag that requested a run.
+// TagRequest describes the signed tag that requested a run.
 type RunRequest struct {
 	Tag      string    `json:"tag"`
 	Signer   string    `json:"signer"`
@@ -87,7 +87,7 @@ func jobStatus(in Input, deployment string, spec *desired.Service, runs []cluste
 		Deployment: deployment, Job: spec.Name, Schedule: []string{}, OnDemand: spec.OnDemand, Waiting: []RunRequest{}, Runs: []Run{},
 	}
 	requests := map[cluster.RunID]*RunRequest{}
-	for _, q := range in.Snapshot.RunRequests() {
+	for _, q := range in.Snapshot.TagRequests() {
 		if q.Deployment != deployment || q.Job != spec.Name {
 			continue
 		}
@@ -155,7 +155,7 @@ const (
 // day, followed by the result of actionWarnings.
 func runTagWarnings(in Input) []string {
 	var out []string
-	for _, q := range slices.Backward(in.Snapshot.RunRequests()) {
+	for _, q := range slices.Backward(in.Snapshot.TagRequests()) {
 		if q.IsBackup() || q.Action() != "" {
 			continue
 		}

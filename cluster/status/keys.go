@@ -82,7 +82,7 @@ func keysStatus(in Input) Keys {
 		secret.Rotating, secret.Reason = true, rotationReason(plan, in.Snapshot)
 	default:
 		ca.Rotating, ca.Reason = true, rotationReason(plan, in.Snapshot)
-		if in.Snapshot.SecretRotationDue(in.View) {
+		if cluster.SecretRotationDue(in.Snapshot, in.View) {
 			secret.Rotating, secret.Reason = true, "waiting for the CA rotation to finish; the cluster's state is not backed up until then"
 		}
 	}

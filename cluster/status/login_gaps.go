@@ -54,7 +54,7 @@ type routePlace struct{ domain, path string }
 // protectedRoutes returns the routes with `auth` that this node serves, by deployment.
 func protectedRoutes(in Input) map[string]map[routePlace]bool {
 	found := map[string]map[routePlace]bool{}
-	for name, a := range in.Snapshot.RunningView(in.View).Deployments {
+	for name, a := range cluster.RunningView(in.Snapshot, in.View).Deployments {
 		if a.Desired == nil {
 			continue
 		}

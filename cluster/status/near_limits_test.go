@@ -51,7 +51,7 @@ func TestAddressPoolNearLimit(t *testing.T) {
 func TestVolumesNearLimit(t *testing.T) {
 	r, report := tokenRig(t), &cluster.ReportVolumes{Node: "node-1"}
 	for i := range 13_108 {
-		report.Volumes = append(report.Volumes, cluster.VolumeReport{Engine: fmt.Sprint("jaco_shop_v", i), Deployment: "shop", Name: fmt.Sprint("v", i)})
+		report.Volumes = append(report.Volumes, cluster.VolumeReport{DockerName: fmt.Sprint("jaco_shop_v", i), Deployment: "shop", Name: fmt.Sprint("v", i)})
 	}
 	r.Must(report)
 	got := r.State.Read().NearLimits(r.Now).Messages()

@@ -16,7 +16,7 @@ func addOIDCFailures(in Input, status *Status) {
 		return
 	}
 	places := map[routePlace]bool{}
-	for _, a := range in.Snapshot.RunningView(in.View).Deployments {
+	for _, a := range cluster.RunningView(in.Snapshot, in.View).Deployments {
 		if a.Desired == nil {
 			continue
 		}

@@ -35,5 +35,5 @@ func closedPort(in Input, r *cluster.Replica) uint16 {
 	if r.Ports.Closed == "" || in.View == nil {
 		return 0
 	}
-	return in.Snapshot.ScheduledView(in.View).Deployments[r.Deployment].ClosedPort(r)
+	return cluster.ScheduledView(in.Snapshot, in.View).Deployments[r.Deployment].ClosedPort(r)
 }

@@ -49,7 +49,7 @@ func addLoginFailures(in Input, status *Status) {
 // forwardAuthReasons explains, for each auth service of the routes, why it cannot check requests. It
 // omits the services that have a ready replica.
 func forwardAuthReasons(in Input, routes []edgestate.Route) map[edgestate.AuthService]string {
-	reasons, running := map[edgestate.AuthService]string{}, in.Snapshot.RunningView(in.View)
+	reasons, running := map[edgestate.AuthService]string{}, cluster.RunningView(in.Snapshot, in.View)
 	declares := func(v *cluster.View, s edgestate.AuthService) bool {
 		a := v.Deployments[s.Deployment]
 		return a != nil && a.Desired != nil && a.Desired.Service(s.Service) != nil

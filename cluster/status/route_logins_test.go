@@ -47,7 +47,7 @@ func TestAuthServiceRespondsWithLoginPage(t *testing.T) {
 func TestLoginAfterRollback(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
-	r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: signing.Hash{1}, TakenBack: signing.Hash{2}}}})
+	r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: signing.Hash{1}, RolledBack: signing.Hash{2}}}})
 	route := desired.Route{Domain: "shop.example.com", Path: "/", Service: "web", Port: 80}
 	open := shopRevision(1, nil, func(d *desired.Deployment) { d.Routes = []desired.Route{route} })
 	route.Auth = &desired.RouteAuth{Forward: &desired.ForwardAuth{Service: "sso", Port: 1}}

@@ -43,7 +43,7 @@ func tagStatuses(in Input) []Tag {
 	var out []Tag
 	seen := map[subject]bool{}
 	var backups map[string][]BackupRequest // by tag; computed only if a backup tag exists
-	all := in.Snapshot.RunRequests()
+	all := in.Snapshot.TagRequests()
 	for _, q := range slices.Backward(all) {
 		if q.Deployment == "" { // the signer has no rights, so the refusal must not fail a wait
 			continue
@@ -80,7 +80,7 @@ func tagStatuses(in Input) []Tag {
 }
 
 // runTagState returns the state of the run that an accepted tag requested.
-func runTagState(in Input, q *cluster.RunRequest) (TagState, string) {
+func runTagState(in Input, q *cluster.TagRequest) (TagState, string) {
 	if q.Replica == "" {
 		switch {
 		case !runsOnDemand(in, q):
@@ -106,9 +106,9 @@ func runTagState(in Input, q *cluster.RunRequest) (TagState, string) {
 }
 
 // runsOnDemand reports whether the job that a tag requests still exists and accepts tags.
-func runsOnDemand(in Input, q *cluster.RunRequest) bool {
+func runsOnDemand(in Input, q *cluster.TagRequest) bool {
 	a := in.View.Deployments[q.Deployment]
-	if recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment); a != nil && a.TakenBack(recorded) {
+	if recorded, _ := in.Snapshot.DeploymentStatus(q.Deployment); a != nil && a.RolledBack(recorded) {
 		a = a.RollbackTarget(recorded)
 	}
 	if a == nil || a.Desired == nil {
@@ -128,7 +128,7 @@ func backupRequestsByTag(in Input) map[string][]BackupRequest {
 
 // backupTagState returns the state of the backups that an accepted tag requested. A failed backup
 // is pending for as long as it is retried.
-func backupTagState(in Input, q *cluster.RunRequest, backups []BackupRequest) (TagState, string) {
+func backupTagState(in Input, q *cluster.TagRequest, backups []BackupRequest) (TagState, string) {
 	for _, b := range backups {
 		if b.State == BackupRequestDone {
 			continue

@@ -18,7 +18,7 @@ func TestTagStatuses(t *testing.T) {
 		d.Volumes[0].Backup = &desired.VolumeBackup{}
 	})}}
 	request := func(id byte, job, refused string) {
-		r.Must(&cluster.RequestRun{Request: cluster.RunRequest{
+		r.Must(&cluster.RequestRun{Request: cluster.TagRequest{
 			ID: cluster.RunID{id}, Tag: "run/shop/" + job + "/" + string('0'+id), Deployment: "shop", Job: job,
 			Signer: "alice", SignedAt: clustertest.Start, Content: []byte("tag"), Refused: refused,
 		}})

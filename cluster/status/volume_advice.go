@@ -14,23 +14,23 @@ import (
 func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	var advice []string
 	deployment, current := c.replacement(v)
-	line := c.accepted.TakeOverLine(v.Deployment, v.Engine)
+	line := c.accepted.TakeOverLine(v.Deployment, v.DockerName)
 	switch {
-	case c.declared[v.Engine]:
+	case c.declared[v.DockerName]:
 	case current != nil:
-		advice = append(advice, switchAdvice(c.accepted, deployment, current, v.Engine))
-	case v.Name != "" && desired.VolumeFrom(v.Engine) == v.Deployment+"/"+v.Name:
+		advice = append(advice, switchAdvice(c.accepted, deployment, current, v.DockerName))
+	case v.Name != "" && desired.VolumeFrom(v.DockerName) == v.Deployment+"/"+v.Name:
 		// x-jaco-from cannot refer to the volume that it is set on.
 		advice = append(advice, fmt.Sprintf("declare volume %s in %s again, or set `%s` on another volume", v.Name, c.accepted.FolderPath(v.Deployment), line))
 	default:
 		advice = append(advice, "set `"+line+"` on a volume in a compose file")
 	}
-	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.Engine] && current == nil && folder != v.Deployment {
+	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.DockerName] && current == nil && folder != v.Deployment {
 		advice[0] += " of the environment " + environment + ", in its override file"
 	}
-	if v.State == cluster.VolumeSuperseded || c.declared[v.Engine] || current != nil && current.Home != "" && current.Home != v.Node || c.missingElsewhere(v) {
+	if v.State == cluster.VolumeSuperseded || c.declared[v.DockerName] || current != nil && current.Home != "" && current.Home != v.Node || c.missingElsewhere(v) {
 		advice = append(advice, "set `x-jaco-home: "+v.Node+"` in place of any x-jaco-node or x-jaco-failover")
-		if current != nil && c.declared[v.Engine] {
+		if current != nil && c.declared[v.DockerName] {
 			advice[0] += " " + c.accepted.VolumePlace(deployment, current.Name)
 		}
 	}
@@ -39,8 +39,8 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 
 // missingElsewhere reports whether the cluster expects a volume on another node, from which it is missing.
 func (c *volumeCopies) missingElsewhere(v *cluster.Volume) bool {
-	return slices.ContainsFunc(c.byEngine[v.Engine], func(o cluster.Volume) bool {
-		return o.Node != v.Node && o.State == cluster.VolumeMissing && o.Binds()
+	return slices.ContainsFunc(c.byEngine[v.DockerName], func(o cluster.Volume) bool {
+		return o.Node != v.Node && o.State == cluster.VolumeMissing && o.PinsService()
 	})
 }
 
@@ -63,7 +63,7 @@ func (c *volumeCopies) replacement(v *cluster.Volume) (deployment string, curren
 			}
 		}
 	}
-	base := desired.BaseVolume(v.Engine)
+	base := desired.BaseVolume(v.DockerName)
 	name, found := c.families[base]
 	if !found {
 		name.Deployment, name.Volume, _ = strings.Cut(desired.VolumeFrom(base), "/")

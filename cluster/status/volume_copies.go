@@ -30,7 +30,7 @@ func newVolumeCopies(u *volumeUses) *volumeCopies {
 	c := &volumeCopies{byEngine: map[string][]cluster.Volume{}, nodes: map[string]cluster.NodeState{}, declared: map[string]bool{}}
 	c.accepted, c.view, c.statuses = u.View, u.View.InForce(u.Deployments), u.Deployments
 	for _, v := range u.all {
-		c.byEngine[v.Engine] = append(c.byEngine[v.Engine], v)
+		c.byEngine[v.DockerName] = append(c.byEngine[v.DockerName], v)
 	}
 	c.starting = map[[2]string]bool{}
 	for i := range u.Replicas {
@@ -64,14 +64,14 @@ func newVolumeCopies(u *volumeUses) *volumeCopies {
 func (c *volumeCopies) live(v *cluster.Volume, used bool) bool {
 	switch {
 	case v.FailingOver():
-		return c.declared[v.Engine] && v.GivenUp.IsZero()
-	case v.State != cluster.VolumeHeld || !v.Binds():
+		return c.declared[v.DockerName] && v.GivenUp.IsZero()
+	case v.State != cluster.VolumePresent || !v.PinsService():
 		return false
 	case used:
 		return true
 	}
-	live := cluster.LiveCopy(c.byEngine[v.Engine], v.Engine)
-	return live != nil && live.Node == v.Node && (c.declared[v.Engine] || c.mountedUnnamed(v))
+	live := cluster.LiveCopy(c.byEngine[v.DockerName], v.DockerName)
+	return live != nil && live.Node == v.Node && (c.declared[v.DockerName] || c.mountedUnnamed(v))
 }
 
 // mountedUnnamed reports whether the service of an unnamed volume still mounts it.
@@ -85,10 +85,10 @@ func (c *volumeCopies) mountedUnnamed(v *cluster.Volume) bool {
 // removable reports whether a volume copy exists and can be deleted safely. That is the case if a
 // Give-Up trailer has discarded the copy, or if all its writes exist elsewhere.
 func (c *volumeCopies) removable(v *cluster.Volume) bool {
-	if v.Follows() || v.State == cluster.VolumePlanned || v.State == cluster.VolumeMissing {
+	if v.IsFollowing() || v.State == cluster.VolumePlanned || v.State == cluster.VolumeMissing {
 		return false
 	}
-	return !v.GivenUp.IsZero() || v.Redundant(c.byEngine[v.Engine], func(node string) bool {
+	return !v.GivenUp.IsZero() || v.Redundant(c.byEngine[v.DockerName], func(node string) bool {
 		state, member := c.nodes[node]
 		return member && state != cluster.NodeDown && !c.starting[[2]string{node, v.Deployment}]
 	})
@@ -98,12 +98,12 @@ func (c *volumeCopies) removable(v *cluster.Volume) bool {
 // removable copy.
 func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 	nodeProblem := map[cluster.NodeState]string{"": "its node is no longer in the cluster", cluster.NodeDown: "its node is down"}[c.nodes[v.Node]]
-	remove := fmt.Sprintf("to remove it, run `docker volume rm %s` on node %s", v.Engine, v.Node)
+	remove := fmt.Sprintf("to remove it, run `docker volume rm %s` on node %s", v.DockerName, v.Node)
 	var text string
 	switch {
-	case v.Follows() && v.Problem != "":
+	case v.IsFollowing() && v.Problem != "":
 		text = "copying failed and will be retried: " + v.Problem
-	case v.Follows():
+	case v.IsFollowing():
 		text = "being copied from node " + v.Source + ", where the service runs until the copy is complete"
 	case !v.GivenUp.IsZero() && !s.Removable:
 		text = "given up by commit " + v.GivenUp.Short()
@@ -121,7 +121,7 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 		text = "its data was moved, and all its writes exist on another node; " + remove
 	case !s.Live && v.State != cluster.VolumePlanned && c.view != nil:
 		if text = c.rollbackReason(v); text == "" {
-			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + v.GiveUpAdvice(c.accepted)
+			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + cluster.GiveUpAdvice(v, c.accepted)
 		}
 	default:
 		text = c.origin(v)
@@ -145,7 +145,7 @@ func (c *volumeCopies) origin(v *cluster.Volume) string {
 		return ""
 	}
 	for _, g := range slices.Backward(c.accepted.GiveUps) {
-		if g.Volume == v.Engine && g.ClaimIndex <= v.Heard {
+		if g.Volume == v.DockerName && g.ClaimIndex <= v.GiveUpIndex {
 			return "started empty after commit " + g.Commit.Short() + " gave up the earlier data"
 		}
 	}
@@ -170,7 +170,7 @@ func (c *volumeCopies) rollbackReason(v *cluster.Volume) string {
 	}
 	text := fmt.Sprintf("a rollback returns to this copy if revision %s of %s fails, so it cannot be discarded yet", a.Revision.Short(), a.Name)
 	for _, g := range slices.Backward(c.accepted.GiveUps) {
-		if g.Node == v.Node && g.Volume == v.Engine && g.ClaimIndex >= a.ClaimIndex {
+		if g.Node == v.Node && g.Volume == v.DockerName && g.ClaimIndex >= a.ClaimIndex {
 			return text + fmt.Sprintf("; the Give-Up in commit %s was ignored: repeat it once the revision has succeeded", g.Commit.Short())
 		}
 	}
@@ -187,7 +187,7 @@ func (c *volumeCopies) unusedReason(v *cluster.Volume, orphan bool) string {
 		text = fmt.Sprintf("its node was lost and the backup of %s was restored; later writes exist only in this copy", v.Restored.UTC().Format(time.DateTime))
 	case v.State == cluster.VolumeCopying:
 		return "an unfinished copy whose source is not available; it " + unique
-	case v.State == cluster.VolumeSuperseded || c.declared[v.Engine]:
+	case v.State == cluster.VolumeSuperseded || c.declared[v.DockerName]:
 		text = "not the live copy, and it " + unique
 	case orphan:
 		text = "no accepted revision declares this volume, and it " + unique
@@ -199,7 +199,7 @@ func (c *volumeCopies) unusedReason(v *cluster.Volume, orphan bool) string {
 
 // abandoned reports whether v is a planned restore that no revision declares any more.
 func (c *volumeCopies) abandoned(v *cluster.Volume) bool {
-	if v.State != cluster.VolumePlanned || v.Origin != cluster.OriginBackup || c.view == nil || c.declared[v.Engine] {
+	if v.State != cluster.VolumePlanned || v.Origin != cluster.OriginBackup || c.view == nil || c.declared[v.DockerName] {
 		return false
 	}
 	a := c.accepted.Deployments[v.Deployment]

@@ -58,7 +58,7 @@ type Volume struct {
 // ShownState returns the word for the copy's state in tables.
 func (v Volume) ShownState() string {
 	switch {
-	case v.State != cluster.VolumeHeld:
+	case v.State != cluster.VolumePresent:
 		return string(v.State)
 	case v.NodeLeft:
 		return "unreachable"
@@ -93,19 +93,19 @@ func (in *VolumeInput) volumes() []cluster.Volume {
 	for i := range in.Replicas {
 		r := &in.Replicas[i]
 		for _, engine := range in.View.EngineVolumes(r) {
-			v := cluster.Volume{Node: r.Node, Engine: engine, Service: r.Service, Slot: r.Slot, State: cluster.VolumePlanned, Since: r.CreatedAt, UsedAt: r.CreatedAt}
+			v := cluster.Volume{Node: r.Node, DockerName: engine, Service: r.Service, Slot: r.Slot, State: cluster.VolumePlanned, Since: r.CreatedAt, UsedAt: r.CreatedAt}
 			if r.Phase.Live() || !r.StartedAt.IsZero() {
-				v.State = cluster.VolumeHeld
+				v.State = cluster.VolumePresent
 			}
 			old, known := found[cluster.VolumeKey(r.Node, engine)]
-			if r.Phase.Final() && v.State == cluster.VolumePlanned || known && (old.Binds() && !v.Binds() || old.Binds() == v.Binds() && old.UsedAt.After(v.UsedAt)) {
+			if r.Phase.Final() && v.State == cluster.VolumePlanned || known && (old.PinsService() && !v.PinsService() || old.PinsService() == v.PinsService() && old.UsedAt.After(v.UsedAt)) {
 				continue
 			}
 			found[cluster.VolumeKey(r.Node, engine)] = v
 		}
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b cluster.Volume) int {
-		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Engine, b.Engine))
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.DockerName, b.DockerName))
 	})
 }
 
@@ -159,7 +159,7 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 		spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 		for _, v := range unnamed[unnamedKey(r.Node, r.Deployment, r.Service, r.Slot)] {
 			if spec == nil || !v.CoveredBy(spec) {
-				keys = append(keys, cluster.VolumeKey(v.Node, v.Engine))
+				keys = append(keys, cluster.VolumeKey(v.Node, v.DockerName))
 			}
 		}
 		for _, engine := range view.MountedVolumes(r, u.all) {
@@ -184,7 +184,7 @@ func newVolumeUses(in VolumeInput) *volumeUses {
 // wanted reports whether a revision that may still run declares the volume. An unnamed volume is
 // wanted as long as its service exists and has no other mount at the volume's path.
 func (u *volumeUses) wanted(v *cluster.Volume) bool {
-	if u.View == nil || u.declared[v.Engine] != (declaration{}) {
+	if u.View == nil || u.declared[v.DockerName] != (declaration{}) {
 		return true
 	}
 	for d := range u.View.Deployments[v.Deployment].Revisions() {
@@ -204,30 +204,30 @@ func (u *volumeUses) statuses() []Volume {
 	copies := newVolumeCopies(u)
 	out := []Volume{}
 	for _, v := range u.all {
-		key := cluster.VolumeKey(v.Node, v.Engine)
+		key := cluster.VolumeKey(v.Node, v.DockerName)
 		if copies.abandoned(&v) && len(u.users[key]) == 0 {
 			continue
 		}
 		s := Volume{
-			Node: v.Node, Engine: v.Engine, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Path: v.Target,
+			Node: v.Node, Engine: v.DockerName, Deployment: v.Deployment, Name: v.Name, Service: v.Service, Slot: v.Slot, Path: v.Target,
 			State: v.State, GivenUp: hashText(v.GivenUp), Since: v.Since, UsedBy: emptyNotNil(u.users[key]),
 		}
 		if !v.GivenUp.IsZero() { // the slot has moved on to another volume
 			s.UsedBy = []string{}
 		}
 		if s.Deployment == "" { // created manually, or inferred from replicas
-			s.Deployment, s.Name = u.declared[v.Engine].deployment, u.declared[v.Engine].name
+			s.Deployment, s.Name = u.declared[v.DockerName].deployment, u.declared[v.DockerName].name
 		}
 		if v.Size > 0 {
 			s.Size = &v.Size
 		}
 		if v.FailingOver() && v.State == cluster.VolumeSuperseded {
-			s.State = cluster.VolumeHeld // before FormatLineage, the log records a failover in progress as superseded
+			s.State = cluster.VolumePresent // before FormatLineage, the log records a failover in progress as superseded
 		}
 		if !v.Restored.IsZero() && !v.FailingOver() && v.State != cluster.VolumePlanned {
 			s.RestoredFrom = &v.Restored
 		}
-		if v.Follows() {
+		if v.IsFollowing() {
 			s.CopiedFrom, s.Copied = v.Source, &v.Copied
 		}
 		used := v.UsedAt
@@ -251,12 +251,12 @@ func (u *volumeUses) statuses() []Volume {
 }
 
 // boundVolumes returns the volumes that services would wait for if the node were unavailable. These
-// are the node's copies that tie services to the node (see cluster.Volume.Binds), and are in use or
+// are the node's copies that tie services to the node (see cluster.Volume.PinsService), and are in use or
 // still declared.
 func (u *volumeUses) boundVolumes(node string) []cluster.Volume {
 	var out []cluster.Volume
 	for _, v := range u.all {
-		if v.Node == node && v.Binds() && (len(u.users[cluster.VolumeKey(v.Node, v.Engine)]) > 0 || u.wanted(&v)) {
+		if v.Node == node && v.PinsService() && (len(u.users[cluster.VolumeKey(v.Node, v.DockerName)]) > 0 || u.wanted(&v)) {
 			out = append(out, v)
 		}
 	}
@@ -271,9 +271,9 @@ func removalImpact(view *cluster.View, volumes []cluster.Volume) string {
 	}
 	names := make([]string, len(volumes))
 	for i := range volumes {
-		names[i] = volumes[i].Engine
+		names[i] = volumes[i].DockerName
 	}
-	trailer := volumes[0].GiveUpTrailer(view)
+	trailer := cluster.GiveUpTrailer(&volumes[0], view)
 	if len(names) == 1 {
 		return fmt.Sprintf("services that use its volume %s cannot run until x-jaco-home names another node that has the data, "+
 			"or a root signer discards the data with the commit trailer %s", names[0], trailer)

@@ -28,15 +28,15 @@ func clusterWithVolumes(t *testing.T) (*clustertest.Rig, *cluster.View) {
 	t.Helper()
 	r := withVolumes(t)
 	r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{
-		{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "api", Slot: 1, State: cluster.VolumeHeld, Size: 1 << 30, UsedAt: clustertest.Start},
-		{Node: "node-1", Engine: "jaco_shop_gone", Deployment: "shop", Name: "gone", Service: "api", Slot: 1, State: cluster.VolumeMissing},
-		{Node: "node-1", Engine: "jaco_shop_api.1_x", Deployment: "shop", Service: "api", Slot: 1, Target: "/var/lib", State: cluster.VolumeHeld},
-		{Node: "node-1", Engine: "jaco_shop_api.1_y", Deployment: "shop", Service: "api", Slot: 1, Target: "/var/lib", State: cluster.VolumeMissing, GivenUp: newCommit},
-		{Node: "node-1", Engine: "jaco_shop_old.1_x", Deployment: "shop", Service: "old", Slot: 1, Target: "/var/lib", State: cluster.VolumeHeld},
-		{Node: "node-1", Engine: "jaco_shop_spare", Deployment: "shop", Name: "spare", State: cluster.VolumeHeld, GivenUp: newCommit},
-		{Node: "node-2", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "api", Slot: 2, State: cluster.VolumePlanned},
-		{Node: "node-2", Engine: "jaco_shop_wal", Deployment: "shop", Name: "wal", Service: "api", Slot: 2, State: cluster.VolumeHeld},
-		{Node: "node-2", Engine: "shop_data", State: cluster.VolumeHeld},
+		{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "api", Slot: 1, State: cluster.VolumePresent, Size: 1 << 30, UsedAt: clustertest.Start},
+		{Node: "node-1", DockerName: "jaco_shop_gone", Deployment: "shop", Name: "gone", Service: "api", Slot: 1, State: cluster.VolumeMissing},
+		{Node: "node-1", DockerName: "jaco_shop_api.1_x", Deployment: "shop", Service: "api", Slot: 1, Target: "/var/lib", State: cluster.VolumePresent},
+		{Node: "node-1", DockerName: "jaco_shop_api.1_y", Deployment: "shop", Service: "api", Slot: 1, Target: "/var/lib", State: cluster.VolumeMissing, GivenUp: newCommit},
+		{Node: "node-1", DockerName: "jaco_shop_old.1_x", Deployment: "shop", Service: "old", Slot: 1, Target: "/var/lib", State: cluster.VolumePresent},
+		{Node: "node-1", DockerName: "jaco_shop_spare", Deployment: "shop", Name: "spare", State: cluster.VolumePresent, GivenUp: newCommit},
+		{Node: "node-2", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "api", Slot: 2, State: cluster.VolumePlanned},
+		{Node: "node-2", DockerName: "jaco_shop_wal", Deployment: "shop", Name: "wal", Service: "api", Slot: 2, State: cluster.VolumePresent},
+		{Node: "node-2", DockerName: "shop_data", State: cluster.VolumePresent},
 	}})
 	replicaAt(r, 1, 1, "2", cluster.ReplicaReport{Phase: cluster.Running, StartedAt: clustertest.Start})
 	view := viewOf(accepted(newCommit, mounts(spec("api", "2"), "data")))
@@ -116,7 +116,7 @@ func TestVolumesBeforeRecords(t *testing.T) {
 	view := viewOf(accepted(newCommit, mounts(spec("api", "2"), "data")))
 	view.Deployments["shop"].Desired.Volumes = []desired.Volume{{Name: "data"}}
 	got := statusOf(r, view).Volumes
-	if len(got) != 1 || got[0].State != cluster.VolumeHeld || got[0].Deployment != "shop" || got[0].Name != "data" || !slices.Equal(got[0].UsedBy, []string{"shop/api.1", "shop/api.2"}) {
+	if len(got) != 1 || got[0].State != cluster.VolumePresent || got[0].Deployment != "shop" || got[0].Name != "data" || !slices.Equal(got[0].UsedBy, []string{"shop/api.1", "shop/api.2"}) {
 		t.Errorf("after %s ended: %+v", ended.ID, got)
 	}
 }
@@ -150,7 +150,7 @@ func TestNodeWithVolumes(t *testing.T) {
 				r.Must(&cluster.SetFormat{Format: cluster.FormatVolumes})
 			}
 			for _, engine := range test.volumes {
-				r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", Engine: engine, State: cluster.VolumeHeld}}})
+				r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", DockerName: engine, State: cluster.VolumePresent}}})
 			}
 			n := clustertest.Node("node-1")
 			if n.State = test.state; n.State == cluster.NodeDown {
@@ -208,7 +208,7 @@ func TestSeparateData(t *testing.T) {
 // elsewhere.
 func TestRemovalAdvice(t *testing.T) {
 	volume := func(node string, state cluster.VolumeState, branch, generation uint64) cluster.Volume {
-		return cluster.Volume{Node: node, Engine: "data", State: state, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: generation}, Lineage: cluster.Lineage{Branch: branch}}
+		return cluster.Volume{Node: node, DockerName: "data", State: state, HasData: true, VolumeCopy: cluster.VolumeCopy{Generation: generation}, Lineage: cluster.Lineage{Branch: branch}}
 	}
 	moved, partial := volume("n1", cluster.VolumeSuperseded, 1, 1), volume("n1", cluster.VolumeCopying, 1, 5)
 	givenUp := func(v cluster.Volume) cluster.Volume { v.GivenUp[0] = 1; return v }
@@ -218,20 +218,20 @@ func TestRemovalAdvice(t *testing.T) {
 		copy, other cluster.Volume
 		want        bool
 	}{
-		"moved":                         {moved, volume("n2", cluster.VolumeHeld, 1, 2), true},
+		"moved":                         {moved, volume("n2", cluster.VolumePresent, 1, 2), true},
 		"moved to a superseded copy":    {moved, volume("n2", cluster.VolumeSuperseded, 1, 2), true},
 		"the newest of its branch":      {moved, volume("n2", cluster.VolumeSuperseded, 1, 0), false},
-		"replaced by another branch":    {moved, volume("n2", cluster.VolumeHeld, 2, 2), false},
-		"moved to a node that is down":  {moved, volume("down", cluster.VolumeHeld, 1, 2), false},
-		"moved to a former member":      {moved, volume("gone", cluster.VolumeHeld, 1, 2), false},
+		"replaced by another branch":    {moved, volume("n2", cluster.VolumePresent, 2, 2), false},
+		"moved to a node that is down":  {moved, volume("down", cluster.VolumePresent, 1, 2), false},
+		"moved to a former member":      {moved, volume("gone", cluster.VolumePresent, 1, 2), false},
 		"moved to a copy that is lost":  {moved, volume("n2", cluster.VolumeMissing, 1, 2), false},
-		"moved to a copy given up":      {moved, givenUp(volume("n2", cluster.VolumeHeld, 1, 2)), false},
-		"without a recorded lineage":    {volume("n1", cluster.VolumeSuperseded, 0, 1), volume("n2", cluster.VolumeHeld, 0, 2), false},
-		"unfinished":                    {partial, volume("n2", cluster.VolumeHeld, 1, 2), true},
+		"moved to a copy given up":      {moved, givenUp(volume("n2", cluster.VolumePresent, 1, 2)), false},
+		"without a recorded lineage":    {volume("n1", cluster.VolumeSuperseded, 0, 1), volume("n2", cluster.VolumePresent, 0, 2), false},
+		"unfinished":                    {partial, volume("n2", cluster.VolumePresent, 1, 2), true},
 		"unfinished, its source lost":   {partial, volume("n2", cluster.VolumeMissing, 1, 2), false},
 		"while its failover is pending": {failingOver, volume("n2", cluster.VolumePlanned, 0, 1), false},
-		"an orphan":                     {volume("n1", cluster.VolumeHeld, 1, 0), volume("n2", cluster.VolumePlanned, 2, 0), false},
-		"given up":                      {givenUp(moved), volume("n2", cluster.VolumeHeld, 2, 2), true},
+		"an orphan":                     {volume("n1", cluster.VolumePresent, 1, 0), volume("n2", cluster.VolumePlanned, 2, 0), false},
+		"given up":                      {givenUp(moved), volume("n2", cluster.VolumePresent, 2, 2), true},
 	} {
 		got := Volumes(VolumeInput{
 			View: &cluster.View{}, Volumes: []cluster.Volume{tt.copy, tt.other}, Format: cluster.FormatNewest,
@@ -250,11 +250,11 @@ func TestRecreatedVolumeProtectsOldCopy(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{
-		{Node: "node-1", Engine: "data", State: cluster.VolumeSuperseded, Begun: true, Lineage: cluster.Lineage{Branch: 1, Written: true}},
-		{Node: "node-2", Engine: "data", State: cluster.VolumeHeld, Begun: true, VolumeCopy: cluster.VolumeCopy{Generation: 1}, Lineage: cluster.Lineage{Origin: cluster.OriginMove, Branch: 1, Written: true}},
+		{Node: "node-1", DockerName: "data", State: cluster.VolumeSuperseded, HasData: true, Lineage: cluster.Lineage{Branch: 1, Written: true}},
+		{Node: "node-2", DockerName: "data", State: cluster.VolumePresent, HasData: true, VolumeCopy: cluster.VolumeCopy{Generation: 1}, Lineage: cluster.Lineage{Origin: cluster.OriginMove, Branch: 1, Written: true}},
 	}})
-	r.Must(&cluster.ReportVolumes{Node: "node-2", Complete: true})                                    // the disk is lost
-	r.Must(&cluster.ReportVolumes{Node: "node-2", Volumes: []cluster.VolumeReport{{Engine: "data"}}}) // docker volume create data
+	r.Must(&cluster.ReportVolumes{Node: "node-2", Complete: true})                                        // the disk is lost
+	r.Must(&cluster.ReportVolumes{Node: "node-2", Volumes: []cluster.VolumeReport{{DockerName: "data"}}}) // docker volume create data
 	got := Volumes(VolumeInput{View: &cluster.View{}, Volumes: r.State.Read().Volumes(), Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}}})
 	for _, s := range got {
@@ -285,8 +285,8 @@ func TestAdviceForCopyOfMissingVolume(t *testing.T) {
 		View: &cluster.View{}, Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}},
 		Volumes: []cluster.Volume{
-			{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeHeld, Begun: true},
-			{Node: "node-2", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, Begun: true},
+			{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, HasData: true},
+			{Node: "node-2", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, HasData: true},
 		},
 	})
 	if !strings.Contains(got[0].Reason, "`x-jaco-home: node-1`") {

@@ -26,9 +26,9 @@ func (b *bench) actionTag(key *rig.Key, name, message string, of signing.Hash) [
 }
 
 // recordOf returns the record that a leader would write for a tag, without verifying the tag.
-func (b *bench) recordOf(signer string, content []byte, revision signing.Hash, approves cluster.RunID) cluster.RunRequest {
+func (b *bench) recordOf(signer string, content []byte, revision signing.Hash, approves cluster.RunID) cluster.TagRequest {
 	tag := rig.Must[*signing.ActionTag](b.t)(signing.ReadActionTag(content))
-	return cluster.RunRequest{
+	return cluster.TagRequest{
 		ID: tag.ID, Tag: tag.Name, Deployment: tag.Deployment, Signer: signer, SignedAt: tag.Time, Content: content,
 		ActionDetails: cluster.ActionDetails{Service: tag.Service, Revision: revision, Command: tag.Command.Line, Timeout: tag.Command.Timeout, Need: 1, Approves: approves},
 	}
@@ -62,11 +62,11 @@ func TestVerifyCommand(t *testing.T) {
 	bob, head := b.requireTwoApprovals()
 	const name = "exec/shop/web/1"
 	request := b.recordOf("alice", b.actionTag(b.alice, name, "seed 'a b'", head), current, cluster.RunID{})
-	approval := func(signer string, key *rig.Key, tag, message string, of signing.Hash) cluster.RunRequest {
+	approval := func(signer string, key *rig.Key, tag, message string, of signing.Hash) cluster.TagRequest {
 		return b.recordOf(signer, b.actionTag(key, tag, message, of), current, request.ID)
 	}
 	good := approval("bob", bob, name+"+2", "seed 'a b'", current)
-	command, tags, err := b.VerifyCommand(&request, []cluster.RunRequest{good})
+	command, tags, err := b.VerifyCommand(&request, []cluster.TagRequest{good})
 	if err != nil || !slices.Equal(command.Args, []string{"seed", "a b"}) || !slices.Equal(tags, []cluster.RunID{request.ID, good.ID}) {
 		t.Fatalf("got %+v with %d tags: %v", command, len(tags), err)
 	}
@@ -75,7 +75,7 @@ func TestVerifyCommand(t *testing.T) {
 	earlier := approval("bob", bob, name+"+earlier", "seed 'a b'", head)
 	b.now = b.now.Add(time.Hour)
 	for what, tt := range map[string]struct {
-		approval cluster.RunRequest
+		approval cluster.TagRequest
 		want     string
 	}{
 		"the same signer":         {approval("alice", b.alice, name+"+3", "seed 'a b'", head), "1 of 2 signers"},
@@ -90,28 +90,28 @@ func TestVerifyCommand(t *testing.T) {
 		"a restart tag":           {approval("bob", bob, "restart/shop/web/1+2", "seed 'a b'", head), "does not match its tag"},
 		"the request, duplicated": {request, "1 of 2 signers"},
 	} {
-		if _, _, err := b.VerifyCommand(&request, []cluster.RunRequest{tt.approval}); err == nil || !strings.Contains(err.Error(), tt.want) {
+		if _, _, err := b.VerifyCommand(&request, []cluster.TagRequest{tt.approval}); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s as the approval: error %v, want %q", what, err, tt.want)
 		}
 	}
-	for what, lie := range map[string]func(*cluster.RunRequest){
-		"the command":    func(q *cluster.RunRequest) { q.Command = "drop" },
-		"the time limit": func(q *cluster.RunRequest) { q.Timeout *= 2 },
-		"the service":    func(q *cluster.RunRequest) { q.Service = "db" },
-		"the deployment": func(q *cluster.RunRequest) { q.Deployment = "blog" },
-		"the revision":   func(q *cluster.RunRequest) { q.Revision = old },
-		"the ID":         func(q *cluster.RunRequest) { q.ID[0]++ },
-		"the job":        func(q *cluster.RunRequest) { q.Job = "web" },
+	for what, lie := range map[string]func(*cluster.TagRequest){
+		"the command":    func(q *cluster.TagRequest) { q.Command = "drop" },
+		"the time limit": func(q *cluster.TagRequest) { q.Timeout *= 2 },
+		"the service":    func(q *cluster.TagRequest) { q.Service = "db" },
+		"the deployment": func(q *cluster.TagRequest) { q.Deployment = "blog" },
+		"the revision":   func(q *cluster.TagRequest) { q.Revision = old },
+		"the ID":         func(q *cluster.TagRequest) { q.ID[0]++ },
+		"the job":        func(q *cluster.TagRequest) { q.Job = "web" },
 	} {
 		q, a := request, good
 		lie(&q)
 		lie(&a)
-		if _, _, err := b.VerifyCommand(&q, []cluster.RunRequest{a}); err == nil {
+		if _, _, err := b.VerifyCommand(&q, []cluster.TagRequest{a}); err == nil {
 			t.Errorf("the leader can change %s", what)
 		}
 	}
 	b.now = b.now.Add(cluster.RunRequestAge + time.Hour)
-	if _, _, err := b.VerifyCommand(&request, []cluster.RunRequest{good}); err == nil {
+	if _, _, err := b.VerifyCommand(&request, []cluster.TagRequest{good}); err == nil {
 		t.Error("the command is still valid after a day")
 	}
 }

@@ -123,7 +123,7 @@ func TestPrune(t *testing.T) {
 		t.Helper()
 		var got []string
 		for _, p := range b.View().Prune {
-			got = append(got, p.Deployment+" "+p.Volume+" "+p.Engine)
+			got = append(got, p.Deployment+" "+p.Volume+" "+p.DockerName)
 			if p.Revision.IsZero() {
 				t.Errorf("%+v names no revision", p)
 			}

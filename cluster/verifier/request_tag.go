@@ -54,7 +54,7 @@ func (v *Verifier) TagSigner(trust *signing.Trust, tag *signing.Tag) (string, er
 
 // VerifyTag verifies a new request tag under this node's trust policy; see cluster.RequestCheck.Verify.
 // The result "tagged" lists the retained revisions that have the content of the tagged commit.
-func (v *Verifier) VerifyTag(tag *signing.RequestTag) (q cluster.RunRequest, tagged []signing.Hash, err error) {
+func (v *Verifier) VerifyTag(tag *signing.RequestTag) (q cluster.TagRequest, tagged []signing.Hash, err error) {
 	record := v.Record()
 	check, err := v.requestCheck(&record, 0)
 	if err != nil {
@@ -73,14 +73,14 @@ func (v *Verifier) VerifyTag(tag *signing.RequestTag) (q cluster.RunRequest, tag
 
 // VerifyRequest verifies the tag of a proposed or recorded request, and checks that the record
 // matches the tag.
-func (v *Verifier) VerifyRequest(q *cluster.RunRequest) error {
+func (v *Verifier) VerifyRequest(q *cluster.TagRequest) error {
 	_, _, err := v.verifyRecord(q)
 	return err
 }
 
 // VerifyCommand verifies the request for a one-off command and its approvals, and returns the signed
 // command. The result "tags" identifies the tags that counted, which must not count again.
-func (v *Verifier) VerifyCommand(q *cluster.RunRequest, approvals []cluster.RunRequest) (command signing.Command, tags []cluster.RunID, err error) {
+func (v *Verifier) VerifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (command signing.Command, tags []cluster.RunID, err error) {
 	command, counted, err := verifyCommand(v.verifyRecord, q, approvals)
 	for _, c := range counted {
 		tags = append(tags, c.ID)
@@ -89,7 +89,7 @@ func (v *Verifier) VerifyCommand(q *cluster.RunRequest, approvals []cluster.RunR
 }
 
 // verifyRecord is cluster.RequestCheck.VerifyRecord under this node's trust policy.
-func (v *Verifier) verifyRecord(q *cluster.RunRequest) (tag *signing.RequestTag, need int, err error) {
+func (v *Verifier) verifyRecord(q *cluster.TagRequest) (tag *signing.RequestTag, need int, err error) {
 	record := v.Record()
 	check, err := v.requestCheck(&record, cluster.ClockTolerance)
 	if err != nil {
@@ -126,7 +126,7 @@ func (u UnitRecord) pins() []*Pin {
 
 // verifyCommand checks that enough signers signed the same command for the service and for the
 // content of q.Revision. It returns the command, and the request followed by its valid approvals.
-func verifyCommand(verify func(*cluster.RunRequest) (*signing.RequestTag, int, error), q *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []*cluster.RunRequest, error) {
+func verifyCommand(verify func(*cluster.TagRequest) (*signing.RequestTag, int, error), q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []*cluster.TagRequest, error) {
 	tag, need, err := verify(q)
 	if err != nil {
 		return signing.Command{}, nil, err
@@ -134,7 +134,7 @@ func verifyCommand(verify func(*cluster.RunRequest) (*signing.RequestTag, int, e
 	if !q.Requests(signing.ActionExec) {
 		return signing.Command{}, nil, fmt.Errorf("tag %s does not request a command", tag.Name)
 	}
-	signers, counted := map[string]bool{q.Signer: true}, []*cluster.RunRequest{q}
+	signers, counted := map[string]bool{q.Signer: true}, []*cluster.TagRequest{q}
 	var problems []error
 	for i := range approvals {
 		a := &approvals[i]

@@ -26,7 +26,7 @@ func (v *Verifier) Retirements(snapshot *cluster.Snapshot, retention cluster.Ret
 	for _, replica := range snapshot.Replicas() { // the agent looks up the commits of its containers
 		inUse.ids[replica.Revision] = true
 	}
-	for _, request := range snapshot.RunRequests() {
+	for _, request := range snapshot.TagRequests() {
 		if request.Refused == "" && !errors.Is(cluster.CheckTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), cluster.ErrTagTooOld) {
 			inUse.addRequest(&record, &request)
 		}
@@ -176,7 +176,7 @@ func (s *objectSet) addRecentCommits(head signing.Hash, limit int) {
 }
 
 // addRequest adds the objects that a node reads to verify a request tag.
-func (s *objectSet) addRequest(r *Record, request *cluster.RunRequest) {
+func (s *objectSet) addRequest(r *Record, request *cluster.TagRequest) {
 	tag, err := signing.DecodeTag(request.Content)
 	if err != nil {
 		return

@@ -56,7 +56,7 @@ func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming)
 			}
 		}
 		for _, volume := range slices.Sorted(maps.Keys(engines)) {
-			skipped = append(skipped, cluster.SkippedVolume{Deployment: name, Volume: volume, Engine: engines[volume]})
+			skipped = append(skipped, cluster.SkippedVolume{Deployment: name, Volume: volume, DockerName: engines[volume]})
 		}
 	}
 	return skipped

@@ -41,7 +41,7 @@ func (v *Verifier) Trace(ctx context.Context, id string) (*cluster.TraceReport, 
 // command's assignment, so the result does not change when a tag expires or a signer is removed.
 func (v *Verifier) traceCommand(ctx context.Context, snapshot *cluster.Snapshot, report *cluster.TraceReport) (*cluster.TraceCommand, error) {
 	command := &cluster.TraceCommand{Tags: []cluster.TraceTag{}}
-	record, err := snapshot.CommandRecord(report.Replica)
+	record, err := cluster.FindCommand(snapshot, report.Replica)
 	if errors.Is(err, cluster.ErrNotFound) && !cluster.IsSegmentError(err) {
 		command.Problem = "the audit log has no tag that requests the command"
 		return command, nil

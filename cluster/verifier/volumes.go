@@ -171,17 +171,17 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 			if !volume.Prune || volume.External || held[engine] || renaming.Keeps(record.LeftVolumes, name, volume.Name) {
 				continue
 			}
-			given = append(given, cluster.PrunedVolume{Deployment: name, Volume: volume.Name, Engine: engine, Revision: renaming.Commit})
+			given = append(given, cluster.PrunedVolume{Deployment: name, Volume: volume.Name, DockerName: engine, Revision: renaming.Commit})
 			// The volume was taken over from another deployment. Copies from before the takeover
 			// carry that deployment's labels, so list the volume under its old name too.
 			if deployment, old, found := strings.Cut(volume.From, "/"); found {
-				given = append(given, cluster.PrunedVolume{Deployment: deployment, Volume: old, Engine: engine, Revision: renaming.Commit})
+				given = append(given, cluster.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
 			}
 		}
 	}
 	kept := slices.DeleteFunc(slices.Clone(record.Prune), func(p cluster.PrunedVolume) bool {
-		again := slices.ContainsFunc(given, func(g cluster.PrunedVolume) bool { return g.Engine == p.Engine })
-		return held[p.Engine] || again
+		again := slices.ContainsFunc(given, func(g cluster.PrunedVolume) bool { return g.DockerName == p.DockerName })
+		return held[p.DockerName] || again
 	})
 	kept = append(kept, given...)
 	return kept[max(0, len(kept)-maxPrunable):]

@@ -200,10 +200,10 @@ func TestLeftVolumes(t *testing.T) {
 			for _, when := range []string{"at once", "after a restart"} {
 				var left, pruned []string
 				for _, l := range b.View().LeftVolumes {
-					left = append(left, strings.Join([]string{l.Deployment, l.Volume, l.From, l.Engine}, " "))
+					left = append(left, strings.Join([]string{l.Deployment, l.Volume, l.From, l.DockerName}, " "))
 				}
 				for _, p := range b.View().Prune {
-					pruned = append(pruned, p.Engine)
+					pruned = append(pruned, p.DockerName)
 				}
 				if strings.Join(left, "; ") != c.left || strings.Join(pruned, "; ") != c.pruned {
 					t.Errorf("%s: left %q, want %q; pruned %q, want %q", when, left, c.left, pruned, c.pruned)
@@ -225,7 +225,7 @@ func TestPruneOfATakenVolume(t *testing.T) {
 	b.claim(b.deploy(b.alice, "keep", "web:2"), nil)
 	var got []string
 	for _, p := range b.View().Prune {
-		got = append(got, p.Deployment+" "+p.Volume+" "+p.Engine)
+		got = append(got, p.Deployment+" "+p.Volume+" "+p.DockerName)
 	}
 	if diff := cmp.Diff([]string{"new data jaco_old_data", "old data jaco_old_data"}, got); diff != "" {
 		t.Errorf("prune (-want +got):\n%s", diff)

@@ -26,8 +26,8 @@ func lostVolumes(s *status.Status) {
 	add("shop", "failed", status.LostVolume{Verification: cluster.VerificationFailed})
 	add("shop", "nfs", status.LostVolume{Remove: []string{"driver_opts"}})
 	s.Volumes = []status.Volume{
-		{Node: "gone", Deployment: "shop", Name: "cache", State: cluster.VolumeHeld, Reason: "give it up"},
+		{Node: "gone", Deployment: "shop", Name: "cache", State: cluster.VolumePresent, Reason: "give it up"},
 		{Node: "gone", Deployment: "shop", Name: "moved", State: cluster.VolumeSuperseded},
-		{Node: "node-1", Deployment: "shop", Name: "moved", State: cluster.VolumeHeld, Live: true},
+		{Node: "node-1", Deployment: "shop", Name: "moved", State: cluster.VolumePresent, Live: true},
 	}
 }

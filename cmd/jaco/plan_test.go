@@ -56,8 +56,8 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	in.State.Format, in.State.Inventories = cluster.FormatVolumes, []cluster.Inventory{{Node: "node-1"}, {Node: "node-2"}}
 	for i, node := range in.State.Inventories {
 		in.State.Volumes = append(in.State.Volumes, cluster.Volume{
-			Node: node.Node, Engine: "jaco_web_data", Deployment: "web", Name: "data", Service: "web", Slot: i + 1,
-			State: cluster.VolumeHeld, Size: 3 << 29, UsedAt: noon.Add(-time.Hour),
+			Node: node.Node, DockerName: "jaco_web_data", Deployment: "web", Name: "data", Service: "web", Slot: i + 1,
+			State: cluster.VolumePresent, Size: 3 << 29, UsedAt: noon.Add(-time.Hour),
 		})
 	}
 	plan, err := preview.Compute(ctx, in)

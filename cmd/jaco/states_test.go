@@ -75,11 +75,11 @@ func fullStatus() *status.Status {
 func fullVolumes(at time.Time) []status.Volume {
 	size, more := int64(1536<<20), int64(512)
 	return []status.Volume{
-		{Node: "node-1", Engine: "jaco_shop_api.1_5bec", Deployment: "shop", Service: "api", Slot: 1, Path: "/data\x1b[2J\u202e", State: cluster.VolumeHeld, Since: at, Size: &more, UsedAt: &at, UsedBy: []string{"shop/api.1"}},
+		{Node: "node-1", Engine: "jaco_shop_api.1_5bec", Deployment: "shop", Service: "api", Slot: 1, Path: "/data\x1b[2J\u202e", State: cluster.VolumePresent, Since: at, Size: &more, UsedAt: &at, UsedBy: []string{"shop/api.1"}},
 		{Node: "node-1", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "db", Slot: 1, State: cluster.VolumePlanned, Since: at, UsedBy: []string{}},
 		{Node: "node-2", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", Service: "db", Slot: 2, State: cluster.VolumeMissing, Since: at, Size: &size, UsedAt: &at, UsedBy: []string{}, Reason: "the volume is missing from its node: restore it there"},
-		{Node: "node-2", Engine: "jaco_shop_old", Deployment: "shop", Name: "old", State: cluster.VolumeHeld, GivenUp: commitC, Since: at, UsedBy: []string{}, Orphan: true, Reason: "given up by commit c3c3c3c3c3c3"},
-		{Node: "node-2", Engine: "pgdata", State: cluster.VolumeHeld, Since: at, UsedBy: []string{}, Orphan: true, Reason: "no accepted revision declares this volume"},
+		{Node: "node-2", Engine: "jaco_shop_old", Deployment: "shop", Name: "old", State: cluster.VolumePresent, GivenUp: commitC, Since: at, UsedBy: []string{}, Orphan: true, Reason: "given up by commit c3c3c3c3c3c3"},
+		{Node: "node-2", Engine: "pgdata", State: cluster.VolumePresent, Since: at, UsedBy: []string{}, Orphan: true, Reason: "no accepted revision declares this volume"},
 	}
 }
 

@@ -172,7 +172,7 @@ func (f *fleet) checkView(name string, old *cluster.View, p *preview.Plan) {
 		}
 	}
 	for _, v := range p.Volumes {
-		prunable := slices.ContainsFunc(view.Prune, func(g cluster.PrunedVolume) bool { return g.Engine == v.Engine })
+		prunable := slices.ContainsFunc(view.Prune, func(g cluster.PrunedVolume) bool { return g.DockerName == v.Engine })
 		if prunable != (v.Action == preview.VolumePrune) {
 			f.t.Errorf("%s: volume %s may be removed: %t, but the plan has %s", name, v.Engine, prunable, v.Action)
 		}

@@ -33,7 +33,7 @@ type searchedVolume struct {
 func (p *planner) searchedVolumes() (all []searchedVolume) {
 	recorded := map[string]bool{}
 	for i := range p.State.Volumes {
-		recorded[p.State.Volumes[i].Engine] = true
+		recorded[p.State.Volumes[i].DockerName] = true
 	}
 	declared := map[string]bool{}
 	for _, d := range slices.Concat(slices.Collect(maps.Values(p.old)), slices.Collect(maps.Values(p.next))) {
@@ -91,8 +91,8 @@ func (p *planner) searchVolumes(ctx context.Context) {
 			continue
 		}
 		for _, node := range nodes {
-			found := cluster.Volume{Node: node, Engine: s.name, State: cluster.VolumeHeld, Begun: true, Since: p.Now}
-			if !slices.ContainsFunc(state.Volumes, func(v cluster.Volume) bool { return v.Node == node && v.Engine == s.name }) {
+			found := cluster.Volume{Node: node, DockerName: s.name, State: cluster.VolumePresent, HasData: true, Since: p.Now}
+			if !slices.ContainsFunc(state.Volumes, func(v cluster.Volume) bool { return v.Node == node && v.DockerName == s.name }) {
 				state.Volumes = append(state.Volumes, found)
 			}
 		}

@@ -277,7 +277,7 @@ func (f *fleet) report() bool {
 		}
 		for _, v := range f.state.Read().VolumesOnNode(r.Node) {
 			if v.State == cluster.VolumePlanned {
-				f.apply(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{Engine: v.Engine}}})
+				f.apply(&cluster.ReportVolumes{Node: r.Node, Volumes: []cluster.VolumeReport{{DockerName: v.DockerName}}})
 			}
 		}
 		if report.Phase != "" {

@@ -29,11 +29,11 @@ type HiddenWrites struct {
 func liveCopies(in scheduler.Input) map[string]cluster.Volume {
 	records := map[string]cluster.Volume{}
 	for _, v := range in.Volumes {
-		records[cluster.VolumeKey(v.Node, v.Engine)] = v
+		records[cluster.VolumeKey(v.Node, v.DockerName)] = v
 	}
 	live := map[string]cluster.Volume{}
 	for _, s := range volumeStatuses(in) {
-		if key := cluster.VolumeKey(s.Node, s.Engine); s.Live && records[key].Engine != "" {
+		if key := cluster.VolumeKey(s.Node, s.Engine); s.Live && records[key].DockerName != "" {
 			live[key] = records[key]
 		}
 	}
@@ -51,7 +51,7 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 	inForce := view.InForce(end.Deployments)
 	maps.DeleteFunc(after, func(_ string, v cluster.Volume) bool {
 		_, changed := p.changed[v.Deployment]
-		return changed && !v.Unnamed() && !declaresEngine(inForce, v.Engine)
+		return changed && !v.Unnamed() && !declaresEngine(inForce, v.DockerName)
 	})
 	// The change may take effect before a restore or failover in progress has finished.
 	current := liveCopies(*p.State)
@@ -66,19 +66,19 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
 		if _, stays := after[key]; stays || w.records.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
-			return v.Engine == old.Engine && v.Branch == w.records.volumes[key].Branch
+			return v.DockerName == old.DockerName && v.Branch == w.records.volumes[key].Branch
 		}) {
 			continue
 		}
 		next := successor(&old, after)
-		if next != nil && !old.Written && old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(next.Node, next.Engine) {
+		if next != nil && !old.Written && old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(next.Node, next.DockerName) {
 			continue // the service returns to the source of a move before anything was written
 		}
-		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.Engine, Node: old.Node, Since: p.divergence(view, &old, next)}
+		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.DockerName, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
 			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
-			warned[old.Engine] = true
+			warned[old.DockerName] = true
 		}
 	}
 	p.warnOfIdleCopies(w, warned)
@@ -89,13 +89,13 @@ func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Vo
 func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
 	for _, left := range p.plan.Volumes {
 		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].TakenBack == p.Tree.Root || warned[left.Engine] {
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].RolledBack == p.Tree.Root || warned[left.Engine] {
 			continue
 		}
 		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
 			return v.Action == VolumeMake && (v.Deployment == left.Deployment || p.removed(left.Deployment) && p.old[v.Deployment] == nil && v.Name != left.Name)
 		}) {
-			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.Engine, Node: old.Node}, nil))
+			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
 		}
 	}
 }
@@ -111,12 +111,12 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 		var last *cluster.Volume
 		for i := range p.State.Volumes {
 			v := &p.State.Volumes[i]
-			if v.State == cluster.VolumeHeld && desired.BaseVolume(v.Engine) == desired.BaseVolume(planned.Engine) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+			if v.State == cluster.VolumePresent && desired.BaseVolume(v.DockerName) == desired.BaseVolume(planned.DockerName) && (last == nil || v.UsedAt.After(last.UsedAt)) {
 				last = v
 			}
 		}
 		if last != nil {
-			copies[cluster.VolumeKey(last.Node, last.Engine)] = *last
+			copies[cluster.VolumeKey(last.Node, last.DockerName)] = *last
 		}
 	}
 	return copies
@@ -129,12 +129,12 @@ func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.
 	copies, inForce := map[string]cluster.Volume{}, p.State.View.InForce(p.State.Deployments)
 	for i := range p.State.Volumes {
 		missing := &p.State.Volumes[i]
-		if missing.State != cluster.VolumeMissing || !missing.Binds() || inForce == nil || !declaresEngine(inForce, missing.Engine) {
+		if missing.State != cluster.VolumeMissing || !missing.PinsService() || inForce == nil || !declaresEngine(inForce, missing.DockerName) {
 			continue
 		}
-		next, v := successor(missing, after), cluster.Survivor(p.State.Volumes, missing.Engine)
+		next, v := successor(missing, after), cluster.Survivor(p.State.Volumes, missing.DockerName)
 		if v != nil && next != nil && next.State != cluster.VolumeMissing {
-			copies[cluster.VolumeKey(v.Node, v.Engine)] = *v
+			copies[cluster.VolumeKey(v.Node, v.DockerName)] = *v
 		}
 	}
 	return copies
@@ -156,7 +156,7 @@ func successor(old *cluster.Volume, live map[string]cluster.Volume) *cluster.Vol
 	for _, key := range slices.Sorted(maps.Keys(live)) {
 		v := live[key]
 		sameName := v.Deployment == old.Deployment && v.Name == old.Name && v.Name != ""
-		if v.Slot == old.Slot && (sameName || desired.BaseVolume(v.Engine) == desired.BaseVolume(old.Engine)) {
+		if v.Slot == old.Slot && (sameName || desired.BaseVolume(v.DockerName) == desired.BaseVolume(old.DockerName)) {
 			return &v
 		}
 	}
@@ -178,7 +178,7 @@ func (p *planner) startsOtherData(old *cluster.Volume, before, after map[string]
 // existing returns the record that a copy has in the real cluster, or nil if the change creates it.
 func (p *planner) existing(v *cluster.Volume) *cluster.Volume {
 	i := slices.IndexFunc(p.State.Volumes, func(o cluster.Volume) bool {
-		return o.Node == v.Node && o.Engine == v.Engine && o.State != cluster.VolumePlanned
+		return o.Node == v.Node && o.DockerName == v.DockerName && o.State != cluster.VolumePlanned
 	})
 	if i < 0 {
 		return nil
@@ -216,7 +216,7 @@ func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *tim
 		movedBefore := was.State == cluster.VolumeSuperseded && was.Since.Before(e.At)
 		return e.At.Equal(old.AsOf) && e.Cluster == "" && e.Branch == was.Branch && !movedBefore
 	}
-	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.Engine) && old.Branch == was.Branch ||
+	if old.Origin == cluster.OriginMove && old.Parent == cluster.VolumeKey(was.Node, was.DockerName) && old.Branch == was.Branch ||
 		old.Origin == cluster.OriginBackup && slices.ContainsFunc(record.Entries, restoredFrom) {
 		return &old.AsOf
 	}
@@ -245,7 +245,7 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 		return text
 	}
 	if was := p.existing(next); was != nil {
-		text += fmt.Sprintf(". Nothing is restored or copied: the service starts on the existing volume %s on node %s", was.Engine, was.Node)
+		text += fmt.Sprintf(". Nothing is restored or copied: the service starts on the existing volume %s on node %s", was.DockerName, was.Node)
 		if !was.UsedAt.IsZero() {
 			text += fmt.Sprintf(", last used %s ago", p.Now.Sub(was.UsedAt).Round(time.Second))
 		}
@@ -256,7 +256,7 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 // heldRevisions warns of each new revision that the scheduler would roll back at once.
 func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
-		if status := w.statuses[name]; status.TakenBack == p.Tree.Root {
+		if status := w.statuses[name]; status.RolledBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
 			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave })
 		}

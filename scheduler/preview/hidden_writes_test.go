@@ -111,7 +111,7 @@ func (h *history) want(p *Plan, live, hidden string, warnings ...string) {
 		got = append(got, fmt.Sprintf("%s/%s %s", w.Node, w.Engine, since))
 	}
 	v := h.live()
-	if diff := cmp.Diff([]string{live, hidden}, []string{cluster.VolumeKey(v.Node, v.Engine), strings.Join(got, ", ")}); diff != "" {
+	if diff := cmp.Diff([]string{live, hidden}, []string{cluster.VolumeKey(v.Node, v.DockerName), strings.Join(got, ", ")}); diff != "" {
 		h.t.Errorf("live copy and hidden writes (-want +got):\n%s", diff)
 	}
 	all := strings.Join(p.Warnings, "\n")
@@ -166,7 +166,7 @@ func TestPlanOfReturnToCopyOlderThanBackup(t *testing.T) {
 	h.apply(database(1, "x-jaco-restore: latest, x-jaco-node: node-2"))
 	restored := h.live()
 	restored.AsOf = h.backups[0].At // as the node reports it
-	h.world.records.volumes[cluster.VolumeKey(restored.Node, restored.Engine)] = restored
+	h.world.records.volumes[cluster.VolumeKey(restored.Node, restored.DockerName)] = restored
 	p := h.push(database(1, "x-jaco-restore: none, x-jaco-home: node-1"))
 	if p.Volumes[0].Action != VolumeUse {
 		t.Errorf("the plan lists %+v", p.Volumes)
@@ -221,8 +221,8 @@ func TestPlanOvertakesRestore(t *testing.T) {
 	h.backUp(cluster.VerifiedChecked)
 	h.apply(database(1, "x-jaco-restore: latest"))
 	v := h.live()
-	v.State, v.Begun = cluster.VolumePlanned, false
-	h.world.records.volumes[cluster.VolumeKey(v.Node, v.Engine)] = v
+	v.State, v.HasData = cluster.VolumePlanned, false
+	h.world.records.volumes[cluster.VolumeKey(v.Node, v.DockerName)] = v
 	p := h.push(database(1, `x-jaco-restore: "2026-12-20T13:00"`))
 	if !slices.ContainsFunc(p.HiddenWrites, func(w HiddenWrites) bool { return w.Engine == "jaco_shop_data" }) {
 		t.Errorf("the old volume is not among the hidden writes: %+v", p.HiddenWrites)
@@ -239,7 +239,7 @@ func TestVolumeAtSamePathWaits(t *testing.T) {
 	withUnnamed := func(t *testing.T) *history {
 		h := newHistory(t, unnamed)
 		h.world.records.volumes["node-1/jaco_shop_db.1_x"] = cluster.Volume{
-			Node: "node-1", Engine: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumeHeld, Begun: true, UsedAt: h.world.now,
+			Node: "node-1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: h.world.now,
 		}
 		return h
 	}
@@ -281,7 +281,7 @@ func TestPlanNamesSurvivorOfMissingCopy(t *testing.T) {
 	h.apply(database(1, "x-jaco-home: node-1"))
 	v := h.live()
 	v.State = cluster.VolumeMissing
-	h.world.records.volumes[cluster.VolumeKey(v.Node, v.Engine)] = v
+	h.world.records.volumes[cluster.VolumeKey(v.Node, v.DockerName)] = v
 	h.apply(database(1, ""))
 	reason := h.world.services[cluster.ServiceKey{Deployment: "shop", Service: "db"}].Reason
 	if !strings.Contains(reason, "`x-jaco-home: node-2`") {
@@ -333,7 +333,7 @@ func TestPlanNamesTargetOfMoveBesideMissingCopy(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.apply(database(1, "x-jaco-node: node-1"))
 	h.world.records.volumes[cluster.VolumeKey("node-3", "jaco_shop_data")] = cluster.Volume{
-		Node: "node-3", Engine: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing,
+		Node: "node-3", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing,
 	}
 	for range 30 { // the choice must not depend on the order of a map
 		var p planner
@@ -342,7 +342,7 @@ func TestPlanNamesTargetOfMoveBesideMissingCopy(t *testing.T) {
 		records := volumeRecords{volumes: maps.Clone(h.world.records.volumes), moved: map[string]bool{key: true}}
 		moved := records.volumes[key]
 		moved.Node, moved.Generation = "node-2", moved.Generation+1
-		records.volumes[cluster.VolumeKey("node-2", moved.Engine)] = moved
+		records.volumes[cluster.VolumeKey("node-2", moved.DockerName)] = moved
 		p.movedVolumes(h.world.records.volumes, records)
 		if len(p.plan.Volumes) != 1 || p.plan.Volumes[0].To != "node-2" {
 			t.Fatalf("got %+v, want a move to node-2", p.plan.Volumes)

@@ -544,7 +544,7 @@ func (p *planner) addDeployments() {
 func (p *planner) inForce(name string) *desired.Deployment {
 	if p.State != nil && p.State.View != nil {
 		for _, s := range p.State.Deployments {
-			if a := p.State.View.Deployments[name]; s.Name == name && a.TakenBack(s) {
+			if a := p.State.View.Deployments[name]; s.Name == name && a.RolledBack(s) {
 				return a.RollbackTarget(s).Desired
 			}
 		}

@@ -139,7 +139,7 @@ func (c *realCluster) report() bool {
 	for _, r := range c.state.Read().Replicas() {
 		report := cluster.ReplicaReport{ID: r.ID}
 		planned := slices.DeleteFunc(c.state.Read().Volumes(), func(v cluster.Volume) bool {
-			return v.State != cluster.VolumePlanned || !slices.Contains(c.view.EngineVolumes(&r), v.Engine)
+			return v.State != cluster.VolumePlanned || !slices.Contains(c.view.EngineVolumes(&r), v.DockerName)
 		})
 		restores := slices.ContainsFunc(planned, func(v cluster.Volume) bool { return v.Origin == cluster.OriginBackup })
 		switch {
@@ -155,7 +155,7 @@ func (c *realCluster) report() bool {
 			c.attempts++
 		default:
 			for _, v := range planned {
-				c.apply(&cluster.ReportVolumes{Node: "n1", Volumes: []cluster.VolumeReport{{Engine: v.Engine}}})
+				c.apply(&cluster.ReportVolumes{Node: "n1", Volumes: []cluster.VolumeReport{{DockerName: v.DockerName}}})
 			}
 			report.Phase, report.StartedAt, report.NoHealthcheck = cluster.Running, c.now, true
 		}
@@ -171,7 +171,7 @@ func (c *realCluster) backUp() {
 	record, _ := c.state.Read().Backup("shop", "data")
 	record.Deployment, record.Volume, record.Target, record.Began, record.Ended, record.Saved = "shop", "data", "main", c.now, c.now, c.now
 	record.SetEntries(append(record.Entries, cluster.BackupEntry{At: c.now}), c.now)
-	c.apply(&cluster.ReportBackup{Node: "n1", Engine: c.running(), Backup: record})
+	c.apply(&cluster.ReportBackup{Node: "n1", DockerName: c.running(), Backup: record})
 }
 
 // running returns the volume on which the database runs, or "" if it is down.

@@ -395,7 +395,7 @@ func TestRestoreAdviceInAnEnvironment(t *testing.T) {
 		return f.verifier.View().DeclaredVolume(cluster.DataName{Deployment: deployment, Volume: "data"})
 	}
 	production, at := volume("wiki"), f.now.Add(-time.Hour).Truncate(time.Second)
-	witness := f.state.Read().Witness(f.verifier.View(), f.now)
+	witness := cluster.NewWitness(f.state.Read(), f.verifier.View(), f.now)
 	witness.Records = []cluster.Backup{{Deployment: "wiki--staging", Volume: "data", Target: "nas", Entries: []cluster.BackupEntry{{At: at}}}}
 	witness.Records[0].Listing.At = f.now.Add(time.Second)
 	advice := witness.RestoreAdvice("wiki--staging", "data").Text

@@ -24,7 +24,7 @@ const (
 func withNamedVolume(t *testing.T) *realCluster {
 	t.Helper()
 	c := newRealCluster(t, "services: {db: {image: \"db:1\"}}\n")
-	c.apply(&cluster.ReportVolumes{Node: "n1", Volumes: []cluster.VolumeReport{{Engine: unnamedData, Deployment: "shop", Service: "db", Slot: 1, Target: "/data"}}})
+	c.apply(&cluster.ReportVolumes{Node: "n1", Volumes: []cluster.VolumeReport{{DockerName: unnamedData, Deployment: "shop", Service: "db", Slot: 1, Target: "/data"}}})
 	c.settle()
 	c.push(database(1, fromUnnamed))
 	c.wantRunning(unnamedData)
@@ -239,7 +239,7 @@ func TestPlanSuggestsOnlyPlausibleVolumes(t *testing.T) {
 	for i, name := range []string{"a_data", "b_data", "b_data.latest", "cache_data", "files_data", "old_data"} {
 		deployment, _, _ := strings.Cut(name, "_")
 		v := cluster.Volume{
-			Node: "n1", Engine: "jaco_" + name, Deployment: deployment, Name: "data", Service: "db", Slot: 1, State: cluster.VolumeHeld, Begun: true,
+			Node: "n1", DockerName: "jaco_" + name, Deployment: deployment, Name: "data", Service: "db", Slot: 1, State: cluster.VolumePresent, HasData: true,
 			UsedAt: c.now.Add(time.Duration(i-10) * time.Hour), Lineage: cluster.Lineage{Path: "/data"},
 		}
 		switch deployment {

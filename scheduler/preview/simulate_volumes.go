@@ -23,7 +23,7 @@ type volumeRecords struct {
 func newRecords(in scheduler.Input) volumeRecords {
 	v := volumeRecords{format: in.Format, era: in.Era, inventories: in.Inventories, backups: in.Backups, volumes: map[string]cluster.Volume{}, moved: map[string]bool{}}
 	for _, r := range in.Volumes {
-		v.volumes[cluster.VolumeKey(r.Node, r.Engine)] = r
+		v.volumes[cluster.VolumeKey(r.Node, r.DockerName)] = r
 	}
 	v.paths = map[string]cluster.HostPath{}
 	for _, h := range in.HostPaths {
@@ -47,7 +47,7 @@ func (v *volumeRecords) apply(p *cluster.ApplyPlan, now time.Time, index uint64)
 		v.paths[h.Key()] = h
 	}
 	for _, r := range p.Volumes {
-		key := cluster.VolumeKey(r.Node, r.Engine)
+		key := cluster.VolumeKey(r.Node, r.DockerName)
 		old, known := v.volumes[key]
 		if !known || old.State != r.State {
 			r.Since = now
@@ -55,8 +55,8 @@ func (v *volumeRecords) apply(p *cluster.ApplyPlan, now time.Time, index uint64)
 		if !known {
 			r.CreateIndex = index
 		}
-		if old.Follows() && r.State == cluster.VolumeHeld {
-			v.moved[cluster.VolumeKey(old.Source, old.Engine)] = true
+		if old.IsFollowing() && r.State == cluster.VolumePresent {
+			v.moved[cluster.VolumeKey(old.Source, old.DockerName)] = true
 		}
 		r.ModifyIndex = index
 		v.volumes[key] = r
@@ -69,7 +69,7 @@ func (v *volumeRecords) advanceCopies(index uint64) bool {
 	busy := false
 	for key, r := range v.volumes {
 		next, follows := map[cluster.CopyStep]cluster.CopyStep{cluster.CopyRuns: cluster.CopyReady, cluster.CopyLast: cluster.CopyWhole}[r.Step]
-		if r.Follows() && follows {
+		if r.IsFollowing() && follows {
 			r.Step, r.Problem, r.ModifyIndex = next, "", index
 			v.volumes[key], busy = r, true
 		}
@@ -82,7 +82,7 @@ func (v *volumeRecords) createPlanned(r cluster.Replica, view *cluster.View, ind
 	for _, engine := range view.EngineVolumes(&r) {
 		key := cluster.VolumeKey(r.Node, engine)
 		if record, known := v.volumes[key]; known && record.State == cluster.VolumePlanned {
-			record.State, record.ModifyIndex = cluster.VolumeHeld, index
+			record.State, record.ModifyIndex = cluster.VolumePresent, index
 			v.volumes[key] = record
 		}
 	}

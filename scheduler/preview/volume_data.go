@@ -46,7 +46,7 @@ func (d VolumeCopy) String() string {
 func copiesOf(volumes []status.Volume, qualifies func(*status.Volume) bool) []VolumeCopy {
 	sets := []VolumeCopy{}
 	for i := range volumes {
-		if v := &volumes[i]; v.State == cluster.VolumeHeld && v.GivenUp == "" && !v.NodeLeft && qualifies(v) {
+		if v := &volumes[i]; v.State == cluster.VolumePresent && v.GivenUp == "" && !v.NodeLeft && qualifies(v) {
 			sets = append(sets, VolumeCopy{Node: v.Node, Size: v.Size, UsedAt: v.UsedAt, UsedBy: v.UsedBy})
 		}
 	}
@@ -119,11 +119,11 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 	now, unwanted := p.volumesNow(), p.orphans(next)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		v := after[key]
-		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.Begun {
+		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.HasData {
 			continue
 		}
 		place := fmt.Sprintf("%s/%s: volume %s will start empty on node %s", v.Deployment, v.Service, v.Name, v.Node)
-		if sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.Engine }); len(sets) > 0 {
+		if sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.DockerName }); len(sets) > 0 {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although it has data on %s", place, joinCopies(sets)))
 			continue
 		}
@@ -131,10 +131,10 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 			continue
 		}
 		for _, old := range p.likelySources(next, &v, unwanted) {
-			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.Engine })
+			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.DockerName })
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although %s on %s has data that no deployment declares; "+
 				"to use that data, write `%s` %s",
-				place, old.Engine, joinCopies(sets), next.TakeOverLine(v.Deployment, old.Engine), next.VolumePlace(v.Deployment, v.Name)))
+				place, old.DockerName, joinCopies(sets), next.TakeOverLine(v.Deployment, old.DockerName), next.VolumePlace(v.Deployment, v.Name)))
 		}
 	}
 }
@@ -160,11 +160,11 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 	candidates := slices.DeleteFunc(slices.Clone(p.State.Volumes), func(o cluster.Volume) bool {
 		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
 		renamed := slices.ContainsFunc(p.left, func(l cluster.LeftVolume) bool { return l.From == o.Deployment && l.Deployment != v.Deployment })
-		return environment != own || renamed || !p.isMember(o.Node) || o.Name != v.Name || o.State != cluster.VolumeHeld || !o.GivenUp.IsZero() ||
-			!unwanted[cluster.VolumeKey(o.Node, o.Engine)] || continued[desired.BaseVolume(o.Engine)]
+		return environment != own || renamed || !p.isMember(o.Node) || o.Name != v.Name || o.State != cluster.VolumePresent || !o.GivenUp.IsZero() ||
+			!unwanted[cluster.VolumeKey(o.Node, o.DockerName)] || continued[desired.BaseVolume(o.DockerName)]
 	})
 	slices.SortFunc(candidates, func(a, b cluster.Volume) int {
-		return cmp.Or(b.UsedAt.Compare(a.UsedAt), cmp.Compare(a.Engine, b.Engine))
+		return cmp.Or(b.UsedAt.Compare(a.UsedAt), cmp.Compare(a.DockerName, b.DockerName))
 	})
 	var related, earlier []cluster.Volume
 	for _, o := range candidates {
@@ -204,17 +204,17 @@ func (p *planner) movedVolumes(before map[string]cluster.Volume, r volumeRecords
 	now, after := p.volumesNow(), r.volumes
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
-		if !old.Binds() || !r.moved[key] {
+		if !old.PinsService() || !r.moved[key] {
 			continue
 		}
 		moved := Volume{
-			Deployment: old.Deployment, Name: old.Name, Engine: old.Engine, Action: VolumeMove,
-			Data: copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.Engine && s.Node == old.Node }),
+			Deployment: old.Deployment, Name: old.Name, Engine: old.DockerName, Action: VolumeMove,
+			Data: copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.DockerName && s.Node == old.Node }),
 		}
-		if live := cluster.LiveCopy(slices.Collect(maps.Values(after)), old.Engine); live != nil {
+		if live := cluster.LiveCopy(slices.Collect(maps.Values(after)), old.DockerName); live != nil {
 			moved.To = live.Node
 		}
-		p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == old.Engine && v.Action == VolumeUse })
+		p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Engine == old.DockerName && v.Action == VolumeUse })
 		p.plan.Volumes = append(p.plan.Volumes, moved)
 	}
 }

@@ -50,9 +50,9 @@ func settled(t *testing.T, before *Tree) func(*Input) {
 			in.State.Volumes[i].Size = 3 << 29
 		}
 		in.State.Volumes = append(in.State.Volumes,
-			cluster.Volume{Node: "node-3", Engine: "jaco_blog_data", Deployment: "blog", Name: "data", State: cluster.VolumeHeld, UsedAt: in.Now.Add(-time.Hour)},
-			cluster.Volume{Node: "node-1", Engine: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/logs", State: cluster.VolumeHeld})
-		slices.SortFunc(in.State.Volumes, func(a, b cluster.Volume) int { return strings.Compare(a.Engine+a.Node, b.Engine+b.Node) })
+			cluster.Volume{Node: "node-3", DockerName: "jaco_blog_data", Deployment: "blog", Name: "data", State: cluster.VolumePresent, UsedAt: in.Now.Add(-time.Hour)},
+			cluster.Volume{Node: "node-1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/logs", State: cluster.VolumePresent})
+		slices.SortFunc(in.State.Volumes, func(a, b cluster.Volume) int { return strings.Compare(a.DockerName+a.Node, b.DockerName+b.Node) })
 	}
 }
 

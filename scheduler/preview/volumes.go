@@ -163,7 +163,7 @@ func (p *planner) leftVolumes() {
 		if d := p.next[l.Deployment]; !slices.Contains(p.knownLeft(), l) && d != nil && !p.holdsData(d.EngineVolume(l.Volume)) {
 			if p.State != nil {
 				if last := l.LastUsed(p.State.Volumes); last != nil && p.isMember(last.Node) {
-					l.Engine = last.Engine
+					l.DockerName = last.DockerName
 				} else if p.State.Format >= cluster.FormatVolumes {
 					continue // the simulation shows whether the service waits
 				}
@@ -202,7 +202,7 @@ func (p *planner) holdsData(engine string) bool {
 // hasCopy reports whether a node has data in a volume, even if that copy is not the live one.
 func (p *planner) hasCopy(node, engine string) bool {
 	return p.State != nil && slices.ContainsFunc(p.State.Volumes, func(v cluster.Volume) bool {
-		return v.Node == node && v.Engine == engine && v.Begun && (v.State == cluster.VolumeHeld || v.State == cluster.VolumeSuperseded)
+		return v.Node == node && v.DockerName == engine && v.HasData && (v.State == cluster.VolumePresent || v.State == cluster.VolumeSuperseded)
 	})
 }
 

@@ -35,7 +35,7 @@ func (c *realCluster) loseDisk() {
 	wantText(c.t, c.reason(), "JACO is reading the backup target")
 	record, _ := c.state.Read().Backup("shop", "data")
 	c.apply(&cluster.ReportBackupList{
-		Node: "n1", Name: cluster.DataName{Deployment: "shop", Volume: "data"}, Engine: shopData, Target: "main",
+		Node: "n1", Name: cluster.DataName{Deployment: "shop", Volume: "data"}, DockerName: shopData, Target: "main",
 		Entries: record.Entries, Listing: cluster.BackupListing{At: c.now},
 	})
 	c.settle()
@@ -71,7 +71,7 @@ func TestLostVolumeIsRestoredByPrintedLine(t *testing.T) {
 	for range 3 { // each time, the line for the same backup must be new
 		c.loseDisk()
 		c.wantRestore(c.newestBackup())
-		c.apply(&cluster.ReportBackup{Node: "n1", Engine: c.running(), Backup: withoutListing(c)})
+		c.apply(&cluster.ReportBackup{Node: "n1", DockerName: c.running(), Backup: withoutListing(c)})
 	}
 }
 
@@ -87,7 +87,7 @@ func TestGiveUpDoesNotRepeatRestore(t *testing.T) {
 	c.wantRestore(c.newestBackup())
 	restored := c.running()
 	c.backUp()
-	c.apply(&cluster.ReportBackup{Node: "n1", Engine: restored, Backup: withoutListing(c)})
+	c.apply(&cluster.ReportBackup{Node: "n1", DockerName: restored, Backup: withoutListing(c)})
 	c.loseDisk()
 	c.giveUp(restored)
 	c.wantRunning("")
@@ -106,7 +106,7 @@ func TestGiveUpDoesNotStartEmpty(t *testing.T) {
 	wantText(t, c.volume(shopData).Reason, "started empty after commit")
 
 	c.backUp() // the line does not cover a later backup
-	c.apply(&cluster.ReportBackup{Node: "n1", Engine: shopData, Backup: withoutListing(c)})
+	c.apply(&cluster.ReportBackup{Node: "n1", DockerName: shopData, Backup: withoutListing(c)})
 	c.loseDisk()
 	c.giveUp(shopData)
 	c.wantRunning("")

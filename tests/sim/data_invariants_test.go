@@ -325,7 +325,7 @@ func (d *dataRun) checkRollbackCopy(st *status.Status) {
 		return
 	}
 	for _, v := range st.Volumes {
-		if (place{v.Node, v.Engine}) == d.rollbackCopy && v.State == cluster.VolumeHeld && strings.Contains(v.Reason, "Give-Up: ") {
+		if (place{v.Node, v.Engine}) == d.rollbackCopy && v.State == cluster.VolumePresent && strings.Contains(v.Reason, "Give-Up: ") {
 			d.fail("dangerous advice: a rollback needs %s, but status advises: %s", d.rollbackCopy, v.Reason)
 		}
 	}

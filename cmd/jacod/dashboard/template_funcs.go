@@ -199,7 +199,7 @@ func offset(seconds *float64) string {
 // auditTypes lists the common record types, which the audit page suggests in its filter.
 var auditTypes = []string{
 	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan), string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
-	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventTakenBack), string(cluster.EventAwaitingApproval),
+	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventRolledBack), string(cluster.EventAwaitingApproval),
 	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected), string(cluster.EventJobFailed), string(cluster.EventDrained),
 	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec), string(cluster.EventPromoted), string(cluster.EventPromotionOverridden),
 }

@@ -168,7 +168,7 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 		t.Errorf("read the state in a request for shop: error %v, want ErrNotFound", err)
 	}
 	request.Series.Name = state
-	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{Engine: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{DockerName: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("read a backup of another engine volume: error %v, want ErrNotFound", err)
 	}
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{id.String()}))

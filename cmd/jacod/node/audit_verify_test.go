@@ -87,19 +87,19 @@ func TestAuditVerifyChecksRequests(t *testing.T) {
 	}
 	f.push()
 	command := f.requests()[0]
-	forge := func(change func(*cluster.RunRequest)) {
+	forge := func(change func(*cluster.TagRequest)) {
 		q := command
 		change(&q)
 		_, err := f.member().consensus.Propose(t.Context(), cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, &cluster.RequestRun{Request: q})
 		check(t, err)
 	}
-	forge(func(q *cluster.RunRequest) {
+	forge(func(q *cluster.TagRequest) {
 		q.ID, q.Command, q.Content, q.SignedAt = cluster.RunID{1}, "drop-tables", []byte("not a tag"), time.Now()
 	})
-	forge(func(q *cluster.RunRequest) { q.Command = "drop-tables" })
+	forge(func(q *cluster.TagRequest) { q.Command = "drop-tables" })
 	f.commit("root", files{"trust.yaml": "version: 2\n" + f.header + strings.Replace(onlyAlice, "alice", "bob", 1)})
 	f.push()
-	forge(func(*cluster.RunRequest) {})
+	forge(func(*cluster.TagRequest) {})
 
 	report := rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
 	want := []string{"", "", "", "malformed", "does not match its tag", "alice may not sign"}

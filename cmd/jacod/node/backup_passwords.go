@@ -35,7 +35,7 @@ var errSecretRotationDue = errors.New("backups of the cluster state are paused u
 // checkNoSecretRotationDue returns errSecretRotationDue between the commit that requests a new
 // cluster secret and the creation of that secret.
 func (m *member) checkNoSecretRotationDue(s *cluster.Snapshot) error {
-	if s.SecretRotationDue(m.verifier.View()) {
+	if cluster.SecretRotationDue(s, m.verifier.View()) {
 		return errSecretRotationDue
 	}
 	return nil

@@ -73,4 +73,6 @@ func (m *member) decryptRouteSecret(ctx context.Context, deployment string, secr
 
 // runningView returns the view from which the edge's routes are built. After a rollback, its secrets
 // differ from the secrets of the accepted revision.
-func (m *member) runningView() *cluster.View { return m.state.Read().RunningView(m.verifier.View()) }
+func (m *member) runningView() *cluster.View {
+	return cluster.RunningView(m.state.Read(), m.verifier.View())
+}

@@ -42,7 +42,7 @@ func newClusterSecrets(m *member) *clusterSecrets {
 // grantsOf returns the secrets and backups that a node may access, according to this node's own
 // view and state.
 func (m *member) grantsOf(node string) cluster.SecretGrants {
-	return m.state.Read().SecretGrants(m.verifier.View(), node)
+	return cluster.GrantsOf(m.state.Read(), m.verifier.View(), node)
 }
 
 // isolatesSecrets reports whether non-voters get only the secrets that they need. Before log format

@@ -176,7 +176,7 @@ func checkVolumes(t *testing.T, m *member) {
 		t.Fatalf("volumes %+v", volumes)
 	}
 	v := volumes[0]
-	if v.Node != "node-1" || v.Engine != "jaco_store_data" || v.Deployment != "store" || v.Name != "data" || v.Service != "db" || v.Slot != 1 || !v.Binds() {
+	if v.Node != "node-1" || v.DockerName != "jaco_store_data" || v.Deployment != "store" || v.Name != "data" || v.Service != "db" || v.Slot != 1 || !v.PinsService() {
 		t.Errorf("recorded as %+v", v)
 	}
 }
@@ -243,7 +243,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 			check(t, m.proposeAsLeader(t.Context(), plan))
 		}
 		volumes := m.state.Read().Volumes()
-		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.Binds() {
+		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.PinsService() {
 			t.Errorf("live copy %+v among %+v", live, volumes)
 		}
 	}
@@ -256,9 +256,9 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", Engine: "jaco_store_data", Backup: backups[0]}))
+	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
 	if releasedFormat >= cluster.FormatLineage {
-		backups[0].Engine = "jaco_store_data"
+		backups[0].DockerName = "jaco_store_data"
 	}
 	stop()
 

@@ -93,7 +93,7 @@ func newReserveKeeper(m *member) *reserveKeeper {
 	k.wanted = func() bool {
 		if snapshot := m.state.Read(); snapshot.VolumesVersion() != seen {
 			seen = snapshot.VolumesVersion()
-			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.Follows() && v.Source == m.info.Node })
+			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.IsFollowing() && v.Source == m.info.Node })
 		}
 		syncer, engine := m.syncer.Load(), m.engineStatus.Load()
 		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)

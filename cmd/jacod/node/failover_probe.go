@@ -40,7 +40,7 @@ func (t *term) lostWithData() []string {
 			continue
 		}
 		active := slices.ContainsFunc(snapshot.ReplicasOnNode(n.Name), func(r cluster.Replica) bool { return !r.Phase.Final() })
-		if slices.ContainsFunc(snapshot.VolumesOnNode(n.Name), func(v cluster.Volume) bool { return v.Fenced && (v.Binds() || active) }) {
+		if slices.ContainsFunc(snapshot.VolumesOnNode(n.Name), func(v cluster.Volume) bool { return v.Fenced && (v.PinsService() || active) }) {
 			lost[n.Name] = true
 		}
 	}

@@ -56,14 +56,14 @@ func (m *member) permit(node string, command cluster.Command) error {
 		}
 	case *cluster.ReportBackup:
 		if c.Backup.Deployment != cluster.StateBackup {
-			return permitBackup(snapshot, view, node, c.Engine, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
+			return permitBackup(snapshot, view, node, c.DockerName, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
 		}
 	case *cluster.ReportBackupList:
-		if !snapshot.MayListBackups(view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
+		if !cluster.MayListBackups(snapshot, view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
 			return fmt.Errorf("%w: node %s may not report the backups of %s", rpc.ErrForbidden, node, c.Name)
 		}
 	case *cluster.ReportBackupResult:
-		return permitBackup(snapshot, view, node, c.Engine, c.Result.DataName)
+		return permitBackup(snapshot, view, node, c.DockerName, c.Result.DataName)
 	case *cluster.ReportBackupKeyRead:
 		if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
 			return fmt.Errorf("%w: node %s is not a voter and cannot have shown the backup passwords", rpc.ErrForbidden, node)
@@ -90,7 +90,7 @@ func (m *member) permitSync(node string) error {
 // permitRun checks a proposed request for a job run, a backup or an action. Unless the request is marked as
 // refused, the leader verifies its signed tag against the trust policy that the leader has
 // accepted.
-func (m *member) permitRun(node string, request *cluster.RunRequest) error {
+func (m *member) permitRun(node string, request *cluster.TagRequest) error {
 	if err := m.permitSync(node); err != nil || request.Refused != "" {
 		return err
 	}
@@ -119,7 +119,7 @@ func (m *member) permitEvents(node string, events []cluster.Event) error {
 }
 
 func permitBackup(snapshot *cluster.Snapshot, view *cluster.View, node, engine string, name cluster.DataName) error {
-	if !snapshot.HoldsVolume(view, node, engine, name) {
+	if !cluster.HoldsVolume(snapshot, view, node, engine, name) {
 		return fmt.Errorf("%w: node %s reports a backup of %s, but does not hold the live copy of that volume", rpc.ErrForbidden, node, name)
 	}
 	return nil

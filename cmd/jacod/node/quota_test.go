@@ -66,7 +66,7 @@ func TestHonestNodeStaysWithinQuotas(t *testing.T) {
 	name := strings.Repeat("n", 63)
 	inventory := &cluster.ReportVolumes{Node: "n1", Complete: true}
 	for i := range cluster.MaxVolumeReports {
-		inventory.Volumes = append(inventory.Volumes, cluster.VolumeReport{Engine: fmt.Sprintf("jaco_%s_%s_%d", name, name, i), Deployment: name, Name: name, Service: name, Size: 1 << 40})
+		inventory.Volumes = append(inventory.Volumes, cluster.VolumeReport{DockerName: fmt.Sprintf("jaco_%s_%s_%d", name, name, i), Deployment: name, Name: name, Service: name, Size: 1 << 40})
 	}
 	charge(inventory)
 	charge(inventory)

@@ -51,7 +51,7 @@ func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, err
 	request, err := m.requestOf(tag, ref, snapshot)
 	if err != nil {
 		if request.Deployment == "" {
-			request = cluster.RunRequest{ID: unauthorizedID(tag, ref.Signer), Tag: tag.Name, Signer: ref.Signer, SignedAt: tag.Time}
+			request = cluster.TagRequest{ID: unauthorizedID(tag, ref.Signer), Tag: tag.Name, Signer: ref.Signer, SignedAt: tag.Time}
 		}
 		if snapshot.Format() < cluster.FormatDelivery {
 			request.ActionDetails = cluster.ActionDetails{}
@@ -79,14 +79,14 @@ func unauthorizedID(tag *signing.RequestTag, signer string) cluster.RunID {
 // wasHandled reports whether a tag needs no new record. Either the state has one, or the tag existed
 // before this node began to poll and can never take effect.
 func wasHandled(snapshot *cluster.Snapshot, tag *signing.RequestTag, ref gitsync.RunTag, now time.Time) bool {
-	_, known := snapshot.RunRequest(tag.ID)
-	_, unauthorized := snapshot.RunRequest(unauthorizedID(tag, ref.Signer))
+	_, known := snapshot.TagRequest(tag.ID)
+	_, unauthorized := snapshot.TagRequest(unauthorizedID(tag, ref.Signer))
 	return known || unauthorized ||
 		ref.Earlier && (now.Sub(tag.Time) > cluster.RunRequestAge || errors.Is(checkRecorded(snapshot, tag.Time, now, true), errPredates))
 }
 
 // requestOf builds the record for a tag. A non-nil error is the reason to refuse the tag.
-func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.RunRequest, error) {
+func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.TagRequest, error) {
 	q, tagged, err := m.verifier.VerifyTag(tag)
 	switch {
 	case errors.Is(err, cluster.ErrTagTooEarly):
@@ -109,7 +109,7 @@ func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot
 	case tag.Approves != "":
 		q.Approves, q.Revision, err = approvedRequest(snapshot, tag, tagged)
 	default:
-		q.Revision, err = snapshot.ActionRevision(view, &q, tagged)
+		q.Revision, err = cluster.ActionRevision(snapshot, view, &q, tagged)
 	}
 	return q, err
 }
@@ -133,7 +133,7 @@ func checkRecorded(snapshot *cluster.Snapshot, signed, now time.Time, earlier bo
 // approvedRequest returns the request that a tag approves, and the request's revision. The parameter
 // tagged lists the revisions with the content of the tagged commit.
 func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged []signing.Hash) (cluster.RunID, signing.Hash, error) {
-	for _, q := range slices.Backward(snapshot.RunRequests()) {
+	for _, q := range slices.Backward(snapshot.TagRequests()) {
 		if q.Tag != tag.Approves || !q.Requests(signing.ActionExec) {
 			continue
 		}
@@ -146,12 +146,12 @@ func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged
 }
 
 // checkRequest implements agent.Deps.VerifyTag.
-func (m *member) checkRequest(q *cluster.RunRequest) error {
+func (m *member) checkRequest(q *cluster.TagRequest) error {
 	return markTooEarly(explainLag(m.info.Node, m.diskFault(), m.verifier.VerifyRequest(q)))
 }
 
 // verifyCommand implements agent.Deps.VerifyCommand.
-func (m *member) verifyCommand(q *cluster.RunRequest, approvals []cluster.RunRequest) (signing.Command, []cluster.RunID, error) {
+func (m *member) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error) {
 	command, tags, err := m.verifier.VerifyCommand(q, approvals)
 	return command, tags, markTooEarly(err)
 }

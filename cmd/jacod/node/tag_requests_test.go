@@ -35,7 +35,7 @@ func (f *signedFleet) restartAt(ahead time.Duration) {
 	f.sync()
 }
 
-func (f *signedFleet) requests() []cluster.RunRequest { return f.member().state.Read().RunRequests() }
+func (f *signedFleet) requests() []cluster.TagRequest { return f.member().state.Read().TagRequests() }
 
 // shopFleet returns a fleet in which only alice may approve shop, and shop's commit.
 func shopFleet(t *testing.T) (*signedFleet, string) {
@@ -164,7 +164,7 @@ func TestRefusedTagStaysRefused(t *testing.T) {
 	}
 	f.push()
 	f.restartAt(time.Hour)
-	if all := f.requests(); len(all) != 25+len(requestNames)+1 || slices.ContainsFunc(all, func(q cluster.RunRequest) bool { return q.Refused == "" }) {
+	if all := f.requests(); len(all) != 25+len(requestNames)+1 || slices.ContainsFunc(all, func(q cluster.TagRequest) bool { return q.Refused == "" }) {
 		t.Errorf("requests after a restart: %+v", all)
 	}
 }
@@ -195,7 +195,7 @@ func TestSignerWithoutRightsDisturbsNoOtherTag(t *testing.T) {
 	}
 	f.git("push", "-q", "-f", "origin", "refs/tags/restart/shop/web/1")
 	f.sync()
-	if !slices.ContainsFunc(f.requests(), func(q cluster.RunRequest) bool { return q.Signer == "alice" && q.Refused == "" }) {
+	if !slices.ContainsFunc(f.requests(), func(q cluster.TagRequest) bool { return q.Signer == "alice" && q.Refused == "" }) {
 		t.Error("alice's tag is not accepted")
 	}
 }
@@ -209,7 +209,7 @@ func TestAllTagsNeedRightsForEnvironmentFile(t *testing.T) {
 	}
 	f.push()
 	all := f.requests()
-	if len(all) != len(requestNames) || slices.ContainsFunc(all, func(q cluster.RunRequest) bool { return !strings.Contains(q.Refused, "erin may not sign") }) {
+	if len(all) != len(requestNames) || slices.ContainsFunc(all, func(q cluster.TagRequest) bool { return !strings.Contains(q.Refused, "erin may not sign") }) {
 		t.Errorf("requests %+v", all)
 	}
 }
@@ -237,7 +237,7 @@ func TestTagsFromBeforeARecoveryHaveNoEffect(t *testing.T) {
 	recovered := &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Node: "n1", Epoch: 1}}}
 	check(t, f.member().proposeAsLeader(t.Context(), recovered))
 	f.push()
-	if all := f.requests(); len(all) != 2 || slices.ContainsFunc(all, func(q cluster.RunRequest) bool { return !strings.Contains(q.Refused, "recover") }) {
+	if all := f.requests(); len(all) != 2 || slices.ContainsFunc(all, func(q cluster.TagRequest) bool { return !strings.Contains(q.Refused, "recover") }) {
 		t.Errorf("requests %+v", all)
 	}
 }
@@ -258,7 +258,7 @@ func TestRemovedKeyDoesNotCount(t *testing.T) {
 			f.tag("alice", "exec/shop/web/1", head, "true")
 			f.tag("bob", "exec/shop/web/1+2", head, "true")
 			f.push()
-			all := f.member().state.Read().RunRequests()
+			all := f.member().state.Read().TagRequests()
 			verify := func() error {
 				_, _, err := f.member().verifier.VerifyCommand(&all[0], all[0].Approvals(all))
 				return err

@@ -180,7 +180,7 @@ func TestFailedFailover(t *testing.T) {
 	})
 	t.Log("\n" + s.Any().Jaco("status") + "\n" + s.Any().Jaco("status", "volumes"))
 	for _, v := range s.Any().Status().Volumes {
-		if v.Node == lost.Name() && (v.State != cluster.VolumeHeld || !v.Live) {
+		if v.Node == lost.Name() && (v.State != cluster.VolumePresent || !v.Live) {
 			t.Errorf("the only copy = %+v, want it present and live", v)
 		}
 	}

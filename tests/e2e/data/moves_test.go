@@ -64,7 +64,7 @@ func TestMoves(t *testing.T) {
 		f.change("Move the shop to "+to, func(d *database) { d.to = to })
 		f.Eventually(8*time.Minute, "the shop to run on "+to, func(st *status.Status) (bool, string) {
 			i := slices.IndexFunc(st.Volumes, func(v status.Volume) bool { return v.Engine == shopVolume && v.Node == to })
-			return i >= 0 && st.Volumes[i].State == cluster.VolumeHeld && stage.Whole(stage.Deployment(st, "shop")),
+			return i >= 0 && st.Volumes[i].State == cluster.VolumePresent && stage.Whole(stage.Deployment(st, "shop")),
 				fmt.Sprintf("%+v\n%s", st.Volumes, said(st, "shop"))
 		})
 		f.settle()

@@ -242,7 +242,7 @@ func (s *dataTrial) restore(t *testing.T) {
 // node.
 func (s *dataTrial) failover(t *testing.T) {
 	replacement := s.record(s.other.Name(), cluster.VolumePlanned, cluster.VolumeCopy{Generation: 80, Restored: s.backup})
-	s.write(t, s.record(s.holder.Name(), cluster.VolumeHeld, cluster.VolumeCopy{Step: cluster.CopyLost, SteppedAt: time.Now(), Restored: s.backup}), replacement)
+	s.write(t, s.record(s.holder.Name(), cluster.VolumePresent, cluster.VolumeCopy{Step: cluster.CopyLost, SteppedAt: time.Now(), Restored: s.backup}), replacement)
 	s.wantRefusedStart(t, s.other, "has no x-jaco-failover")
 	s.forge(t, request{Do: "forget-volumes", Volumes: []cluster.Volume{replacement}})
 }
@@ -262,7 +262,7 @@ func (s *dataTrial) removal(t *testing.T) {
 	}
 	s.forge(t, request{Do: "forget-volumes", Volumes: []cluster.Volume{s.honest}})
 	s.await(t, "the holder to report its volume again", func(a answer) bool {
-		return len(a.Volumes) == 1 && a.Volumes[0].Node == s.holder.Name() && a.Volumes[0].State == cluster.VolumeHeld
+		return len(a.Volumes) == 1 && a.Volumes[0].Node == s.holder.Name() && a.Volumes[0].State == cluster.VolumePresent
 	})
 }
 

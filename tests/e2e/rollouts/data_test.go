@@ -63,7 +63,7 @@ func databaseStays(t *testing.T, c *stage.Cluster) {
 		t.Errorf("status --wait does not name both the database and the migration:\n%s", out)
 	}
 	rig.Eventually(t, settleTime, "the rollback event", func(ctx context.Context) (bool, string) {
-		out, err := c.Any().Run(ctx, "audit", "-o", "json", "--type", string(cluster.EventTakenBack))
+		out, err := c.Any().Run(ctx, "audit", "-o", "json", "--type", string(cluster.EventRolledBack))
 		return err == nil && strings.Contains(out, kept), fmt.Sprint(out, err)
 	}, c)
 	c.Quiet(settleTime)

@@ -111,7 +111,7 @@ func (f *failures) fails(t *testing.T, web stage.Peers, says string) {
 		}
 	}
 	rig.Eventually(t, settleTime, "one audit entry", func(ctx context.Context) (bool, string) {
-		out, err := f.Any().Run(ctx, "audit", "--type", string(cluster.EventTakenBack))
+		out, err := f.Any().Run(ctx, "audit", "--type", string(cluster.EventRolledBack))
 		rows := slices.DeleteFunc(strings.Split(out, "\n"), func(row string) bool { return !strings.Contains(row, bad[:12]) })
 		return err == nil && len(rows) == 1, fmt.Sprint(out, err)
 	}, f.Cluster)

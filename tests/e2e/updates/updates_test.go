@@ -157,7 +157,7 @@ func takenBack(f *trial) {
 			return held, stage.Summary(st)
 		})
 		rig.Eventually(f.t, settleTime, "an audit entry", func(ctx context.Context) (bool, string) {
-			out, err := f.Any().Run(ctx, "audit", "--type", string(cluster.EventTakenBack))
+			out, err := f.Any().Run(ctx, "audit", "--type", string(cluster.EventRolledBack))
 			return err == nil && strings.Contains(out, "was rolled back to"), fmt.Sprint(out, err)
 		}, f.Cluster)
 		f.round++

@@ -27,7 +27,7 @@ func writeVolumes(r Request) []cluster.Command {
 func forgetVolumes(r Request) []cluster.Command {
 	var commands []cluster.Command
 	for _, v := range r.Volumes {
-		commands = append(commands, &cluster.ReportVolumes{Node: v.Node, Removed: []string{v.Engine}})
+		commands = append(commands, &cluster.ReportVolumes{Node: v.Node, Removed: []string{v.DockerName}})
 	}
 	return commands
 }
@@ -82,7 +82,7 @@ func listVolume(ctx context.Context, peers *rpc.Peers, node string, v cluster.Vo
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&jacov1.CopyRequest{Begin: &jacov1.CopyBegin{Volume: v.Engine, Generation: v.Generation}}); err != nil {
+	if err := stream.Send(&jacov1.CopyRequest{Begin: &jacov1.CopyBegin{Volume: v.DockerName, Generation: v.Generation}}); err != nil {
 		return err
 	}
 	_, err = stream.Recv()

@@ -69,7 +69,7 @@ func (w *world) mayWriteTogether(c, other *container, volume string, asked time.
 		}
 		use := func(service string) *cluster.VolumeUse {
 			uses := cluster.VolumesOf(a.Desired, a.Desired.Service(service))
-			at := slices.IndexFunc(uses, func(u cluster.VolumeUse) bool { return u.Engine == volume })
+			at := slices.IndexFunc(uses, func(u cluster.VolumeUse) bool { return u.DockerName == volume })
 			if at < 0 {
 				return nil
 			}
@@ -178,7 +178,7 @@ func (w *world) isLeft(r cluster.Replica, volume, data string) bool {
 		return false
 	}
 	return slices.ContainsFunc(view.LeftVolumes, func(l cluster.LeftVolume) bool {
-		return l.Deployment == r.Deployment && a.Desired.EngineVolume(l.Volume) == volume && l.Engine == data
+		return l.Deployment == r.Deployment && a.Desired.EngineVolume(l.Volume) == volume && l.DockerName == data
 	})
 }
 
@@ -197,7 +197,7 @@ func (w *world) setsOf(r cluster.Replica, volume string) int {
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
 			for _, u := range cluster.VolumesOf(a.Desired, s) {
-				if u.Engine == volume && !u.Shared {
+				if u.DockerName == volume && !u.Shared {
 					sets = max(sets, s.Replicas)
 				}
 			}

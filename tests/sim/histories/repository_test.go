@@ -217,13 +217,13 @@ func (j *judgement) prunable(renaming cluster.Renaming, before, active map[strin
 			if !v.Prune || held[engine] || renaming.Keeps(j.left, name, v.Name) {
 				continue
 			}
-			out = append(out, cluster.PrunedVolume{Deployment: name, Volume: v.Name, Engine: engine, Revision: renaming.Commit})
+			out = append(out, cluster.PrunedVolume{Deployment: name, Volume: v.Name, DockerName: engine, Revision: renaming.Commit})
 			if deployment, old, found := strings.Cut(v.From, "/"); found {
-				out = append(out, cluster.PrunedVolume{Deployment: deployment, Volume: old, Engine: engine, Revision: renaming.Commit})
+				out = append(out, cluster.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
 			}
 		}
 	}
-	return slices.DeleteFunc(out, func(p cluster.PrunedVolume) bool { return held[p.Engine] })
+	return slices.DeleteFunc(out, func(p cluster.PrunedVolume) bool { return held[p.DockerName] })
 }
 
 // handedOn forbids rollbacks to a revision whose volume another deployment has taken over.

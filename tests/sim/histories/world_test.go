@@ -156,7 +156,7 @@ func (w *world) describe(command cluster.Command) {
 			w.say("leader", "ends ", id)
 		}
 		for _, v := range c.Volumes {
-			w.say("leader", fmt.Sprintf("notes volume %s/%s %s of %s/%s.%d given up by %s", v.Node, v.Engine, v.State, v.Deployment, v.Service, v.Slot, v.GivenUp.Short()))
+			w.say("leader", fmt.Sprintf("notes volume %s/%s %s of %s/%s.%d given up by %s", v.Node, v.DockerName, v.State, v.Deployment, v.Service, v.Slot, v.GivenUp.Short()))
 		}
 	case *cluster.ReportReplicas:
 		for _, r := range c.Reports {
