@@ -56,11 +56,11 @@ LONG  := ./ingress ./cluster/consensus ./mesh/firewall ./cmd/jacod/node ./cmd/ja
 # ./cluster/verifier, and that of ./scheduler and ./cluster by ./cmd/jacod/node. ./agent/archive
 # mostly runs a library in a subprocess, which is ten times slower under the detector. "make
 # test-all" also runs these packages with the detector.
-PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/edgestate ./cluster/liveness ./cluster/status ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
+PLAIN := ./agent/archive ./tests/sim ./signing/... ./cmd/jaco ./cluster ./cluster/claimcheck ./cluster/diskstore ./cluster/edgestate ./cluster/liveness ./cluster/proof ./cluster/status ./cluster/verified ./desired/... ./scheduler/... ./tests ./tests/sim/approvals ./tests/sim/histories ./tests/e2e/chaos/observer ./tests/harness/rig/gotest ./tests/harness/rig/load ./tests/harness/rig/packet ./tests/harness/rig/sandbox ./tests/harness/rig/stopwatch ./tests/harness/rig/cmd/...
 
 .PHONY: unit
 unit: ## Run only the unit tests (SHORT=-short for fewer random cases)
-	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) -race $(LONG) $$($(GO) list ./... | grep -v -e /tests -e /signing -e /desired -e /scheduler -e /agent/archive -e '/cluster$$' -e /cluster/edgestate -e /cluster/liveness -e /cluster/status -e '/cmd/jaco$$')
+	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) -race $(LONG) $(filter-out $(shell $(GO) list $(PLAIN) ./tests/...),$(shell $(GO) list ./...))
 	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) $(PLAIN)
 	$(GO) run ./tests/harness/rig/cmd/unit $(SHORT) -run '^Test(Restore|Archive|History)' ./cmd/jacod/node
 

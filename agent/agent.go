@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -67,7 +68,7 @@ type Snapshot interface {
 	Backup(deployment, volume string) (cluster.Backup, bool)
 	// Backups lists the backup records of all volumes.
 	Backups() []cluster.Backup
-	cluster.WitnessState
+	verified.WitnessState
 	// HadCommit reports whether the raft log has ever contained a commit.
 	HadCommit(id signing.Hash) (bool, error)
 	// TagRequest returns the run or backup tag with the given ID.
@@ -87,7 +88,7 @@ var _ Snapshot = (*cluster.Snapshot)(nil)
 type Views interface {
 	// View returns the desired state that this node last verified, or nil before the first
 	// verification.
-	View() *cluster.View
+	View() *verified.View
 	// Changed returns a channel that is closed at the next view change. Call it before View, so
 	// that no change is missed.
 	Changed() <-chan struct{}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -63,7 +64,7 @@ type demand struct {
 // openDemands lists the unscheduled backups that each volume still needs. A before_update backup is
 // first in the list, because a rollout waits for it. Backups requested by tags follow, in the order
 // in which the tags were accepted.
-func openDemands(snapshot Snapshot, holds map[string]*cluster.BackupHold, results []cluster.BackupResult, now time.Time) map[DataName][]demand {
+func openDemands(snapshot Snapshot, holds map[string]*verified.BackupHold, results []cluster.BackupResult, now time.Time) map[DataName][]demand {
 	open := map[DataName][]demand{}
 	for deployment, hold := range holds {
 		for _, b := range hold.Pending {
@@ -208,7 +209,7 @@ func (r *backupRun) requested() bool { return r.cause != cluster.BackupCause{} }
 // revision still runs. The commands and images come from the running revision, because they match
 // the data. The target, schedule and retention come from the newest revision, so that a commit can
 // fix those settings.
-func (r *backupRun) useRunning(running *cluster.Accepted) {
+func (r *backupRun) useRunning(running *verified.Accepted) {
 	old := running.VolumeOf(r.engine)
 	if old == nil {
 		return

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -59,7 +60,7 @@ func withDemands(t *testing.T, change func(*desired.VolumeBackup), scenario func
 	})
 }
 
-func rarelyBackedUp(change func(*desired.VolumeBackup)) *cluster.View {
+func rarelyBackedUp(change func(*desired.VolumeBackup)) *verified.View {
 	return backedUp(func(b *desired.VolumeBackup) {
 		b.Schedule.Cron = "0 0 1 12 *"
 		change(b)

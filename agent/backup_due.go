@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -20,14 +21,14 @@ const (
 type backupInput struct {
 	node         string
 	now          time.Time
-	view         *cluster.View // with rollbacks applied
+	view         *verified.View // with rollbacks applied
 	format       uint32
 	volumes      []cluster.Volume
 	hasFullState bool // the node has all of the cluster's state
 	keys         cluster.Keyring
 	last         func(DataName) cluster.Backup
 
-	holds   map[string]*cluster.BackupHold // by deployment
+	holds   map[string]*verified.BackupHold // by deployment
 	open    map[DataName][]demand
 	demands *demands
 	checker *copyChecker // may be nil
@@ -38,7 +39,7 @@ type backupRun struct {
 	name       DataName
 	volume     *desired.Volume
 	engine     string // the volume's name on the engine
-	accepted   *cluster.Accepted
+	accepted   *verified.Accepted
 	target     *desired.BackupTarget
 	before     cluster.Backup
 	branch     uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
@@ -85,7 +86,7 @@ func (k *backupKeeper) readInputLocked() backupInput {
 	if in.format >= cluster.FormatLineage {
 		results := snapshot.BackupResults()
 		if view.BacksUpBeforeUpdate() {
-			in.holds = view.BackupHolds(cluster.HoldState{Format: in.format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.volumes, Results: results})
+			in.holds = view.BackupHolds(verified.HoldState{Format: in.format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.volumes, Results: results})
 		}
 		in.open = openDemands(snapshot, in.holds, results, in.now)
 	}
@@ -95,7 +96,7 @@ func (k *backupKeeper) readInputLocked() backupInput {
 
 // hasBackups reports whether the view configures any backup. It is a fast path, because the check
 // runs at every state change and most clusters have no backups.
-func hasBackups(view *cluster.View) bool {
+func hasBackups(view *verified.View) bool {
 	if b := view.Cluster.Backup; b != nil && b.Cluster != nil {
 		return true
 	}

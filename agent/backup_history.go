@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -76,7 +77,7 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 // if a signed commit implies the name.
 //
 // If the error wraps ErrListIncomplete, the result holds the backups that could be listed.
-func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *cluster.View, records []cluster.Backup, volume DataName) ([]BackupInfo, error) {
+func listBackups(ctx context.Context, archive Archive, target *desired.BackupTarget, view *verified.View, records []cluster.Backup, volume DataName) ([]BackupInfo, error) {
 	signed := view.SignedBackupNames(volume.Deployment, volume.Volume)
 	var all []BackupInfo
 	var incomplete error

@@ -11,13 +11,14 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // withBackupDetails is withBackups at the newest log format, five minutes after the hour, so that
 // w.pass(time.Hour) covers exactly one backup.
-func withBackupDetails(t *testing.T, view *cluster.View, scenario func(*world)) {
+func withBackupDetails(t *testing.T, view *verified.View, scenario func(*world)) {
 	t.Helper()
 	withBackups(t, view, func(w *world) {
 		w.state.mu.Lock()
@@ -60,7 +61,7 @@ func (w *world) storeBackup(clusterID string, name DataName, at time.Time, text 
 	})
 }
 
-func keepOne(change func(*desired.VolumeBackup)) *cluster.View {
+func keepOne(change func(*desired.VolumeBackup)) *verified.View {
 	return backedUp(func(b *desired.VolumeBackup) {
 		if b.Keep = (desired.BackupKeep{Last: 1}); change != nil {
 			change(b)
@@ -406,7 +407,7 @@ func TestSourceWarnings(t *testing.T) {
 
 // withSecondPausedVolume adds the volume "wal", which has another schedule and target, to the
 // service.
-func withSecondPausedVolume() *cluster.View {
+func withSecondPausedVolume() *verified.View {
 	view := backedUp(func(b *desired.VolumeBackup) { b.Pause, b.Target = true, "main" })
 	d := view.Deployments["shop"].Desired
 	plan := *d.Volumes[0].Backup

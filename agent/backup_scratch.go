@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -127,7 +128,7 @@ type restoration struct {
 	name      DataName
 	target    *desired.BackupTarget
 	volume    *desired.Volume // the volume's definition in the deployment
-	accepted  *cluster.Accepted
+	accepted  *verified.Accepted
 	into      string // the engine's name of an existing, empty volume
 	container string // the name for the temporary container
 	checks    bool   // whether to verify the restored data

@@ -8,11 +8,12 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // backedUp returns a view of shop with an hourly backup of its volume.
-func backedUp(change func(*desired.VolumeBackup)) *cluster.View {
+func backedUp(change func(*desired.VolumeBackup)) *verified.View {
 	d := shop("1", 1)
 	d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 	plan := &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "0 * * * *", Timezone: "UTC"}, Keep: desired.BackupKeep{Last: 3}, Every: 1}
@@ -26,7 +27,7 @@ func backedUp(change func(*desired.VolumeBackup)) *cluster.View {
 }
 
 // withBackups runs a scenario in which shop is running and its volume contains data.
-func withBackups(t *testing.T, view *cluster.View, scenario func(*world)) {
+func withBackups(t *testing.T, view *verified.View, scenario func(*world)) {
 	t.Helper()
 	inWorld(t, "", func(w *world) {
 		w.kill()
@@ -246,7 +247,7 @@ func TestRestoreIsNotDisturbed(t *testing.T) {
 		reader.Name, reader.Volumes = "reader", []desired.Volume{{Name: "data", Engine: latest, External: true}}
 		c := &reader.Services[0].Container
 		c.Mounts[0].ReadOnly, c.Networks, c.Isolation.Network = true, nil, desired.NoNetwork
-		view.Deployments["reader"] = &cluster.Accepted{Name: "reader", Revision: rev2, Desired: reader}
+		view.Deployments["reader"] = &verified.Accepted{Name: "reader", Revision: rev2, Desired: reader}
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePresent})
 		w.state.mu.Lock()
 		w.state.volumes[latest] = cluster.Volume{Node: "node-1", DockerName: latest, Deployment: "shop", Name: "data", State: cluster.VolumePlanned}

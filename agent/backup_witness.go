@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -22,7 +23,7 @@ const (
 )
 
 // backupLister lists the backups of volumes that no node holds, and reports them to the cluster. See
-// cluster.Witness for their use.
+// verified.Witness for their use.
 type backupLister struct {
 	node, cluster string
 	archive       Archive
@@ -39,8 +40,8 @@ type recentListing struct {
 	report *cluster.ReportBackupList
 	// unread is why a target other than the volume's own could not be read, or "".
 	unread string
-	own    []cluster.CopyBackup // this cluster's backups, oldest first
-	locked []LockedRepository   // including those that may belong to another cluster
+	own    []verified.CopyBackup // this cluster's backups, oldest first
+	locked []LockedRepository    // including those that may belong to another cluster
 	at     time.Time
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
@@ -60,7 +61,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 	if snapshot.Format() < cluster.FormatChanges {
 		return ""
 	}
-	name, w := DataName{Deployment: deployment, Volume: v.Name}, cluster.NewWitness(snapshot, view, time.Now())
+	name, w := DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
 	if newest := view.DeclaredVolume(name); newest != nil && newest.Engine == v.Engine {
 		v = newest // its settings may have changed without a new replica
 	}
@@ -84,7 +85,7 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 }
 
 // backupTargetOf returns the target of a volume's own backups.
-func backupTargetOf(view *cluster.View, v *desired.Volume) (*desired.BackupTarget, error) {
+func backupTargetOf(view *verified.View, v *desired.Volume) (*desired.BackupTarget, error) {
 	if v.Backup == nil {
 		return nil, errors.New("the volume has no x-jaco-backup")
 	}
@@ -92,7 +93,7 @@ func backupTargetOf(view *cluster.View, v *desired.Volume) (*desired.BackupTarge
 }
 
 // readCached is like read, but reuses a result for relistDelay.
-func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	l.mu.Lock()
 	maps.DeleteFunc(l.recent, func(_ string, r recentListing) bool {
 		return time.Since(r.at) >= relistDelay || r.claim != w.View.Claim
@@ -113,7 +114,7 @@ func (l *backupLister) readCached(ctx context.Context, w *cluster.Witness, targe
 }
 
 // readInto is like readCached, and adds the listing to w.Records.
-func (l *backupLister) readInto(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	listed := l.readCached(ctx, w, target, name, engine)
 	record, _ := l.state.Read().Backup(name.Deployment, name.Volume)
 	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
@@ -123,7 +124,7 @@ func (l *backupLister) readInto(ctx context.Context, w *cluster.Witness, target 
 // read lists the backups of a volume in its target, and in the targets that it may have used before. Those
 // are the target in its record or, after a recovery, all targets. The report describes the target with the
 // newest backup of the latest copy.
-func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	best, record := l.readTarget(ctx, w, target, name, engine), w.View.BackupsOf(w.Records, name)
 	if best.report.Listing.At.IsZero() {
 		return best
@@ -147,13 +148,13 @@ func (l *backupLister) read(ctx context.Context, w *cluster.Witness, target *des
 		}
 		best.own = append(best.own, listed.own...)
 	}
-	slices.SortStableFunc(best.own, func(a, b cluster.CopyBackup) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(best.own, func(a, b verified.CopyBackup) int { return a.At.Compare(b.At) })
 	return best
 }
 
 // copyRank orders lists of backups by their latest copy of a Docker volume. It is 0 if they have no backup
 // of that volume.
-func copyRank(backups []cluster.CopyBackup, engine string) (rank uint64) {
+func copyRank(backups []verified.CopyBackup, engine string) (rank uint64) {
 	for _, b := range backups {
 		if b.DockerName == engine {
 			rank = max(rank, b.Generation+1)
@@ -182,7 +183,7 @@ func (r recentListing) complete() *cluster.ReportBackupList {
 }
 
 // readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
-func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engine, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
@@ -208,11 +209,11 @@ func (l *backupLister) readTarget(ctx context.Context, w *cluster.Witness, targe
 	}
 	known := w.View.BackupsOf(w.Records, name)
 	var all []cluster.BackupEntry
-	var own []cluster.CopyBackup
+	var own []verified.CopyBackup
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
 			b.completeFrom(&known)
-			own = append(own, cluster.CopyBackup{At: b.At, DockerName: b.Engine, Generation: b.Generation, Branch: b.Branch})
+			own = append(own, verified.CopyBackup{At: b.At, DockerName: b.Engine, Generation: b.Generation, Branch: b.Branch})
 		}
 		e := b.entry(name, l.cluster)
 		e.DockerName = b.Engine
@@ -264,7 +265,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 				claim, next = view.Claim, nil
 			}
 			var at time.Time
-			if next, at = l.listLost(ctx, cluster.NewWitness(l.state.Read(), view, time.Now()), next); !at.IsZero() {
+			if next, at = l.listLost(ctx, verified.NewWitness(l.state.Read(), view, time.Now()), next); !at.IsZero() {
 				wake = time.After(time.Until(at))
 			}
 		}
@@ -280,7 +281,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 
 // listLost lists the backups of the lost volumes that are due. The maps are keyed by Docker volume
 // name. The time is that of the next listing, or zero.
-func (l *backupLister) listLost(ctx context.Context, w *cluster.Witness, before map[string]relisting) (after map[string]relisting, wake time.Time) {
+func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before map[string]relisting) (after map[string]relisting, wake time.Time) {
 	after = map[string]relisting{}
 	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
 		d := w.View.Deployments[deployment].Desired

@@ -5,13 +5,14 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // containerSpec returns the spec of r's container, without its networks. The revision label and the
 // privileges come from the revision that this node verified itself, not from the leader's
 // assignment.
-func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *cluster.Accepted) engine.ContainerSpec {
+func containerSpec(clusterID string, r cluster.Replica, s *desired.Service, a *verified.Accepted) engine.ContainerSpec {
 	spec := engine.ContainerSpec{
 		Name: engine.ContainerName(r),
 		Labels: engine.MaskImageLabels(map[string]string{

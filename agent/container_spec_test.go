@@ -5,6 +5,7 @@ import (
 	"testing/fstest"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -16,7 +17,7 @@ func TestContainerSpecFollowsTheComposeFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec := containerSpec(testCluster, cluster.Replica{}, d.Service("app"), &cluster.Accepted{Desired: d})
+	spec := containerSpec(testCluster, cluster.Replica{}, d.Service("app"), &verified.Accepted{Desired: d})
 	if h := spec.Container.Healthcheck; h.Interval != 0 || h.Timeout != 0 || h.Retries != 0 {
 		t.Errorf("healthcheck %+v overrides fields of the image that the compose file does not set", h)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -330,7 +331,7 @@ func (k *copyKeeper) reportProgress(ctx context.Context, v *cluster.Volume, done
 
 // movesTo reports whether an accepted revision places a volume on the given node. An unnamed volume
 // is placed with the named volumes of its service.
-func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
+func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 	if view == nil {
 		return false
 	}
@@ -342,7 +343,7 @@ func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 			s := &a.Desired.Services[i]
 			owns := v.Unnamed() && name == v.Deployment && s.Name == v.Service &&
 				v.DockerName == unnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
-			if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
+			if slices.ContainsFunc(verified.VolumesOf(a.Desired, s), func(u verified.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
 				return true
 			}
 		}
@@ -352,7 +353,7 @@ func movesTo(view *cluster.View, v *cluster.Volume, node string) bool {
 
 // imagesOfIncomingVolumes returns the images of the services whose volumes are being copied to this
 // node.
-func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
+func (in *input) imagesOfIncomingVolumes(view *verified.View) map[imageKey]bool {
 	found := map[imageKey]bool{}
 	for i := range in.records {
 		v := &in.records[i]
@@ -365,7 +366,7 @@ func (in *input) imagesOfIncomingVolumes(view *cluster.View) map[imageKey]bool {
 			}
 			for k := range a.Desired.Services {
 				s := &a.Desired.Services[k]
-				if slices.ContainsFunc(cluster.VolumesOf(a.Desired, s), func(u cluster.VolumeUse) bool { return u.DockerName == v.DockerName }) {
+				if slices.ContainsFunc(verified.VolumesOf(a.Desired, s), func(u verified.VolumeUse) bool { return u.DockerName == v.DockerName }) {
 					found[in.history.imageKey(a.Name, a.RevisionOf(s.Name), s)] = true
 				}
 			}

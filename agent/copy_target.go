@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // checkTarget checks that a move may overwrite this node's copy of a volume. The cluster's record
@@ -44,5 +45,5 @@ func (a *Agent) checkTarget(ctx context.Context, engineName string) error {
 	}
 	existing := cluster.Volume{Node: a.cfg.Node, DockerName: engineName}
 	return fmt.Errorf("volume %s on node %s holds data that was never moved away, and the move would overwrite it: to discard that data, %s",
-		engineName, a.cfg.Node, cluster.GiveUpAdvice(&existing, a.Views.View()))
+		engineName, a.cfg.Node, verified.GiveUpAdvice(&existing, a.Views.View()))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -69,7 +70,7 @@ func (s *fakeState) Copy(_ context.Context, r *cluster.ReportCopy) error {
 }
 
 // shopOn returns a view of shop that places its volume on node.
-func shopOn(node string) *cluster.View {
+func shopOn(node string) *verified.View {
 	d := onData("web")
 	d.Volumes = []desired.Volume{{Name: "data", Node: node}}
 	return accepted(rev1, d, nil)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -55,7 +56,7 @@ func newDiffer(in *input) (d *differ, strays []*engine.Container) {
 type differ struct {
 	*input
 	plan         *plan
-	mesh         cluster.Networks
+	mesh         verified.Networks
 	own          map[string]*engine.Container // by replica ID
 	excess       map[string]bool              // new assignments beyond the declared count plus surge
 	illegitimate map[string]bool              // excess assignments that an honest leader would not make

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -342,7 +343,7 @@ func TestDiffStrays(t *testing.T) {
 // TestDiffVolumes checks that a volume is removed only if a signed commit gave it up.
 func TestDiffVolumes(t *testing.T) {
 	given := func(s *scene, deployment, volume string) {
-		s.view.Prune = append(s.view.Prune, cluster.PrunedVolume{Deployment: deployment, Volume: volume, DockerName: "jaco_" + deployment + "_" + volume, Revision: rev2})
+		s.view.Prune = append(s.view.Prune, verified.PrunedVolume{Deployment: deployment, Volume: volume, DockerName: "jaco_" + deployment + "_" + volume, Revision: rev2})
 	}
 	present := func(s *scene, name, deployment, volume string) {
 		s.volumes[name] = engine.Volume{Name: name, Labels: map[string]string{engine.LabelCluster: testCluster, engine.LabelDeployment: deployment, engine.LabelVolume: volume}}

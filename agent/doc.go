@@ -2,7 +2,7 @@
 // state to the cluster.
 //
 // The core is a pure function, diff, and a loop around it. diff compares the node's assignments,
-// the desired state that this node has verified itself (cluster.View), and the last known state of
+// the desired state that this node has verified itself (verified.View), and the last known state of
 // the containers. It returns a printable plan of actions, outcomes and reports. The loop gathers
 // the input and executes the plan, with bounded concurrency and at most one action per replica at a
 // time.

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -43,7 +44,7 @@ func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPol
 		// The scheduler starts a replacement immediately, and the replacement may need resources
 		// that only one replica can hold. So drain only after drift, and only if two replicas may
 		// overlap.
-		if !r.Drift || spec == nil || cluster.LimitOf(spec).Slot < 2 {
+		if !r.Drift || spec == nil || verified.LimitOf(spec).Slot < 2 {
 			return drainPolicy{}, false
 		}
 		// Use a fixed delay. The scheduler's next plan deletes the replica's record, and the

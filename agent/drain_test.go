@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -46,7 +47,7 @@ func TestDrainPolicy(t *testing.T) {
 			web.Mode, web.Replicas = desired.Global, 0
 		}, full, true},
 		{"deployment removed", func(s *scene, _ *cluster.Replica, _ *engine.Container, _ *desired.Service) {
-			s.covered, s.view = nil, &cluster.View{}
+			s.covered, s.view = nil, &verified.View{}
 		}, requests, true},
 		{"spec no longer in the view, other replicas are serving", func(_ *scene, r *cluster.Replica, _ *engine.Container, _ *desired.Service) {
 			r.SpecHash = "hash-0"

@@ -3,12 +3,13 @@ package agent
 import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // EngineRequests returns the containers and volumes that the agent asks the engine to create for
 // a service: the replica, and a container that verifies a backup of each of its volumes.
-func EngineRequests(clusterID string, accepted *cluster.Accepted, service *desired.Service) ([]engine.ContainerSpec, []engine.Volume) {
+func EngineRequests(clusterID string, accepted *verified.Accepted, service *desired.Service) ([]engine.ContainerSpec, []engine.Volume) {
 	a := action{replica: cluster.Replica{ID: "a", Deployment: accepted.Name, Service: service.Name, Slot: 1}, service: service, accepted: accepted}
 	image := engine.Image{Volumes: []string{"/declared-by-the-image"}}
 	unnamed := a.unnamedVolumes(clusterID, image)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -52,7 +53,7 @@ type fakeState struct {
 	mu       sync.Mutex // guards the fields below
 	replicas map[string]cluster.Replica
 	claims   []cluster.Claim
-	view     *cluster.View
+	view     *verified.View
 	index    uint64
 	changed  chan struct{}
 	format   uint32
@@ -179,7 +180,7 @@ func (s *fakeState) Read() Snapshot {
 	}
 }
 
-func (s *fakeState) View() *cluster.View {
+func (s *fakeState) View() *verified.View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.view
@@ -348,11 +349,8 @@ func (s *fakeState) BackupChoice(_ context.Context, r *cluster.ReportBackupChoic
 	return nil
 }
 
-func (s fakeSnapshot) Witness(view *cluster.View, now time.Time) *cluster.Witness {
-	return &cluster.Witness{
-		View: view, Records: s.Backups(), Volumes: s.volumes, IsMember: func(string) bool { return true },
-		Cluster: s.Era(), Format: s.format, Now: now,
-	}
+func (fakeSnapshot) Node(name string) (cluster.Node, bool) {
+	return cluster.Node{Name: name}, true
 }
 
 func (s *fakeState) NodeState(_ context.Context, n NodeStatus) error {
@@ -403,7 +401,7 @@ func (s *fakeState) drop(id string) {
 	s.changedLocked()
 }
 
-func (s *fakeState) accept(v *cluster.View) {
+func (s *fakeState) accept(v *verified.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view = v

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -46,8 +47,8 @@ func shop(tag string, replicas int) *desired.Deployment {
 }
 
 // accepted returns a view with one deployment at the given revision.
-func accepted(rev signing.Hash, d *desired.Deployment, previous *cluster.Accepted) *cluster.View {
-	return &cluster.View{Deployments: map[string]*cluster.Accepted{
+func accepted(rev signing.Hash, d *desired.Deployment, previous *verified.Accepted) *verified.View {
+	return &verified.View{Deployments: map[string]*verified.Accepted{
 		d.Name: {Name: d.Name, Revision: rev, Desired: d, Previous: previous},
 	}}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -94,7 +95,7 @@ func TestMarkIsCheckedAtContainerStart(t *testing.T) {
 func TestGiveUpDoesNotCoverLaterWrites(t *testing.T) {
 	withCopies(t, "node-1", func(w *world) {
 		view := shopOn("node-1")
-		view.GiveUps = []cluster.GiveUp{{Node: "node-1", Volume: movedVolume, Commit: rev1}}
+		view.GiveUps = []verified.GiveUp{{Node: "node-1", Volume: movedVolume, Commit: rev1}}
 		w.state.accept(view)
 		w.runOnce("a")
 		w.record(copying(cluster.CopyRuns, 99))
@@ -103,7 +104,7 @@ func TestGiveUpDoesNotCoverLaterWrites(t *testing.T) {
 			w.t.Fatal("an old Give-Up let a move overwrite the volume")
 		}
 		view = shopOn("node-1")
-		view.GiveUps = []cluster.GiveUp{{Node: "node-1", Volume: movedVolume, Commit: rev2}}
+		view.GiveUps = []verified.GiveUp{{Node: "node-1", Volume: movedVolume, Commit: rev2}}
 		w.state.accept(view)
 		w.advance(2 * time.Minute)
 		if len(w.copies.passes) == 0 {

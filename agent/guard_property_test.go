@@ -19,7 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/docker"
 	"github.com/jaco-sh/jaco/agent/docker/guard"
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -125,7 +125,7 @@ func agreeableEngine(t *testing.T) *docker.Engine {
 
 // deploy sends every request for a revision's service through the guard.
 func deploy(ctx context.Context, eng *docker.Engine, d *desired.Deployment, privileges []string, roots map[string]string) error {
-	a := &cluster.Accepted{Name: d.Name, Desired: d, Privileges: slices.Concat(privileges, d.TakeOverGrants()), HostRoots: roots}
+	a := &verified.Accepted{Name: d.Name, Desired: d, Privileges: slices.Concat(privileges, d.TakeOverGrants()), HostRoots: roots}
 	service := &d.Services[0]
 	specs, volumes := agent.EngineRequests("c0ffee", a, service)
 	var errs []error

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -68,7 +68,7 @@ func (x *executor) preStop(ctx context.Context, a *action) {
 // accepted spec. If the spec is no longer available, as after the deployment was removed, it reads
 // the commands from the container's label. A label that the container inherited from its image is
 // ignored.
-func (x *executor) preStopHooks(ctx context.Context, view *cluster.View, c *engine.Container) (hooks []desired.Hook, privileges []string, err error) {
+func (x *executor) preStopHooks(ctx context.Context, view *verified.View, c *engine.Container) (hooks []desired.Hook, privileges []string, err error) {
 	if service, accepted := view.Spec(c.Labels[engine.LabelDeployment], c.Labels[engine.LabelService], c.Labels[engine.LabelSpec]); service != nil {
 		return service.Container.PreStop, accepted.Privileges, nil
 	}

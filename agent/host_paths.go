@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 const (
@@ -31,7 +32,7 @@ type pathChecker struct {
 	reporter Reporter
 	log      *slog.Logger
 	// reported is the view for which all paths have been checked and reported.
-	reported *cluster.View
+	reported *verified.View
 }
 
 func newPathChecker(a *Agent) *pathChecker {
@@ -45,7 +46,7 @@ func newPathChecker(a *Agent) *pathChecker {
 
 // pathInputs identifies the inputs of pathChecker.check.
 type pathInputs struct {
-	view    *cluster.View
+	view    *verified.View
 	records cluster.Version
 	era     cluster.Era
 	started time.Time // the result of lastWriterStart
@@ -90,7 +91,7 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 
 // check inspects the paths whose records may be out of date, and all paths if the view is new. It
 // reports the differences, and returns the delay until the next check, or 0 if only a change needs one.
-func (c *pathChecker) check(ctx context.Context, view *cluster.View, snapshot Snapshot) (delay time.Duration) {
+func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot Snapshot) (delay time.Duration) {
 	wanted, own, used := writablePaths(view), map[string]cluster.HostPath{}, map[string]bool{}
 	report := &cluster.ReportVolumes{Node: c.node}
 	for _, h := range snapshot.HostPaths() {
@@ -159,7 +160,7 @@ func (c *pathChecker) lastWriterStart(snapshot Snapshot) (last time.Time) {
 }
 
 // writablePaths returns the host paths that a service of any accepted revision writes to.
-func writablePaths(view *cluster.View) map[string]bool {
+func writablePaths(view *verified.View) map[string]bool {
 	paths := map[string]bool{}
 	for _, a := range view.Deployments {
 		for d := range a.Revisions() {

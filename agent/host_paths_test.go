@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -50,12 +51,12 @@ func TestPathChecker(t *testing.T) {
 	}
 	content := cluster.PathEmpty
 	c := &pathChecker{node: "n1", reporter: reporter, log: slog.New(slog.DiscardHandler), inspect: func(context.Context, string) cluster.PathContent { return content }}
-	var view *cluster.View
+	var view *verified.View
 	commit := func(claim uint64, path string) {
 		db := desired.Service{Name: "db", Container: desired.Container{Mounts: []desired.Mount{
 			{Kind: desired.BindMount, Source: path}, {Kind: desired.BindMount, Source: "/srv/conf", ReadOnly: true}, {Kind: desired.BindMount, Source: "/dev/dri"},
 		}}}
-		view = &cluster.View{Claim: claim, Deployments: map[string]*cluster.Accepted{"shop": {Desired: &desired.Deployment{Services: []desired.Service{db}}}}}
+		view = &verified.View{Claim: claim, Deployments: map[string]*verified.Accepted{"shop": {Desired: &desired.Deployment{Services: []desired.Service{db}}}}}
 	}
 	// check runs the checker twice, because a report causes another check.
 	check := func(step string, reports int, want cluster.PathContent, missing bool, wantDelay time.Duration) {
@@ -96,7 +97,7 @@ func TestPathChecker(t *testing.T) {
 func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
-		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &cluster.View{}, format: cluster.FormatChanges}
+		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}, format: cluster.FormatChanges}
 		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathEmpty, Claim: 1, Writers: []cluster.PathWriter{writer}}}
 		var checks atomic.Int64
 		c := &pathChecker{node: "n1", state: state, views: state, inspect: func(context.Context, string) cluster.PathContent {

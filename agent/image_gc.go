@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -247,9 +247,9 @@ func (k *imageKeeper) collect(ctx context.Context) (next time.Time, err error) {
 
 // needed returns the IDs of the images that each deployment uses in its current and previous
 // revision, or would use after a rollback.
-func (k *imageKeeper) needed(ctx context.Context, view *cluster.View) (map[string]bool, error) {
+func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[string]bool, error) {
 	references, out := map[string]bool{}, map[string]bool{}
-	keep := func(a *cluster.Accepted) {
+	keep := func(a *verified.Accepted) {
 		if a == nil || a.Desired == nil {
 			return
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -97,7 +98,7 @@ func (w *world) keepsImages() *fakeImages {
 // deploy rolls out version n of shop, and removes the replica of version n-1.
 func (w *world) deploy(n int) {
 	id := func(n int) string { return fmt.Sprint("r", n) }
-	var before *cluster.Accepted
+	var before *verified.Accepted
 	if n > 2 {
 		before = accepted(signing.Hash{byte(n - 1)}, shop(fmt.Sprint(n-1), 1), nil).Deployments["shop"]
 	}
@@ -144,7 +145,7 @@ func TestImageGarbageCollection(t *testing.T) {
 			t.Errorf("tags after an hour: %s, want %s", got, want)
 		}
 		w.engine.set("the container goes", func() { delete(w.engine.containers, "other") })
-		w.state.accept(&cluster.View{})
+		w.state.accept(&verified.View{})
 		w.state.stop("r6")
 		w.advance(10 * time.Second)
 		w.state.drop("r6")
@@ -262,7 +263,7 @@ func TestExistingImageIsKept(t *testing.T) {
 		if !strings.Contains(w.log.String(), "pull web:1") {
 			t.Fatalf("nothing was pulled:\n%s", w.log.String())
 		}
-		w.state.accept(&cluster.View{})
+		w.state.accept(&verified.View{})
 		w.state.stop("a")
 		w.advance(10 * time.Second)
 		w.state.drop("a")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -63,12 +64,12 @@ type imageHistory struct {
 	stale   chan struct{} // signalled when the revisions or their outcomes change
 
 	// The last view and statuses that observe received. Only the loop uses them.
-	lastView     *cluster.View
+	lastView     *verified.View
 	lastStatuses []cluster.DeploymentStatus
 	// lookedUp holds the last attempt to resolve each deployment's tags. Only resolveAll uses it.
 	lookedUp map[string]lookupAttempt
 	// checked is the view with which dropObsolete last compared the records. Only dropObsolete uses it.
-	checked *cluster.View
+	checked *verified.View
 	// noDigest holds the time at which an image was found to have no digest. Only addDigests uses it.
 	noDigest map[taggedImage]time.Time
 

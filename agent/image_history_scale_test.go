@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -41,14 +41,14 @@ func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
 	local, store := &localImages{}, &movingRegistry{}
 	a := &Agent{Deps: Deps{Engine: local, Digests: store, SpecImages: store}, cfg: DefaultConfig("node-1", testCluster)}
 	h := newImageHistory(a, newPreparer(local, a.cfg, nil))
-	revision := func(name string, number byte) *cluster.Accepted {
+	revision := func(name string, number byte) *verified.Accepted {
 		s := desired.Service{Name: "web", SpecHash: fmt.Sprint(number)}
 		s.Container.Image = "web:1"
-		return &cluster.Accepted{Name: name, Revision: signing.Hash{number}, Desired: &desired.Deployment{Services: []desired.Service{s}}}
+		return &verified.Accepted{Name: name, Revision: signing.Hash{number}, Desired: &desired.Deployment{Services: []desired.Service{s}}}
 	}
-	accept := func(want string, deployments map[string]*cluster.Accepted) {
+	accept := func(want string, deployments map[string]*verified.Accepted) {
 		t.Helper()
-		h.resolveAll(t.Context(), &cluster.View{Deployments: deployments}, fakeSnapshot{})
+		h.resolveAll(t.Context(), &verified.View{Deployments: deployments}, fakeSnapshot{})
 		counts := map[string]int{}
 		for name, list := range h.takeDirty() {
 			counts[name] = len(list)
@@ -58,10 +58,10 @@ func TestOnlyChangedImageRecordsAreSaved(t *testing.T) {
 		}
 	}
 	blog, old := revision("blog", 1), revision("shop", 1)
-	accept("map[blog:1 shop:1]", map[string]*cluster.Accepted{"blog": blog, "shop": old})
+	accept("map[blog:1 shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": old})
 	shop := revision("shop", 2)
-	accept("map[shop:1]", map[string]*cluster.Accepted{"blog": blog, "shop": shop})
+	accept("map[shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": shop})
 	h.recordContainerLocked(specKey{"shop", "web", "1"}, &old.Desired.Services[0], &engine.Container{}) // observed with the first view
-	accept("map[shop:1]", map[string]*cluster.Accepted{"blog": blog, "shop": shop})
-	accept("map[blog:0]", map[string]*cluster.Accepted{"shop": shop})
+	accept("map[shop:1]", map[string]*verified.Accepted{"blog": blog, "shop": shop})
+	accept("map[blog:0]", map[string]*verified.Accepted{"shop": shop})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -100,7 +101,7 @@ func (r *movingRegistry) restartAgent() {
 
 func newMovingRegistry(w *world) *movingRegistry {
 	r := &movingRegistry{w: w}
-	w.state.accept(&cluster.View{})
+	w.state.accept(&verified.View{})
 	r.restartAgent()
 	return r
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -53,7 +54,7 @@ func (prefetchResult) message() {}
 // of moving replicas.
 func (in *input) imagesToPrefetch() map[imageKey]bool {
 	wanted := map[imageKey]bool{}
-	var inForce *cluster.View
+	var inForce *verified.View
 	if len(in.arriving) > 0 {
 		inForce = in.viewToPrefetch()
 	}
@@ -89,13 +90,13 @@ func (in *input) imagesToPrefetch() map[imageKey]bool {
 
 // viewToPrefetch returns the view with rollbacks applied, except for the rollbacks that the
 // scheduler is about to end with a retry.
-func (in *input) viewToPrefetch() *cluster.View {
+func (in *input) viewToPrefetch() *verified.View {
 	return in.view.InForce(in.view.WithRetries(in.deployments, in.retries))
 }
 
 // nextSpec returns the spec that will replace r's spec. It returns nil if the spec is unchanged or
 // the service was removed.
-func nextSpec(view *cluster.View, r *cluster.Replica) *desired.Service {
+func nextSpec(view *verified.View, r *cluster.Replica) *desired.Service {
 	a := view.Deployments[r.Deployment]
 	if a == nil || a.Desired == nil {
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -41,7 +42,7 @@ func (h *imageHistory) resolve(ctx context.Context) error {
 
 // resolveAll drops obsolete records, and resolves the tags of the specs that need a record. It
 // reports whether the records have changed.
-func (h *imageHistory) resolveAll(ctx context.Context, view *cluster.View, state Snapshot) (changed bool) {
+func (h *imageHistory) resolveAll(ctx context.Context, view *verified.View, state Snapshot) (changed bool) {
 	changed = h.dropObsolete(view, state)
 	maps.DeleteFunc(h.lookedUp, func(name string, _ lookupAttempt) bool {
 		return view.Deployments[name] == nil || view.Deployments[name].Desired == nil
@@ -68,7 +69,7 @@ func (h *imageHistory) resolveAll(ctx context.Context, view *cluster.View, state
 
 // resolveRevision resolves the tags of one deployment's specs that need a record, given the previous
 // attempt. It reports whether the records have changed.
-func (h *imageHistory) resolveRevision(ctx context.Context, a *cluster.Accepted, status cluster.DeploymentStatus, last lookupAttempt, answers map[imageKey]pinnedImage) (changed bool) {
+func (h *imageHistory) resolveRevision(ctx context.Context, a *verified.Accepted, status cluster.DeploymentStatus, last lookupAttempt, answers map[imageKey]pinnedImage) (changed bool) {
 	for i := range a.Desired.Services {
 		s := &a.Desired.Services[i]
 		if hasDigest(s.Container.Image) || writesVolume(s) {
@@ -89,7 +90,7 @@ func (h *imageHistory) resolveRevision(ctx context.Context, a *cluster.Accepted,
 }
 
 // provenSpec returns the spec that a service would have after a rollback, or nil.
-func provenSpec(a *cluster.Accepted, status cluster.DeploymentStatus, service string) *desired.Service {
+func provenSpec(a *verified.Accepted, status cluster.DeploymentStatus, service string) *desired.Service {
 	revision := status.Converged
 	if i := slices.IndexFunc(status.Kept, func(k cluster.KeptService) bool { return k.Service == service }); i >= 0 {
 		revision = status.Kept[i].Revision()
@@ -177,7 +178,7 @@ func (h *imageHistory) replace(key specKey, old SpecImage, tag string, image pin
 // dropObsolete drops the records of specs that the view no longer has. It also drops the records of
 // a service whose data has moved to another node, where a newer image may write it. It reports
 // whether it dropped any record.
-func (h *imageHistory) dropObsolete(view *cluster.View, state Snapshot) bool {
+func (h *imageHistory) dropObsolete(view *verified.View, state Snapshot) bool {
 	if len(view.Deployments) == 0 {
 		return false // the node may not have verified a commit yet
 	}
@@ -208,7 +209,7 @@ func (h *imageHistory) dropObsolete(view *cluster.View, state Snapshot) bool {
 
 // changedRevisions returns the deployments of an earlier view, which may be nil, that have other
 // revisions in a later view.
-func changedRevisions(earlier, later *cluster.View) map[string]bool {
+func changedRevisions(earlier, later *verified.View) map[string]bool {
 	changed := map[string]bool{}
 	if earlier == nil || earlier == later {
 		return changed

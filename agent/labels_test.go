@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -85,7 +85,7 @@ func TestSourceOfPreStop(t *testing.T) {
 					w.advance(5 * time.Second)
 				}
 				if test.removed {
-					w.state.accept(&cluster.View{})
+					w.state.accept(&verified.View{})
 				}
 				w.state.stop("a")
 				w.advance(time.Minute)

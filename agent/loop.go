@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -430,7 +431,7 @@ func (l *loop) auditUnconfirmedStop(d actionResult) {
 }
 
 // onVolumePruned forgets a removed volume and records an audit event.
-func (l *loop) onVolumePruned(p cluster.PrunedVolume) {
+func (l *loop) onVolumePruned(p verified.PrunedVolume) {
 	delete(l.volumes, p.DockerName)
 	l.Log.Info("volume pruned", "volume", p.DockerName, "deployment", p.Deployment)
 	l.events = append(l.events, cluster.Event{

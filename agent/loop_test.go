@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -91,7 +92,7 @@ func TestLoopLifecycle(t *testing.T) {
 		{"deployment-retired", func(w *world) {
 			w.state.assign(assigned("a")...)
 			w.advance(time.Second)
-			w.state.accept(&cluster.View{})
+			w.state.accept(&verified.View{})
 			w.state.stop("a")
 			w.advance(time.Second)
 			w.state.drop("a")
@@ -433,9 +434,9 @@ func TestLoopPrunesVolumes(t *testing.T) {
 		w.state.stop("a")
 		w.advance(time.Second)
 		w.state.drop("a")
-		w.state.accept(&cluster.View{
-			Claim: 2, Deployments: map[string]*cluster.Accepted{},
-			Prune: []cluster.PrunedVolume{{Deployment: "shop", Volume: "data", DockerName: "jaco_shop_data", Revision: rev2}},
+		w.state.accept(&verified.View{
+			Claim: 2, Deployments: map[string]*verified.Accepted{},
+			Prune: []verified.PrunedVolume{{Deployment: "shop", Volume: "data", DockerName: "jaco_shop_data", Revision: rev2}},
 		})
 		w.advance(time.Second)
 		if len(w.engine.volumes) != 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // TestLoopTrust assigns replicas that this node has not accepted (guarantee G1).
@@ -24,7 +25,7 @@ func TestLoopTrust(t *testing.T) {
 		}},
 		{"accepted-late", func(w *world) {
 			w.state.claim(cluster.Claim{Number: 1, Index: 7})
-			w.state.accept(&cluster.View{})
+			w.state.accept(&verified.View{})
 			r := assigned("a")[0]
 			r.Revision, r.CreateIndex = rev2, 8
 			w.state.assign(r)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -27,7 +28,7 @@ type attachment struct {
 
 // attachmentsOf returns the networks of service s, in order. A network that the deployment declares
 // as external is still a mesh network if another deployment or cluster.yaml defines it.
-func attachmentsOf(mesh cluster.Networks, d *desired.Deployment, s *desired.Service) []attachment {
+func attachmentsOf(mesh verified.Networks, d *desired.Deployment, s *desired.Service) []attachment {
 	out := make([]attachment, 0, len(s.Container.Networks))
 	for _, at := range s.Container.Networks {
 		a := attachment{network: d.EngineNetwork(at.Network)}

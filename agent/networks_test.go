@@ -12,11 +12,12 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // twoNetworks returns a view of shop with a second service on its own network.
-func twoNetworks() *cluster.View {
+func twoNetworks() *verified.View {
 	d := shop("1", 3)
 	d.Networks = append(d.Networks, desired.Network{Name: "back"})
 	db := d.Services[0]
@@ -261,8 +262,8 @@ func TestAttachments(t *testing.T) {
 	}
 	view := accepted(rev1, d, nil)
 	owner.Services = []desired.Service{{Name: "web", Container: desired.Container{Networks: []desired.Attachment{{Network: "shared"}, {Network: "lan"}}}}}
-	view.Deployments["owner"] = &cluster.Accepted{Name: "owner", Desired: owner}
-	view.Deployments["broken"] = &cluster.Accepted{Name: "broken"}
+	view.Deployments["owner"] = &verified.Accepted{Name: "owner", Desired: owner}
+	view.Deployments["broken"] = &verified.Accepted{Name: "broken"}
 	want := []attachment{
 		{network: "jaco_shop_default", managed: true}, {network: "mine", managed: true},
 		{network: "common", managed: true}, {network: "lan", aliases: []string{"x"}},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -18,7 +19,7 @@ type input struct {
 	now           time.Time
 	rejectAfter   time.Duration
 	index         uint64 // raft index of the state
-	view          *cluster.View
+	view          *verified.View
 	networks      *declaredNetworks // may be nil
 	deployments   []cluster.DeploymentStatus
 	retries       map[string]*cluster.TagRequest // the waiting retry tags, by deployment
@@ -171,7 +172,7 @@ type action struct {
 	key       string
 	replica   cluster.Replica // for actStart, actDrain and actSaveExitLogs
 	service   *desired.Service
-	accepted  *cluster.Accepted
+	accepted  *verified.Accepted
 	container *engine.Container // the existing container, if any
 	retry     bool              // for actStart: an earlier attempt failed
 	resumes   *resumption       // for actStart: set if the replica has run before
@@ -180,12 +181,12 @@ type action struct {
 	// joins is the ID of the container whose network to share (network_mode: service:NAME).
 	joins string
 	// view is the verified desired state, for actStart and actRemove.
-	view *cluster.View
+	view *verified.View
 	// format is the cluster's log format, for actStart.
 	format  uint32
 	records map[string]*cluster.Volume // for actStart: volume records by engine name
 	unnamed map[string]string          // for actStart: the slot's unnamed volumes, by mount path
-	volume  cluster.PrunedVolume       // for actRemoveVolume, actDiscard and actMeasure
+	volume  verified.PrunedVolume      // for actRemoveVolume, actDiscard and actMeasure
 	drain   drainPolicy                // for actDrain
 	why     string                     // the reason for the action, which is logged
 

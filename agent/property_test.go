@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -75,7 +76,7 @@ func drawVolumes(t *rapid.T, in *input) {
 			in.volumes[engineName] = engine.Volume{Name: engineName, Labels: map[string]string{engine.LabelDeployment: owner, engine.LabelVolume: name}}
 		}
 		if in.view != nil && rapid.Bool().Draw(t, "given up") {
-			in.view.Prune = append(in.view.Prune, cluster.PrunedVolume{Deployment: "shop", Volume: name, DockerName: engineName})
+			in.view.Prune = append(in.view.Prune, verified.PrunedVolume{Deployment: "shop", Volume: name, DockerName: engineName})
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -13,7 +14,7 @@ func TestReportsFitLogFormat(t *testing.T) {
 		cluster.FormatTypedReasons - 1: "",
 		cluster.FormatTypedReasons:     cluster.ReplicaClockSkew,
 	} {
-		view := &cluster.View{Refusal: &signing.Refusal{Reason: cluster.ReasonWrongTime}}
+		view := &verified.View{Refusal: &signing.Refusal{Reason: cluster.ReasonWrongTime}}
 		d := &differ{input: &input{format: format, view: view}, plan: &plan{outcomes: map[string]outcome{}}}
 		d.reject(replica("a", cluster.Assigned), "no such spec", false)
 		report := d.plan.reports[0]

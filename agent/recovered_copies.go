@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -132,7 +133,7 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	if err != nil {
 		return false, nil //nolint:nilerr // status reports the unknown target
 	}
-	w := cluster.NewWitness(snapshot, view, time.Now())
+	w := verified.NewWitness(snapshot, view, time.Now())
 	if !v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second)) {
 		return true, nil
 	}
@@ -149,7 +150,7 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 
 // backedUpVolume returns the newest declaration of a Docker volume that has x-jaco-backup, or nil. An
 // earlier revision counts only if its deployment has since replaced the volume with a restore.
-func backedUpVolume(view *cluster.View, engineName string) (deployment string, found *desired.Volume) {
+func backedUpVolume(view *verified.View, engineName string) (deployment string, found *desired.Volume) {
 	if view == nil {
 		return "", nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // memoryConfirmations implements ConfirmedCopies.
@@ -50,7 +51,7 @@ func (w *world) wantBlocked(id string, parts ...string) {
 }
 
 // applyIgnoreLine accepts the x-jaco-ignore-backups line in a message.
-func (w *world) applyIgnoreLine(view *cluster.View, message string) {
+func (w *world) applyIgnoreLine(view *verified.View, message string) {
 	w.t.Helper()
 	match := regexp.MustCompile(`x-jaco-ignore-backups: "([^"]+)"`).FindStringSubmatch(message)
 	if match == nil {
@@ -110,7 +111,7 @@ func TestOutdatedCopyNamesTheLaterCopy(t *testing.T) {
 }
 
 func TestOutdatedCopyIsNotMoved(t *testing.T) {
-	movedTo := func() *cluster.View {
+	movedTo := func() *verified.View {
 		view := backedUp(nil)
 		view.Deployments["shop"].Desired.Volumes[0].Node = "node-2"
 		return view

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -32,7 +33,7 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 	case failover:
 		from = v.Backup.Target
 	default:
-		name = cluster.RestoreSource(a.replica.Deployment, v)
+		name = verified.RestoreSource(a.replica.Deployment, v)
 	}
 	target, err := a.view.Cluster.BackupTarget(from)
 	if err != nil {
@@ -146,7 +147,7 @@ func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, s
 // listCandidates lists the backups of a volume under its current and former names. If the
 // repository stores no verification result for a backup, listCandidates consults the cluster's
 // record. It accepts a failure from that record, but not a success.
-func (x *executor) listCandidates(ctx context.Context, view *cluster.View, target *desired.BackupTarget, name DataName) (candidates, error) {
+func (x *executor) listCandidates(ctx context.Context, view *verified.View, target *desired.BackupTarget, name DataName) (candidates, error) {
 	var c candidates
 	records := x.state.Read().Backups()
 	saved, err := listBackups(ctx, x.scratch.archive, target, view, records, name)
@@ -186,7 +187,7 @@ func (x *executor) chooseForFailover(entries []cluster.BackupEntry, f *desired.V
 		return -1, errors.New("the failover was cancelled")
 	}
 	lost, planned := &all[at], record.Restored.Add(-time.Second)
-	i := cluster.ChooseFailover(entries, lost, planned, time.Now())
+	i := verified.ChooseFailover(entries, lost, planned, time.Now())
 	if i < 0 || entries[i].At.Before(planned) && lost.SteppedAt.Sub(entries[i].At) > f.MaxAge {
 		return -1, fmt.Errorf("the backup of %s is missing or failed verification, and no other backup of this cluster can replace it", record.Restored.UTC().Format(time.RFC3339))
 	}

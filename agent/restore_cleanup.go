@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // discardRestore removes a volume that the current start created from a backup and has not reported
@@ -64,7 +65,7 @@ func (d *differ) planRestoreCleanup() {
 		if !slices.ContainsFunc(d.assigned, func(r cluster.Replica) bool {
 			return !r.Phase.Final() && slices.Contains(d.view.EngineVolumes(&r), name)
 		}) {
-			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: cluster.PrunedVolume{DockerName: name}, why: "its restore was abandoned"})
+			d.addAction(action{kind: actDiscard, key: "volume:" + name, volume: verified.PrunedVolume{DockerName: name}, why: "its restore was abandoned"})
 		}
 	}
 }

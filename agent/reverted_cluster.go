@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -93,7 +94,7 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	}
 	limited, cancel := context.WithTimeout(ctx, revertCheckTimeout)
 	defer cancel()
-	w := cluster.NewWitness(snapshot, view, time.Now())
+	w := verified.NewWitness(snapshot, view, time.Now())
 	listed := c.lister.readInto(limited, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	why := c.revertedObjection(ctx, w, deployment, v, held, listed.own)
 	for _, r := range listed.locked {
@@ -131,13 +132,13 @@ func (c *copyChecker) wasLocked(engineName string, found bool) bool {
 // isRotating reports whether the cluster secret is being rotated. A cluster that repeats a rotation after a revert
 // gets another secret, so it cannot open the backups that it made in between. At other times, a repository that no
 // password opens may belong to another cluster. So may one in a cluster with environments.
-func isRotating(snapshot Snapshot, view *cluster.View) bool {
+func isRotating(snapshot Snapshot, view *verified.View) bool {
 	secret := snapshot.Secret()
 	return len(view.Environments) == 0 && (view.KeyRequests.Secret > secret.Index || secret.OldValid || secret.BackupKeyUnread)
 }
 
 // revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
-func (c *copyChecker) revertedObjection(ctx context.Context, w *cluster.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []cluster.CopyBackup) string {
+func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []verified.CopyBackup) string {
 	synced := c.syncedAt(ctx, held)
 	onDisk, _ := c.readMark(ctx, held.DockerName) // x-jaco-home gives a copy a new generation, which the disk gets at its start
 	// Each replica of a service has its own copy, and only one of them is backed up.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // A disk that is reverted to a snapshot still has its volumes, with older data. To notice that, a node
@@ -76,7 +77,7 @@ func (c *copyChecker) checkArrived(ctx context.Context, snapshot Snapshot, held 
 	if synced := c.syncedAt(ctx, held); err != nil || !incomplete && (mark.Generation >= held.Generation || synced.IsZero() || !synced.Before(held.AsOf)) {
 		return err
 	}
-	if why := cluster.NewWitness(snapshot, c.lister.views.View(), time.Now()).ArrivalObjection(held, incomplete); why != "" {
+	if why := verified.NewWitness(snapshot, c.lister.views.View(), time.Now()).ArrivalObjection(held, incomplete); why != "" {
 		return errors.New(why)
 	}
 	return nil
@@ -122,7 +123,7 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 	if v == nil {
 		return nil
 	}
-	w := cluster.NewWitness(snapshot, view, time.Now())
+	w := verified.NewWitness(snapshot, view, time.Now())
 	if target, err := backupTargetOf(view, v); err == nil {
 		c.lister.readInto(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, held.DockerName)
 	}
@@ -135,7 +136,7 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 // checkReplaced returns an error if a volume's backups show that another copy has replaced this node's
 // copy, and this node does not know that yet. That happens if the node is cut off from the cluster but
 // can reach the target.
-func checkReplaced(snapshot Snapshot, view *cluster.View, node string, r *backupRun, own []BackupInfo) error {
+func checkReplaced(snapshot Snapshot, view *verified.View, node string, r *backupRun, own []BackupInfo) error {
 	volumes := snapshot.Volumes()
 	record, _ := snapshot.Backup(r.name.Deployment, r.name.Volume)
 	known := latest(record.Saved, r.volume.IgnoreBackups.Add(time.Second))
@@ -148,7 +149,7 @@ func checkReplaced(snapshot Snapshot, view *cluster.View, node string, r *backup
 		moved := b.Engine == r.engine && b.Generation > r.generation
 		restored := b.Engine != r.engine && b.Engine != "" &&
 			!slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.DockerName == b.Engine }) &&
-			!slices.ContainsFunc(view.GiveUps, func(g cluster.GiveUp) bool { return g.Volume == b.Engine })
+			!slices.ContainsFunc(view.GiveUps, func(g verified.GiveUp) bool { return g.Volume == b.Engine })
 		if (moved || restored) && b.At.After(known) {
 			return errors.New("the backup was discarded, because another copy has replaced this node's copy, and was backed up at " + b.At.UTC().Format(time.RFC3339))
 		}

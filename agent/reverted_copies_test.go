@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -268,7 +269,7 @@ func TestListingPrefersTheCurrentCopy(t *testing.T) {
 		w.archive.set(func() { w.archive.saved["second"], w.archive.saved["main"] = w.archive.saved["main"], nil })
 		w.store("replaced", time.Minute, BackupInfo{Engine: movedVolume})
 		w.recoverCluster()
-		listed := w.agent.lister.read(w.t.Context(), cluster.NewWitness(w.state.Read(), view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
+		listed := w.agent.lister.read(w.t.Context(), verified.NewWitness(w.state.Read(), view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
 		if listed.report.Target != "second" {
 			t.Errorf("the listing is %+v", listed.report)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // neighbours accepts the deployments shop and blog, and assigns 20 replicas of shop.
@@ -13,7 +14,7 @@ func (w *world) neighbours() {
 	blog := shop("1", 2)
 	blog.Name, blog.Networks, blog.Services[0].Container.Networks = "blog", nil, nil
 	view := accepted(rev1, shop("1", 20), nil)
-	view.Deployments["blog"] = &cluster.Accepted{Name: "blog", Revision: rev1, Desired: blog}
+	view.Deployments["blog"] = &verified.Accepted{Name: "blog", Revision: rev1, Desired: blog}
 	w.state.accept(view)
 	for i := range 20 {
 		r := replica(fmt.Sprintf("s%02d", i), cluster.Assigned)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -44,7 +45,7 @@ func TestStateFromABackup(t *testing.T) {
 func TestAssignmentWaitsForRetiredClaims(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.state.claim(cluster.Claim{Number: 300, Index: 900})
-		w.state.accept(&cluster.View{})
+		w.state.accept(&verified.View{})
 		r := assigned("a")[0]
 		r.Revision, r.CreateIndex = rev2, 8
 		w.state.assign(r)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // statusCache keeps the statuses of all deployments between passes, because few log entries change them.
@@ -11,7 +12,7 @@ type statusCache struct {
 	version cluster.Version
 	list    []cluster.DeploymentStatus
 	// view is the view with which the loop last compared the list, or nil if the list is new.
-	view          *cluster.View
+	view          *verified.View
 	anyRolledBack bool // in that view
 }
 
@@ -23,7 +24,7 @@ func (c *statusCache) read(snapshot Snapshot) []cluster.DeploymentStatus {
 	return c.list
 }
 
-func (c *statusCache) setView(view *cluster.View) {
+func (c *statusCache) setView(view *verified.View) {
 	c.view = view
 	c.anyRolledBack = slices.ContainsFunc(c.list, func(s cluster.DeploymentStatus) bool { return view.Deployments[s.Name].RolledBack(s) })
 }

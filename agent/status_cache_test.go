@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // versionedSnapshot is a fakeSnapshot whose statuses have a version.
@@ -17,7 +18,7 @@ func (s versionedSnapshot) DeploymentStatusesVersion() cluster.Version { return 
 
 func TestStatusCacheFollowsTheVersion(t *testing.T) {
 	var cache statusCache
-	view := new(cluster.View)
+	view := new(verified.View)
 	for _, name := range []string{"shop", "blog"} {
 		statuses := []cluster.DeploymentStatus{{Name: name}}
 		state, err := cluster.NewMemoryState(cluster.Records{Deployments: statuses}, 1, time.Time{})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // This file prevents the leader from starting containers of outdated revisions. A node remembers
@@ -17,7 +18,7 @@ import (
 type convergedClaims map[string]uint64
 
 // update updates w from the current statuses, and forgets removed deployments.
-func (w convergedClaims) update(view *cluster.View, statuses []cluster.DeploymentStatus) {
+func (w convergedClaims) update(view *verified.View, statuses []cluster.DeploymentStatus) {
 	for name := range w {
 		if view.Deployments[name] == nil {
 			delete(w, name)

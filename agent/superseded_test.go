@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // revisions returns a view of shop with four revisions. Revision n has the hash n and the spec
 // hash-n, and came from claim n at raft index 10*n.
-func revisions(change func(n byte, a *cluster.Accepted)) *cluster.View {
-	var newest *cluster.Accepted
+func revisions(change func(n byte, a *verified.Accepted)) *verified.View {
+	var newest *verified.Accepted
 	for n := byte(1); n <= 4; n++ {
-		newest = &cluster.Accepted{
+		newest = &verified.Accepted{
 			Name: "shop", Revision: signing.Hash{n}, Claim: uint64(n), ClaimIndex: 10 * uint64(n),
 			Desired: shop(strconv.Itoa(int(n)), 1), Previous: newest,
 		}
@@ -22,23 +23,23 @@ func revisions(change func(n byte, a *cluster.Accepted)) *cluster.View {
 			change(n, newest)
 		}
 	}
-	return &cluster.View{Claim: 4, ClaimIndex: 40, Deployments: map[string]*cluster.Accepted{"shop": newest}}
+	return &verified.View{Claim: 4, ClaimIndex: 40, Deployments: map[string]*verified.Accepted{"shop": newest}}
 }
 
 // TestSuperseded assigns the second of four revisions, or the third.
 func TestSuperseded(t *testing.T) {
-	floor := func(n byte, a *cluster.Accepted) {
+	floor := func(n byte, a *verified.Accepted) {
 		if n < 4 {
 			a.NoReturn = "a rollback floor"
 		}
 	}
-	reverted := func(n byte, a *cluster.Accepted) {
+	reverted := func(n byte, a *verified.Accepted) {
 		if n == 4 {
 			a.Desired = shop("2", 1)
 		}
 	}
 	for name, c := range map[string]struct {
-		change    func(byte, *cluster.Accepted)
+		change    func(byte, *verified.Accepted)
 		converged []byte // the successive converged revisions in the state
 		revision  byte
 		index     uint64

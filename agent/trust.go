@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -136,8 +137,8 @@ func (d *differ) unknownSpecReason(r cluster.Replica) string {
 }
 
 // describeLimits describes the highest replica counts among a service's limits.
-func describeLimits(limits []cluster.Limit) string {
-	var most cluster.Limit
+func describeLimits(limits []verified.Limit) string {
+	var most verified.Limit
 	for _, l := range limits {
 		most.Replicas, most.Slot, most.Global = max(most.Replicas, l.Replicas), max(most.Slot, l.Slot), l.Global
 	}
@@ -172,7 +173,7 @@ func (d *differ) cancelObsolete(assigned []cluster.Replica) {
 // prefers the revision that the assignment names, and otherwise uses the newest revision with the
 // same spec hash. It returns nil if this node has accepted no such spec. The spec of a one-off
 // command lacks the command, which only the verified tags supply.
-func specOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Accepted) {
+func specOf(v *verified.View, r cluster.Replica) (*desired.Service, *verified.Accepted) {
 	if v == nil {
 		return nil, nil
 	}
@@ -182,13 +183,13 @@ func specOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Acce
 		if s == nil {
 			return nil, nil
 		}
-		return cluster.ExecSpec(a.Desired, s), a
+		return verified.ExecSpec(a.Desired, s), a
 	}
 	return declaredSpecOf(v, r)
 }
 
 // declaredSpecOf is specOf for a service of a compose file.
-func declaredSpecOf(v *cluster.View, r cluster.Replica) (*desired.Service, *cluster.Accepted) {
+func declaredSpecOf(v *verified.View, r cluster.Replica) (*desired.Service, *verified.Accepted) {
 	for a := v.Deployments[r.Deployment]; a != nil; a = a.Previous {
 		if a.Revision != r.Revision || a.Desired == nil {
 			continue

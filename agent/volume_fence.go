@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -154,7 +155,7 @@ func (f *fence) updateVolumes() error {
 
 // failoverVolumes returns the set of volumes with failover enabled. It is empty until the log
 // format supports fencing reports.
-func failoverVolumes(view *cluster.View, snapshot Snapshot) map[string]bool {
+func failoverVolumes(view *verified.View, snapshot Snapshot) map[string]bool {
 	if snapshot.Format() < cluster.FormatFailover {
 		return nil
 	}

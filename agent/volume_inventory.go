@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -108,7 +109,7 @@ func awaitsRestore(v engine.Volume, record *cluster.Volume) bool {
 }
 
 // namedVolumes returns the engine names of the volumes that any accepted revision declares.
-func namedVolumes(v *cluster.View) map[string]bool {
+func namedVolumes(v *verified.View) map[string]bool {
 	named := map[string]bool{}
 	for _, first := range v.Deployments {
 		for a := first; a != nil; a = a.Previous {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // markInUse updates a volume's on-disk status (engine.CopyMark) before a replica starts on the
@@ -15,7 +16,7 @@ import (
 // It refuses a volume that is marked Partial. The only exception is a finished copy: the mark must
 // be Copied, and must have the same generation as the cluster's record. The record by itself can
 // never override the mark. The parameter record is nil if the cluster has no record of the volume.
-func (x *executor) markInUse(ctx context.Context, view *cluster.View, engineName string, record *cluster.Volume) error {
+func (x *executor) markInUse(ctx context.Context, view *verified.View, engineName string, record *cluster.Volume) error {
 	if x.data == nil {
 		return nil
 	}
@@ -44,7 +45,7 @@ func (x *executor) markInUse(ctx context.Context, view *cluster.View, engineName
 
 // giveUpCommit returns the newest commit that discarded a node's copy of a volume with a Give-Up
 // trailer, or "" if no commit did.
-func giveUpCommit(view *cluster.View, node, engineName string) string {
+func giveUpCommit(view *verified.View, node, engineName string) string {
 	for _, g := range slices.Backward(view.GiveUps) {
 		if g.Node == node && g.Volume == engineName {
 			return g.Commit.String()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // planVolumePruning plans the removal of the volumes with x-jaco-prune that a signed commit has
@@ -34,7 +35,7 @@ func (d *differ) hasSettled(deployment string) bool {
 // isPruned reports whether v is really the volume that the commit removed from its compose file. It
 // compares the cluster's record of the volume, or the volume's labels if no record exists. A
 // matching name is not enough, because an unrelated volume could have that name.
-func (d *differ) isPruned(p cluster.PrunedVolume, v engine.Volume, record *cluster.Volume) bool {
+func (d *differ) isPruned(p verified.PrunedVolume, v engine.Volume, record *cluster.Volume) bool {
 	if record != nil {
 		return record.Deployment == p.Deployment && record.Name == p.Volume
 	}

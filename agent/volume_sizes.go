@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // These constants control how often a volume's size is measured. Measuring reads all of the
@@ -97,7 +98,7 @@ func (d *differ) planMeasurements() {
 		case due.After(d.now):
 			d.wakeAt(due)
 		default:
-			d.addAction(action{kind: actMeasure, key: "size:" + name, volume: cluster.PrunedVolume{DockerName: name}})
+			d.addAction(action{kind: actMeasure, key: "size:" + name, volume: verified.PrunedVolume{DockerName: name}})
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -181,7 +182,7 @@ func (a *action) sharedWith(clusterID string, other *engine.Container, volumes, 
 		// command of the same service, unless the service allows its replicas to overlap. The second
 		// is a container of a removed service.
 		case m.Volume == "" && slices.Contains(paths, m.Source):
-			if ours && ((successor || oneOff && self == its) && cluster.LimitOf(declared).Slot < 2 || !a.view.Wants(its)) {
+			if ours && ((successor || oneOff && self == its) && verified.LimitOf(declared).Slot < 2 || !a.view.Wants(its)) {
 				return "path " + m.Source
 			}
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -35,10 +37,10 @@ func engineVolumes(volumes []replicaVolume) []engine.Volume {
 }
 
 // volumesOf returns the named volumes that a replica of s mounts.
-func volumesOf(clusterID string, r cluster.Replica, a *cluster.Accepted, s *desired.Service) []replicaVolume {
+func volumesOf(clusterID string, r cluster.Replica, a *verified.Accepted, s *desired.Service) []replicaVolume {
 	d := a.Desired
 	var out []replicaVolume
-	for _, u := range cluster.VolumesOf(d, s) {
+	for _, u := range verified.VolumesOf(d, s) {
 		v := replicaVolume{Volume: engine.Volume{Name: u.DockerName, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}}
 		for i := range d.Volumes {
 			if declared := &d.Volumes[i]; declared.Name == u.Name {
@@ -150,7 +152,7 @@ func (in *input) belongsToSlot(v *cluster.Volume) bool {
 func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []replicaVolume) error {
 	for _, v := range volumes {
 		if holder := a.view.Withheld[v.Name]; holder != "" && holder != a.replica.Deployment && v.target != "" {
-			return &finalError{errors.New("the unnamed volume " + cluster.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
+			return &finalError{errors.New("the unnamed volume " + claimcheck.ReclaimProblem(v.Name, holder, "mount a named volume at "+v.target))}
 		}
 		if holder := a.view.LostTo(a.replica.Deployment, v.Name); holder != "" && v.target == "" && !v.External {
 			return &finalError{fmt.Errorf("deployment %s has taken over volume %s: push a revision that works without it", holder, v.Name)}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -67,29 +66,6 @@ func TestRefusalCodes(t *testing.T) {
 		if got := codeOf(fmt.Errorf("any words: %w", err)); got != want || refusalExplanations[got] == "" {
 			t.Errorf("%v has the code %q with the explanation %q, want the code %q", err, got, refusalExplanations[got], want)
 		}
-	}
-}
-
-// TestOutcomesAcrossUpgrade replays a log with refusals before and after FormatTypedReasons.
-func TestOutcomesAcrossUpgrade(t *testing.T) {
-	r := newSignedRig(t)
-	r.apply(&RecordEvents{})
-	r.must(&SetFormat{Format: FormatTypedReasons})
-	r.apply(&RecordEvents{})
-	var outcomes []string
-	for entry, err := range r.state.Read().AuditEntries(false) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if entry.Outcome != "" {
-			outcomes = append(outcomes, entry.Outcome)
-		}
-	}
-	if want := []string{"invalid: no events", "invalid"}; !slices.Equal(outcomes, want) {
-		t.Errorf("got the outcomes %q, want %q", outcomes, want)
-	}
-	if _, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options()); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -268,54 +266,5 @@ func TestAuditKeepsNoBodies(t *testing.T) {
 	}
 	if count != 2 {
 		t.Errorf("%d entries have the body's digest", count)
-	}
-}
-
-func TestDiskSegments(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "new", "audit")
-	d, err := OpenSegments(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := []byte("segment")
-	s := Segment{First: 1025, Last: 2048, Hash: sha256.Sum256(body)}
-	if _, err := d.Segment(s); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a segment that was not put: %v", err)
-	}
-	for range 2 {
-		if err := d.PutSegment(s, body); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, err := d.Segment(s); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("segment %q, %v", got, err)
-	}
-	files, err := os.ReadDir(dir)
-	if err != nil || len(files) != 1 {
-		t.Fatalf("files %v, %v", files, err)
-	}
-	if info, err := files[0].Info(); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
-	}
-	// PutSegment overwrites a damaged file. A segment with the same numbers but another hash gets
-	// its own file.
-	if err := os.WriteFile(filepath.Join(dir, files[0].Name()), []byte("damaged"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	other := Segment{First: 1025, Last: 2048, Hash: sha256.Sum256([]byte("other"))}
-	if err := errors.Join(d.PutSegment(s, body), d.PutSegment(other, []byte("other"))); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := d.Segment(s); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("segment %q, %v", got, err)
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.PutSegment(s, body); err == nil {
-		t.Error("put a segment into a directory that is gone")
-	}
-	if _, err := OpenSegments("/dev/null/audit"); err == nil {
-		t.Error("opened a directory below a file")
 	}
 }

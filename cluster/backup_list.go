@@ -162,7 +162,7 @@ func ChooseRestore(entries []BackupEntry, r *desired.VolumeRestore, self string,
 		case r.Exact, !r.At.IsZero() && !e.At.Before(r.At.Add(time.Minute)):
 		case e.Verification.Doubtful() && (needsGood || e.At.Before(r.At)):
 			failed++
-		case r.At.IsZero() && e.At.After(now.Add(futureSlack)):
+		case r.At.IsZero() && e.At.After(now.Add(BackupClockSlack)):
 			if chosen < 0 {
 				chosen = i // used only if no backup has a plausible time
 			}
@@ -195,5 +195,5 @@ func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
 	return slices.IndexFunc(entries, func(e BackupEntry) bool { return e.Cluster == cluster && e.At.Truncate(time.Second).Equal(at) })
 }
 
-// futureSlack is how far in the future a backup's timestamp may be before it is considered wrong.
-const futureSlack = 5 * time.Minute
+// BackupClockSlack is how far in the future a backup's timestamp may be before it is considered wrong.
+const BackupClockSlack = 5 * time.Minute

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -9,6 +9,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -49,19 +52,19 @@ func (s contentSource) Object(id signing.Hash) (signing.Object, error) {
 // not through the commit id.
 func (c content) position(t *testing.T) (contentSource, signing.Position) {
 	t.Helper()
-	h := newHistory(t)
-	p := signing.Position{Commit: h.commit(signing.Hash{}, c.trustFiles(), "all", nil), Units: map[string]signing.Unit{}}
+	h := clustertest.NewHistory(t)
+	p := signing.Position{Commit: h.Commit(signing.Hash{}, c.trustFiles(), "all", nil), Units: map[string]signing.Unit{}}
 	for name, revision := range c.units {
 		unit := signing.Unit{Revision: revision}
 		if name == signing.ClusterUnit {
-			unit.Tree = h.add(signing.BlobObject, []byte(c.files["cluster.yaml"]))
+			unit.Tree = h.Add(signing.BlobObject, []byte(c.files["cluster.yaml"]))
 		} else if below := c.below("deployments/" + name + "/"); len(below) > 0 {
-			unit.Tree = h.tree(below)
+			unit.Tree = h.Tree(below)
 		}
 		p.Units[name] = unit
 	}
 	source := contentSource{}
-	for _, o := range h.taken() {
+	for _, o := range h.Taken() {
 		source[o.ID] = o.Object
 	}
 	return source, p
@@ -90,7 +93,7 @@ func (c content) trustFiles() map[string]string {
 func (c content) digest(t *testing.T) [32]byte {
 	t.Helper()
 	source, p := c.position(t)
-	digest, err := ContentDigest(source, p)
+	digest, err := cluster.ContentDigest(source, p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,15 +156,15 @@ func TestContentDigestCoversEverything(t *testing.T) {
 // TestContentDigestCoversModes checks that changing only a file's mode changes the digest.
 func TestContentDigestCoversModes(t *testing.T) {
 	blob := func(mode string) [32]byte {
-		h := newHistory(t)
-		id := h.add(signing.BlobObject, []byte("#!/bin/sh\n"))
-		tree := h.add(signing.TreeObject, []byte(mode+" run.sh\x00"+string(id[:])))
-		commit := h.commit(signing.Hash{}, map[string]string{"trust.yaml": "x"}, "all", nil)
+		h := clustertest.NewHistory(t)
+		id := h.Add(signing.BlobObject, []byte("#!/bin/sh\n"))
+		tree := h.Add(signing.TreeObject, []byte(mode+" run.sh\x00"+string(id[:])))
+		commit := h.Commit(signing.Hash{}, map[string]string{"trust.yaml": "x"}, "all", nil)
 		source := contentSource{}
-		for _, o := range h.taken() {
+		for _, o := range h.Taken() {
 			source[o.ID] = o.Object
 		}
-		digest, err := ContentDigest(source, signing.Position{Commit: commit, Units: map[string]signing.Unit{"shop": {Revision: commit, Tree: tree}}})
+		digest, err := cluster.ContentDigest(source, signing.Position{Commit: commit, Units: map[string]signing.Unit{"shop": {Revision: commit, Tree: tree}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,22 +218,22 @@ func TestContentDigestBounds(t *testing.T) {
 		change func(*content)
 		want   string // substring of the error; "" for no error
 	}{
-		{"as deep as may be", func(c *content) { c.files[deep(maxContentDepth-1)] = "" }, ""},
-		{"as many files as may be", many(MaxContentFiles - other), ""},
-		{"too many files", many(MaxContentFiles - other + 1), "at most 10000 files and 16 MiB"},
-		{"one folder with too many files", many(MaxContentFiles + 1), ""},
-		{"one folder with too many bytes", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", MaxContentBytes+1) }, ""},
-		{"one folder too deep", func(c *content) { c.files[deep(maxContentDepth)] = "" }, ""},
-		{"as many bytes as may be", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", MaxContentBytes-bytes) }, ""},
-		{"too many bytes", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", MaxContentBytes-bytes+1) }, "at most 10000 files and 16 MiB"},
-		{"too many bytes in keys", func(c *content) { c.files["keys/f"] = strings.Repeat("x", MaxContentBytes) }, "at most 10000 files and 16 MiB"},
+		{"as deep as may be", func(c *content) { c.files[deep(desired.MaxFolders-1)] = "" }, ""},
+		{"as many files as may be", many(cluster.MaxContentFiles - other), ""},
+		{"too many files", many(cluster.MaxContentFiles - other + 1), "at most 10000 files and 16 MiB"},
+		{"one folder with too many files", many(cluster.MaxContentFiles + 1), ""},
+		{"one folder with too many bytes", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", cluster.MaxContentBytes+1) }, ""},
+		{"one folder too deep", func(c *content) { c.files[deep(desired.MaxFolders)] = "" }, ""},
+		{"as many bytes as may be", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", cluster.MaxContentBytes-bytes) }, ""},
+		{"too many bytes", func(c *content) { c.files["deployments/shop/f"] = strings.Repeat("x", cluster.MaxContentBytes-bytes+1) }, "at most 10000 files and 16 MiB"},
+		{"too many bytes in keys", func(c *content) { c.files["keys/f"] = strings.Repeat("x", cluster.MaxContentBytes) }, "at most 10000 files and 16 MiB"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := plainContent()
 			test.change(&c)
 			source, p := c.position(t)
-			_, err := ReadContent(source, p, signing.RulesSections, nil)
-			if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrContentTooLarge) || !strings.Contains(err.Error(), test.want)) {
+			_, err := cluster.ReadContent(source, p, signing.RulesSections, nil)
+			if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, cluster.ErrContentTooLarge) || !strings.Contains(err.Error(), test.want)) {
 				t.Errorf("error is %v, want %q", err, test.want)
 			}
 		})
@@ -242,19 +245,19 @@ func TestContentDigestBounds(t *testing.T) {
 func TestContentDigestOfTooMuch(t *testing.T) {
 	large := func(first string) content {
 		c := plainContent()
-		c.files["deployments/shop/f"] = first + strings.Repeat("x", MaxContentBytes)
+		c.files["deployments/shop/f"] = first + strings.Repeat("x", cluster.MaxContentBytes)
 		return c
 	}
 	link := func(to byte) [32]byte {
-		h := newHistory(t)
+		h := clustertest.NewHistory(t)
 		id := signing.Hash{to}
-		tree := h.add(signing.TreeObject, []byte("160000 lib\x00"+string(id[:])))
-		commit := h.commit(signing.Hash{}, map[string]string{"trust.yaml": "x"}, "all", nil)
+		tree := h.Add(signing.TreeObject, []byte("160000 lib\x00"+string(id[:])))
+		commit := h.Commit(signing.Hash{}, map[string]string{"trust.yaml": "x"}, "all", nil)
 		source := contentSource{}
-		for _, o := range h.taken() {
+		for _, o := range h.Taken() {
 			source[o.ID] = o.Object
 		}
-		digest, err := ContentDigest(source, signing.Position{Commit: commit, Units: map[string]signing.Unit{"shop": {Tree: tree}}})
+		digest, err := cluster.ContentDigest(source, signing.Position{Commit: commit, Units: map[string]signing.Unit{"shop": {Tree: tree}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -270,12 +273,12 @@ func TestContentDigestMissingEvidence(t *testing.T) {
 	source, p := plainContent().position(t)
 	for id, object := range maps.Clone(source) {
 		delete(source, id)
-		if _, err := ContentDigest(source, p); !errors.Is(err, signing.ErrNotFound) {
+		if _, err := cluster.ContentDigest(source, p); !errors.Is(err, signing.ErrNotFound) {
 			t.Errorf("without the %v %s: %v", object.Type, id.Short(), err)
 		}
 		source[id] = object
 	}
-	if _, err := ContentDigest(source, p); err != nil {
+	if _, err := cluster.ContentDigest(source, p); err != nil {
 		t.Error(err)
 	}
 }

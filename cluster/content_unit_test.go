@@ -1,8 +1,9 @@
-package cluster
+package cluster_test
 
 import (
 	"testing"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -11,13 +12,13 @@ func TestUnitDigesterMatchesContentDigest(t *testing.T) {
 	c := plainContent()
 	c.units["empty"] = signing.Hash{2}
 	source, p := c.position(t)
-	digester, err := NewUnitDigester(source, p.Commit)
+	digester, err := cluster.NewUnitDigester(source, p.Commit)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := map[string][32]byte{}
 	for name, unit := range p.Units {
-		if want[name], err = ContentDigest(source, signing.Position{Commit: p.Commit, Units: map[string]signing.Unit{name: unit}}); err != nil {
+		if want[name], err = cluster.ContentDigest(source, signing.Position{Commit: p.Commit, Units: map[string]signing.Unit{name: unit}}); err != nil {
 			t.Fatal(err)
 		}
 	}

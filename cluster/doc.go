@@ -7,8 +7,8 @@
 //     it was given. Commands carry decisions that were already made, so Apply only checks
 //     preconditions and sets fields.
 //   - The state stores claims without verifying them. A stored claim only records what a leader
-//     asserted. Each node verifies claims itself (see cluster/verifier), and only View holds the
-//     result.
+//     asserted. Each node verifies claims itself (see cluster/verifier), and only verified.View holds
+//     the result.
 //   - All reads go through a Snapshot, which is immutable.
 //   - Only transitions are written to the log. Fast-changing data such as heartbeats, fetch times
 //     and resource pressure is soft state, which is not replicated. On the leader, cluster/liveness

@@ -10,10 +10,10 @@ import (
 // KindRetireEvidence is the kind of RetireEvidence.
 const KindRetireEvidence CommandKind = "evidence-retired"
 
-// Limits of one RetireEvidence command. A single claim or object may exceed maxRetireBytes.
+// Limits of one RetireEvidence command. A single claim or object may exceed MaxRetireBytes.
 const (
 	maxRetireObjects = 10_000
-	maxRetireBytes   = 2 << 20
+	MaxRetireBytes   = 2 << 20
 )
 
 // RetireEvidence moves old claims and git objects from the state into the next evidence segment.
@@ -76,7 +76,7 @@ func (t *applier) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []
 		foundClaim []Claim
 		known      []knownObject
 	)
-	errTooLarge := fmt.Errorf("%w: at most %d objects and %d bytes can be retired at once", ErrInvalid, maxRetireObjects, maxRetireBytes)
+	errTooLarge := fmt.Errorf("%w: at most %d objects and %d bytes can be retired at once", ErrInvalid, maxRetireObjects, MaxRetireBytes)
 	for number := retired + 1; number <= c.Claim; number++ {
 		claim := claims().get(t.txn, numberKey(number))
 		if claim == nil {
@@ -123,7 +123,7 @@ func (b *retireBatch) addObject(k *knownObject) bool {
 }
 
 func (b *retireBatch) add(size int) bool {
-	if b.records > 0 && b.bytes+size > maxRetireBytes {
+	if b.records > 0 && b.bytes+size > MaxRetireBytes {
 		return false
 	}
 	b.records, b.bytes = b.records+1, b.bytes+size

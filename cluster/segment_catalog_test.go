@@ -5,9 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -145,32 +142,4 @@ func FuzzCheckSegment(f *testing.F) {
 			t.Errorf("error %v does not wrap ErrCorrupt", err)
 		}
 	})
-}
-
-// TestLinkCoveredFindsSegmentsOfLostCatalog links the history as a backup does, with a damaged
-// catalog. The copy must be complete once an intact catalog is added to it.
-func TestLinkCoveredFindsSegmentsOfLostCatalog(t *testing.T) {
-	r, _ := withCatalogs(t, maxSegmentRecords+2*catalogRecords)
-	store, backup := &DiskSegments{dir: t.TempDir()}, &DiskSegments{dir: t.TempDir()}
-	var files, catalogs []Segment
-	for s, err := range r.state.Read().SegmentFiles(EvidenceSegment) {
-		if err = errors.Join(err, os.WriteFile(filepath.Join(store.dir, s.FileName()+packedSuffix), r.audit.segments[s.FileName()], 0o600)); err != nil {
-			t.Fatal(err)
-		}
-		if files = append(files, s); s.Catalog {
-			catalogs = append(catalogs, s)
-		}
-	}
-	lost := catalogs[1]
-	damaged, _ := store.paths(lost)
-	err := os.WriteFile(damaged, nil, 0o600)
-	for _, s := range files[:slices.Index(files, lost)] {
-		err = errors.Join(err, store.LinkTo(backup.dir, s))
-	}
-	if err = errors.Join(err, store.LinkCovered(backup.dir, lost)); err != nil || backup.HasSegment(lost) {
-		t.Fatalf("error %v; the backup has the damaged catalog: %v", err, backup.HasSegment(lost))
-	}
-	if err := errors.Join(backup.PutSegment(lost, r.audit.segments[lost.FileName()]), CheckHistory(backup, r.state.Read().Segments())); err != nil {
-		t.Error(err)
-	}
 }

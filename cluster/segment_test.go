@@ -43,23 +43,6 @@ func joined(t *testing.T, from *rig, snapshot []byte, have ...Segment) *rig {
 	return r
 }
 
-func TestHasSegment(t *testing.T) {
-	d, err := OpenSegments(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := Segment{First: 1, Last: 2, Hash: sha256.Sum256([]byte("body"))}
-	if d.HasSegment(s) {
-		t.Error("an empty store has a segment")
-	}
-	if err := d.PutSegment(s, []byte("body")); err != nil {
-		t.Fatal(err)
-	}
-	if other := (Segment{First: 1, Last: 2}); !d.HasSegment(s) || d.HasSegment(other) {
-		t.Error("a store does not know its segment from another of the same number")
-	}
-}
-
 // TestCheckSegmentRefuses forges segments whose bytes match their hash. Only an unbroken chain from
 // First to Last that ends in Head may pass.
 func TestCheckSegmentRefuses(t *testing.T) {

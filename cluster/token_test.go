@@ -97,15 +97,6 @@ func TestRemovingNodeRevokesItsJoinTokens(t *testing.T) {
 	wantRefusal(r, putNamedToken(3, TokenJoin, ""), ErrConflict)
 	r.must(&UpdateNode{Node: testNode("node-2")}) // another machine with the same name
 	wantRefusal(r, newcomer(nil), ErrTokenRevoked)
-
-	commands := UnrecordedRevocations(r.state.Read(), &View{}, r.now)
-	if len(commands) != 1 || commands[0].ID != join.Token.ID || !strings.Contains(commands[0].Reason, "node-2") {
-		t.Fatalf("unrecorded revocations: %+v, want only the join token", commands)
-	}
-	r.must(commands[0])
-	if again := UnrecordedRevocations(r.state.Read(), &View{}, r.now); len(again) > 0 {
-		t.Errorf("the revocation would be recorded twice: %+v", again)
-	}
 }
 
 func TestUsedTokenCannotBeRevoked(t *testing.T) {

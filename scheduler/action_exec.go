@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -28,7 +29,7 @@ func (p *pass) declaredBy(s *service) *service {
 // indexCommandRequests finds the oldest approved request of each service that can begin now.
 func (p *pass) indexCommandRequests() {
 	for _, q := range p.actions {
-		if q.Action() != signing.ActionExec || !q.Waits(p.now) || cluster.Overtaken(q, p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
+		if q.Action() != signing.ActionExec || !q.Waits(p.now) || verified.Overtaken(q, p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
 			continue
 		}
 		declared := p.byKey[cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}]
@@ -45,9 +46,9 @@ func (p *pass) indexCommandSpecs(s *service) {
 	if declared == nil || declared.spec == nil || s.command == nil && !slices.ContainsFunc(s.replicas, active) {
 		return
 	}
-	s.spec = cluster.ExecSpec(s.accepted.Desired, declared.spec)
+	s.spec = verified.ExecSpec(s.accepted.Desired, declared.spec)
 	if previous := previousSpec(s.accepted, declared.key.Service, declared.spec); previous != nil {
-		s.previous = cluster.ExecSpec(s.accepted.Previous.Desired, previous)
+		s.previous = verified.ExecSpec(s.accepted.Previous.Desired, previous)
 	}
 }
 

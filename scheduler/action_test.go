@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -164,7 +165,7 @@ func TestRetryKeepsData(t *testing.T) {
 	revision := m.commit("restored", dbService("v2"))
 	m.wantHeld(true)
 	q := cluster.TagRequest{Tag: "retry/shop/1", Deployment: "shop"}
-	if _, err := cluster.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes or backs up a volume") {
+	if _, err := verified.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "changes or backs up a volume") {
 		t.Errorf("the tag is not refused: %v", err)
 	}
 	before := m.startsOf("v2-db@restored")
@@ -180,9 +181,9 @@ func TestRetryNeedsValidApprovals(t *testing.T) {
 	m.fate["v2-web"] = crashes
 	revision := m.commit("", svc("web", "v2", 1))
 	m.wantHeld(true)
-	m.view.Deployments["shop"].Outdated = &cluster.Outdated{Suspect: true, Reason: "the key is compromised"}
+	m.view.Deployments["shop"].Outdated = &verified.Outdated{Suspect: true, Reason: "the key is compromised"}
 	q := cluster.TagRequest{Tag: "retry/shop/1", Deployment: "shop"}
-	if _, err := cluster.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "compromised") {
+	if _, err := verified.ActionRevision(m.state.Read(), m.view, &q, []signing.Hash{revision}); err == nil || !strings.Contains(err.Error(), "compromised") {
 		t.Errorf("the tag is not refused: %v", err)
 	}
 	before := m.startsOf("v2-web")

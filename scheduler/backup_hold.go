@@ -3,6 +3,7 @@ package scheduler
 import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // While a revision waits for its before_update backups, the whole deployment is scheduled from
@@ -10,15 +11,15 @@ import (
 // before the commit, and nothing of the new revision starts.
 
 // BackupHolds returns the deployments whose newest revision waits for a backup.
-func BackupHolds(in Input) map[string]*cluster.BackupHold {
-	return in.View.BackupHolds(cluster.HoldState{
+func BackupHolds(in Input) map[string]*verified.BackupHold {
+	return in.View.BackupHolds(verified.HoldState{
 		Format: in.Format, Statuses: in.Deployments, Services: in.Services, Volumes: in.Volumes, Results: in.BackupResults, Nodes: in.Nodes,
 	})
 }
 
 // activeHolds returns the deployments that must wait for a backup in this pass. It returns nil for
 // a preview, which assumes that backups succeed.
-func activeHolds(in Input) map[string]*cluster.BackupHold {
+func activeHolds(in Input) map[string]*verified.BackupHold {
 	if in.Preview {
 		return nil
 	}

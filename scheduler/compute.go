@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Input holds everything that a plan depends on. Compute does not retain it, and the order of its
@@ -31,7 +32,7 @@ type Input struct {
 	// View is the desired state that this node has accepted. If it is nil, Compute does nothing.
 	// Until the node has verified a first commit, Compute only allocates each node's first address
 	// block.
-	View        *cluster.View
+	View        *verified.View
 	Nodes       []cluster.Node
 	Replicas    []cluster.Replica
 	Services    []cluster.Service
@@ -166,7 +167,7 @@ func Compute(in Input) Result {
 // no deployments until the node has verified its first claim (a log entry that names an approved
 // commit). That is also the case on a node that lost its trust store. Treating that view as an
 // empty desired state would stop every replica.
-func actionable(v *cluster.View) bool {
+func actionable(v *verified.View) bool {
 	return v != nil && (v.Claim > 0 || len(v.Deployments) > 0)
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // converge records which deployments have converged, and which services must be exempt from a
@@ -50,7 +51,7 @@ func (p *pass) converge() {
 
 // allStable reports whether all running replicas of a deployment are stable. Being up is not enough,
 // because a replica in a crash loop is up for a moment between crashes.
-func (p *pass) allStable(a *cluster.Accepted) bool {
+func (p *pass) allStable(a *verified.Accepted) bool {
 	for i := range a.Desired.Services {
 		s := p.byKey[cluster.ServiceKey{Deployment: a.Name, Service: a.Desired.Services[i].Name}]
 		if s.rec.Code() == cluster.ServiceCrashLoop {
@@ -71,7 +72,7 @@ func (p *pass) allStable(a *cluster.Accepted) bool {
 	return true
 }
 
-func (p *pass) markConverged(a *cluster.Accepted, was *cluster.DeploymentStatus) {
+func (p *pass) markConverged(a *verified.Accepted, was *cluster.DeploymentStatus) {
 	st := cluster.DeploymentStatus{}
 	if was != nil {
 		st = *was

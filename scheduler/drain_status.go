@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -46,7 +47,7 @@ func Drains(in Input) map[string]*status.Drain {
 	return drains
 }
 
-func drainsAny(v *cluster.View) bool {
+func drainsAny(v *verified.View) bool {
 	for _, settings := range v.Cluster.Nodes {
 		if settings.Availability == desired.NodeDrain {
 			return true

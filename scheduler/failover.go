@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -171,7 +172,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 		}
 	}
 	entries := record.Listed()
-	if i := cluster.ChooseFailover(entries, &d.Volume, created, p.now); i >= 0 {
+	if i := verified.ChooseFailover(entries, &d.Volume, created, p.now); i >= 0 {
 		return entries[i].At
 	}
 	return time.Time{}

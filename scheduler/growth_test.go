@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -117,7 +118,7 @@ func BenchmarkJobSnapshot(b *testing.B) {
 func BenchmarkJobHistory(b *testing.B) {
 	for b.Loop() {
 		directory := b.TempDir()
-		store, err := cluster.OpenSegments(directory)
+		store, err := diskstore.OpenSegments(directory)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -130,7 +131,7 @@ func TestHostPathFromBeforeARecoveryWaits(t *testing.T) {
 		m := newPathSim(t)
 		m.must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Epoch: 1}}})
 		return m, func(deployment string, age time.Duration, s desired.Service) {
-			dates := cluster.NewPathDates(&desired.Deployment{Services: []desired.Service{s}}, m.input().Era.Since.Add(-age), m.view.PathDates)
+			dates := verified.NewPathDates(&desired.Deployment{Services: []desired.Service{s}}, m.input().Era.Since.Add(-age), m.view.PathDates)
 			m.accept(deployment, s)
 			m.view.Deployments[deployment].PathDates = dates
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -75,7 +76,7 @@ func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replic
 		entry = kept[at]
 		base = newest.Find(entry.Healthy)
 	}
-	advances := func(source *cluster.Accepted) bool {
+	advances := func(source *verified.Accepted) bool {
 		return source != nil && isLater(source, base) && changesData(base, source, key.Service, unnamed)
 	}
 	var healthy, starting *cluster.Replica
@@ -199,7 +200,7 @@ func laterReplica(a, b *cluster.Replica) *cluster.Replica {
 
 // isLater reports whether the first revision is newer than base. A nil base is older than every
 // revision in the view.
-func isLater(a, base *cluster.Accepted) bool {
+func isLater(a, base *verified.Accepted) bool {
 	for a = a.Previous; a != base; a = a.Previous {
 		if a == nil {
 			return false
@@ -210,11 +211,11 @@ func isLater(a, base *cluster.Accepted) bool {
 
 // revisionOfReplica returns the revision that r was created for. If that revision is no longer in
 // the view or may not run again, the result is the next revision with the same spec.
-func revisionOfReplica(newest *cluster.Accepted, r *cluster.Replica) *cluster.Accepted {
+func revisionOfReplica(newest *verified.Accepted, r *cluster.Replica) *verified.Accepted {
 	if r == nil {
 		return nil
 	}
-	var source *cluster.Accepted
+	var source *verified.Accepted
 	for a := newest; a != nil && a.Desired != nil; a = a.Previous {
 		if spec := a.Desired.Service(r.Service); spec != nil && spec.SpecHash == r.SpecHash && (source == nil || a.NoReturn == "") {
 			source = a
@@ -230,7 +231,7 @@ func revisionOfReplica(newest *cluster.Accepted, r *cluster.Replica) *cluster.Ac
 // would endanger its data. That is the case if, in the newer revision, the service writes to a
 // different volume or host path, or writes to any volume with a different image. A nil base means that the older
 // revision is unknown. The result is always false for a job.
-func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCopy) bool {
+func changesData(base, newer *verified.Accepted, name string, unnamed []*volumeCopy) bool {
 	spec := newer.Desired.Service(name)
 	if spec == nil || spec.Job {
 		return false
@@ -247,12 +248,12 @@ func changesData(base, newer *cluster.Accepted, name string, unnamed []*volumeCo
 	old := base.Desired.Service(name)
 	if old == nil { // a new or renamed service matters only if it took over data from the base revision
 		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
-			return anyPair(cluster.VolumesOf(base.Desired, &other), written, func(a, b cluster.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
+			return anyPair(verified.VolumesOf(base.Desired, &other), written, func(a, b verified.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
 		})
 	}
-	had := cluster.VolumesOf(base.Desired, old)
-	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u cluster.VolumeUse) bool {
-		return !slices.ContainsFunc(had, func(o cluster.VolumeUse) bool { return o.DockerName == u.DockerName })
+	had := verified.VolumesOf(base.Desired, old)
+	return mayChangeImage(old, spec) || slices.ContainsFunc(written, func(u verified.VolumeUse) bool {
+		return !slices.ContainsFunc(had, func(o verified.VolumeUse) bool { return o.DockerName == u.DockerName })
 	})
 }
 
@@ -273,13 +274,13 @@ func mayChangeImage(from, to *desired.Service) bool {
 }
 
 // writtenVolumes lists the named volumes that a service mounts for writing.
-func writtenVolumes(d *desired.Deployment, spec *desired.Service) []cluster.VolumeUse {
-	return slices.DeleteFunc(cluster.VolumesOf(d, spec), func(u cluster.VolumeUse) bool { return u.ReadOnly })
+func writtenVolumes(d *desired.Deployment, spec *desired.Service) []verified.VolumeUse {
+	return slices.DeleteFunc(verified.VolumesOf(d, spec), func(u verified.VolumeUse) bool { return u.ReadOnly })
 }
 
-func anyPair(as, bs []cluster.VolumeUse, match func(a, b cluster.VolumeUse) bool) bool {
-	return slices.ContainsFunc(as, func(a cluster.VolumeUse) bool {
-		return slices.ContainsFunc(bs, func(b cluster.VolumeUse) bool { return match(a, b) })
+func anyPair(as, bs []verified.VolumeUse, match func(a, b verified.VolumeUse) bool) bool {
+	return slices.ContainsFunc(as, func(a verified.VolumeUse) bool {
+		return slices.ContainsFunc(bs, func(b verified.VolumeUse) bool { return match(a, b) })
 	})
 }
 
@@ -297,7 +298,7 @@ func (p *pass) previousEndangersData(s *service) bool {
 		case k.Service == s.key.Service:
 			return changesData(before, source, k.Service, p.volumes.unnamed[s.key])
 		}
-		return anyPair(cluster.VolumesOf(before.Desired, s.previous), cluster.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
-			func(a, b cluster.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })
+		return anyPair(verified.VolumesOf(before.Desired, s.previous), verified.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
+			func(a, b verified.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -187,8 +188,8 @@ func TestRollbackKeepsDatabase(t *testing.T) {
 func TestRollbackDoesNotLeaveNewHostPath(t *testing.T) {
 	onPath := dbService("v2", sameImage)
 	onPath.Container.Mounts[0] = desired.Mount{Kind: desired.BindMount, Source: "/srv/db", Target: onPath.Container.Mounts[0].Target}
-	revision := func(s desired.Service) *cluster.Accepted {
-		return &cluster.Accepted{Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{s}}}
+	revision := func(s desired.Service) *verified.Accepted {
+		return &verified.Accepted{Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{s}}}
 	}
 	if !changesData(revision(dbService("v1")), revision(onPath), "db", nil) || changesData(revision(onPath), revision(onPath), "db", nil) {
 		t.Error("only the switch to the host path must keep db from a rollback")

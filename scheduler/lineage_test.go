@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -242,7 +243,7 @@ func TestRenameNamesDataInUse(t *testing.T) {
 		delete(m.view.Deployments, "shop")
 		m.accept("store", svc("db", "v2", 1, volume("data")))
 		m.options("store", desired.Volume{Name: "data", Engine: "jaco_store_data.latest", Restore: &desired.VolumeRestore{}})
-		m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "store", Volume: "data", From: "shop", DockerName: declared}}
+		m.view.LeftVolumes = []verified.LeftVolume{{Deployment: "store", Volume: "data", From: "shop", DockerName: declared}}
 		m.settle(100)
 		if reason := m.reasonOf("store/db"); len(m.places()) > 0 || !strings.Contains(reason, "`x-jaco-from: shop/data.latest`") {
 			t.Errorf("after %s: replicas at %v, reason %q", declared, m.places(), reason)
@@ -255,7 +256,7 @@ func TestRevertedRenameDoesNotWait(t *testing.T) {
 	m, _ := newLossSim(t)
 	m.accept("shop", svc("db", "v2", 1, volume("data")))
 	m.options("shop", restoredData())
-	m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_shop_data.latest"}}
+	m.view.LeftVolumes = []verified.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_shop_data.latest"}}
 	m.settle(100)
 	if reason := m.reasonOf("shop/db"); strings.Contains(reason, "x-jaco-from") || m.volumes.records[cluster.VolumeKey(m.get(t, "shop", "db", 1).Node, "jaco_shop_data.latest")] == nil {
 		t.Errorf("the restore has not started: %q", reason)

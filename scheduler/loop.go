@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // State provides the replicated cluster state.
@@ -22,7 +23,7 @@ type State interface {
 // Views provides the desired state that this node has accepted.
 type Views interface {
 	// View returns the current view, or nil if there is none yet.
-	View() *cluster.View
+	View() *verified.View
 	// Changed returns a channel that is closed at the next change.
 	Changed() <-chan struct{}
 }
@@ -70,7 +71,7 @@ type Config struct {
 	// approved commit). It reports whether the other nodes agree with this node's view (see
 	// liveness.Agreement). If they do not, no plan is computed, and OthersAgree is called again after
 	// RetryDelay. If OthersAgree is nil, agreement is assumed.
-	OthersAgree func(*cluster.View) bool
+	OthersAgree func(*verified.View) bool
 }
 
 // DefaultConfig returns the default options.
@@ -314,12 +315,12 @@ func TimeOf(snap *cluster.Snapshot, now time.Time) time.Time {
 
 // InputOf returns the Input for a state, a view and a time. It does not set MaxCreates or the
 // fields that are available only on the leader.
-func InputOf(snap *cluster.Snapshot, view *cluster.View, now time.Time) Input {
+func InputOf(snap *cluster.Snapshot, view *verified.View, now time.Time) Input {
 	return inputOf(snap, snap.Services(), snap.DeploymentStatuses(), view, now, new(timestampCorrector))
 }
 
 // inputOf must read only the records that cluster.SchedulingVersion covers.
-func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus, view *cluster.View, now time.Time, dates *timestampCorrector) Input {
+func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus, view *verified.View, now time.Time, dates *timestampCorrector) Input {
 	in := Input{
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
 		Services: services, Deployments: statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -35,7 +36,7 @@ func TestRefusedPlanBlocksOnlyItsDeployment(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				viewWith := func(shop ...func(*desired.Service)) *cluster.View {
+				viewWith := func(shop ...func(*desired.Service)) *verified.View {
 					m := newSim(t)
 					m.accept("blog", svc("web", "v1", 1))
 					m.accept("shop", svc("db", "v1", 1, shop...))

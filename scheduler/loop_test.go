@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -129,11 +130,11 @@ func (l *fakeLog) count() int {
 // fakeViews provides a view that the test can replace.
 type fakeViews struct {
 	mu      sync.Mutex
-	view    *cluster.View
+	view    *verified.View
 	changed chan struct{}
 }
 
-func (v *fakeViews) View() *cluster.View {
+func (v *fakeViews) View() *verified.View {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.view
@@ -145,7 +146,7 @@ func (v *fakeViews) Changed() <-chan struct{} {
 	return v.changed
 }
 
-func (v *fakeViews) set(view *cluster.View) {
+func (v *fakeViews) set(view *verified.View) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.view = view
@@ -182,7 +183,7 @@ func runUntilDone(t *testing.T, s *Scheduler) {
 }
 
 // webView returns a view with one service of one replica.
-func webView(t *testing.T) *cluster.View {
+func webView(t *testing.T) *verified.View {
 	m := newSim(t)
 	m.accept("shop", svc("web", "v1", 1))
 	return m.view
@@ -331,7 +332,7 @@ func TestViewThatRefused(t *testing.T) {
 		l, v := newFakeLog(t), &fakeViews{changed: make(chan struct{}), view: webView(t)}
 		v.view.Refusal = &signing.Refusal{Reason: cluster.ReasonWrongTime}
 		config, agreed := DefaultConfig(), false
-		config.OthersAgree = func(*cluster.View) bool { return agreed }
+		config.OthersAgree = func(*verified.View) bool { return agreed }
 		s, err := New(l.state, v, l, slog.New(slog.DiscardHandler), config)
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -314,7 +315,7 @@ func (p *pass) expectedContainers(network int32) int {
 // expectedPerNode returns the expected maximum number of replicas of s on one node under its
 // placement strategy. That includes the extra replicas of a start-first update.
 func (p *pass) expectedPerNode(s *service) int {
-	limit := cluster.LimitOf(s.spec)
+	limit := verified.LimitOf(s.spec)
 	if limit.Global {
 		return limit.Slot
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // TestBlocksForReachableNodes checks that a NotReady node gets a block, because the lack of one may
@@ -40,7 +41,7 @@ func TestBlocksBeforeAnyClaim(t *testing.T) {
 	m.accept("shop", svc("web", "v1", 2))
 	m.settle(100)
 	slices := len(m.mesh.slices)
-	m.view = &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+	m.view = &verified.View{Deployments: map[string]*verified.Accepted{}}
 	m.join("n3")
 	r := m.plan()
 	wantGiven(t, "without a view of deployments", r.Plan, "10.64.32.0/20 for n3")

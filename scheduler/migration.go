@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -31,7 +32,7 @@ func isGate(d *desired.Deployment, spec *desired.Service) bool {
 // revisionOfRun returns the revision for which r runs, or nil if r is a triggered run or its
 // deployment was removed. A run that predates every revision in the view is attributed to the
 // newest revision.
-func (p *pass) revisionOfRun(r *cluster.Replica) *cluster.Accepted {
+func (p *pass) revisionOfRun(r *cluster.Replica) *verified.Accepted {
 	newest := p.accepted.Deployments[r.Deployment]
 	a := cmp.Or(revisionOfReplica(newest, r), newest)
 	if a == nil || a.Desired == nil || !r.Due.IsZero() {

@@ -3,22 +3,22 @@ package scheduler
 import (
 	"maps"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // networkIndex numbers the mesh networks of a view, in the order of their names. It depends only on
 // the set of names, so later passes can reuse it.
 type networkIndex struct {
-	view     *cluster.View
-	declared cluster.Networks // only the keys are kept up to date
+	view     *verified.View
+	declared verified.Networks // only the keys are kept up to date
 	names    []string
 	numbers  map[string]int32
 	bySpec   map[*desired.Service][]int32 // caches the results of numbersOf
 }
 
 // update makes the index describe a view. The view has the given number of services.
-func (x *networkIndex) update(view *cluster.View, services int) {
+func (x *networkIndex) update(view *verified.View, services int) {
 	if x.view == nil || !sameNetworkNames(x.view, view) {
 		x.declared = view.Networks()
 		x.names = sortedKeys(x.declared)
@@ -53,23 +53,23 @@ func (x *networkIndex) numbersOf(d *desired.Deployment, spec *desired.Service) [
 
 // sameNetworkNames compares the networks of the deployments that differ between two views. If it
 // returns true, the whole views declare the same network names.
-func sameNetworkNames(a, b *cluster.View) bool {
+func sameNetworkNames(a, b *verified.View) bool {
 	if a == b {
 		return true
 	}
-	return maps.EqualFunc(changedPart(a, b).Networks(), changedPart(b, a).Networks(), func(_, _ cluster.DeclaredNetwork) bool { return true })
+	return maps.EqualFunc(changedPart(a, b).Networks(), changedPart(b, a).Networks(), func(_, _ verified.DeclaredNetwork) bool { return true })
 }
 
 // changedPart returns a view with the cluster settings of v, and the deployments of v whose current
 // or previous revision is different in other.
-func changedPart(v, other *cluster.View) *cluster.View {
-	revisions := func(a *cluster.Accepted) (both [2]*desired.Deployment) {
+func changedPart(v, other *verified.View) *verified.View {
+	revisions := func(a *verified.Accepted) (both [2]*desired.Deployment) {
 		for i := 0; i < len(both) && a != nil; i, a = i+1, a.Previous {
 			both[i] = a.Desired
 		}
 		return both
 	}
-	part := &cluster.View{Cluster: v.Cluster, Deployments: map[string]*cluster.Accepted{}}
+	part := &verified.View{Cluster: v.Cluster, Deployments: map[string]*verified.Accepted{}}
 	for name, a := range v.Deployments {
 		if revisions(a) != revisions(other.Deployments[name]) {
 			part.Deployments[name] = a

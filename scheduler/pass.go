@@ -8,13 +8,14 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // pass is the working state of one call of Compute: the indexed input and the plan so far.
 type pass struct {
 	in       *Input                     // the input, with rollbacks applied to View and Kept updated in Deployments
-	accepted *cluster.View              // the original Input.View, including held revisions
+	accepted *verified.View             // the original Input.View, including held revisions
 	recorded []cluster.DeploymentStatus // the original Input.Deployments
 	now      time.Time
 	nodes    []node // sorted by name
@@ -39,7 +40,7 @@ type pass struct {
 	// blamed maps each service that caused a rollback to the hash of its failed spec.
 	blamed map[cluster.ServiceKey]string
 	// backupHolds are the deployments whose newest revision waits for a backup.
-	backupHolds map[string]*cluster.BackupHold
+	backupHolds map[string]*verified.BackupHold
 	// kept lists, by deployment, the services that are exempt from a rollback. It has an entry for
 	// each deployment whose newest revision has a predecessor and has not converged.
 	kept map[string][]cluster.KeptService
@@ -97,9 +98,9 @@ type portUse struct {
 // service combines a service's spec, record and replicas with the pass's decisions about it.
 type service struct {
 	key      cluster.ServiceKey
-	accepted *cluster.Accepted // nil if the deployment was removed
-	spec     *desired.Service  // nil if the service was removed or is untouchable
-	previous *desired.Service  // the spec in the previous revision, if it differs from spec
+	accepted *verified.Accepted // nil if the deployment was removed
+	spec     *desired.Service   // nil if the service was removed or is untouchable
+	previous *desired.Service   // the spec in the previous revision, if it differs from spec
 	// untouchable is set if the pass must not change the service. The possible causes are:
 	//   - the deployment has never compiled;
 	//   - the deployment is quarantined;
@@ -228,7 +229,7 @@ func (p *pass) indexNodes() {
 // The parameter indexed is the result of workspace.reset.
 func (p *pass) indexServices(indexed bool) {
 	p.indexSpecs(p.indexRecords(indexed))
-	converged := make(map[*cluster.Accepted]bool, len(p.in.Deployments))
+	converged := make(map[*verified.Accepted]bool, len(p.in.Deployments))
 	for i := range p.in.Deployments {
 		d := &p.in.Deployments[i]
 		if a := p.in.View.Deployments[d.Name]; a != nil && d.Converged == a.Revision {
@@ -252,7 +253,7 @@ func (p *pass) indexServices(indexed bool) {
 // indexRecords adds a service for each record. Records and specs are usually in the same order, which
 // yields most specs without a lookup. It returns the number of specs that it found.
 func (p *pass) indexRecords(indexed bool) (found int) {
-	var a *cluster.Accepted
+	var a *verified.Accepted
 	var specs []desired.Service // the specs of a that follow the last match
 	for i := range p.in.Services {
 		rec := &p.in.Services[i]
@@ -325,7 +326,7 @@ func (p *pass) service(key cluster.ServiceKey) *service {
 }
 
 // addService appends a service of revision a to p.services, but does not add it to p.byKey.
-func (p *pass) addService(key cluster.ServiceKey, a *cluster.Accepted) *service {
+func (p *pass) addService(key cluster.ServiceKey, a *verified.Accepted) *service {
 	s := p.in.workspace.newService()
 	s.key, s.accepted, s.untouchable = key, a, a != nil && a.Desired == nil
 	s.rec.Deployment, s.rec.Name = key.Deployment, key.Service
@@ -335,7 +336,7 @@ func (p *pass) addService(key cluster.ServiceKey, a *cluster.Accepted) *service 
 
 // previousSpec returns a service's spec in the previous accepted revision. It returns nil if the
 // service did not exist then, or if its spec is unchanged.
-func previousSpec(a *cluster.Accepted, name string, spec *desired.Service) *desired.Service {
+func previousSpec(a *verified.Accepted, name string, spec *desired.Service) *desired.Service {
 	if a.Previous == nil || a.Previous.Desired == nil {
 		return nil
 	}

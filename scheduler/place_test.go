@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -318,10 +319,10 @@ func TestNothingKnown(t *testing.T) {
 	running.accept("shop", svc("web", "v1", 1))
 	running.settled(t)
 
-	tests := map[string]*cluster.View{
+	tests := map[string]*verified.View{
 		"no view":              nil,
 		"nothing accepted yet": {},
-		"never compiled":       {Claim: 3, Deployments: map[string]*cluster.Accepted{"shop": {Name: "shop"}}},
+		"never compiled":       {Claim: 3, Deployments: map[string]*verified.Accepted{"shop": {Name: "shop"}}},
 	}
 	for name, view := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -271,7 +272,7 @@ func (w *world) checkLoss(t *rapid.T, r Result) {
 }
 
 // bound reports whether a replica has data that its service still needs.
-func (w *world) bound(r *cluster.Replica, a *cluster.Accepted) bool {
+func (w *world) bound(r *cluster.Replica, a *verified.Accepted) bool {
 	spec, _ := w.spec(r.Deployment, r.Service, r.SpecHash)
 	if spec == nil {
 		return false
@@ -281,7 +282,7 @@ func (w *world) bound(r *cluster.Replica, a *cluster.Accepted) bool {
 	}
 	return slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool {
 		v := w.volumes.records[cluster.VolumeKey(r.Node, a.Desired.EngineVolume(m.Volume))]
-		givenUp := v != nil && slices.ContainsFunc(w.view.GiveUps, func(g cluster.GiveUp) bool { // a give-up that no plan has recorded yet
+		givenUp := v != nil && slices.ContainsFunc(w.view.GiveUps, func(g verified.GiveUp) bool { // a give-up that no plan has recorded yet
 			return g.Node == v.Node && g.Volume == v.DockerName && g.ClaimIndex > v.GiveUpIndex
 		})
 		return m.Volume != "" && mounts(a.Desired.Service(r.Service), m.Volume) && v != nil && v.PinsService() && !givenUp
@@ -332,7 +333,7 @@ func (w *world) checkQuota(t *rapid.T, result Result) {
 		return // this plan may have put another revision in force
 	}
 	for _, c := range result.Plan.Create {
-		limit := cluster.LimitOf(w.inForce().Deployments[c.Deployment].Desired.Service(c.Service))
+		limit := verified.LimitOf(w.inForce().Deployments[c.Deployment].Desired.Service(c.Service))
 		total, inSlot := 0, 0
 		for _, r := range w.replicas {
 			if r.Deployment != c.Deployment || r.Service != c.Service || r.Stop || r.Phase.Final() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -83,7 +84,7 @@ func (p *pass) readyForRetry(deployment string, requested uint64) bool {
 }
 
 // retryAdvice describes how to retry a revision that was rolled back.
-func (p *pass) retryAdvice(a *cluster.Accepted, d cluster.DeploymentStatus) string {
+func (p *pass) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	folder := "deployments/" + d.Name
 	if a.Environment != "" {
 		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // quarantine limits the damage of a scheduler bug that produces an invalid plan. If the state
@@ -17,7 +18,7 @@ import (
 type quarantine struct {
 	active   bool
 	errors   map[string]error // by deployment; the key "" is for volumes without a deployment
-	view     *cluster.View    // the view at the last search
+	view     *verified.View   // the view at the last search
 	searches int              // number of searches since activation
 	retryAt  time.Time        // time of the next search, unless the view changes first
 }

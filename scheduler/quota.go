@@ -2,14 +2,15 @@ package scheduler
 
 import (
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // quota tracks the number of a service's assigned replicas, including this plan's changes, and the
-// limit that its spec sets. Agents refuse replicas beyond cluster.LimitOf and treat them as
+// limit that its spec sets. Agents refuse replicas beyond verified.LimitOf and treat them as
 // misbehaviour of the leader, so a plan must never exceed that limit.
 type quota struct {
-	limit cluster.Limit
+	limit verified.Limit
 	total int
 	on    []int // replicas by node index; only for a global service
 	// pairs is the number of slots that have both an old and a current replica. surge is the
@@ -19,7 +20,7 @@ type quota struct {
 
 // newQuota counts the active replicas of s that are not being stopped.
 func (p *pass) newQuota(s *service) quota {
-	q := quota{limit: cluster.LimitOf(s.spec)}
+	q := quota{limit: verified.LimitOf(s.spec)}
 	q.surge = q.limit.Replicas - len(s.slots)
 	if q.limit.Global {
 		q.on = make([]int, len(p.nodes))

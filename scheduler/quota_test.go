@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -106,7 +107,7 @@ func TestLowerLimit(t *testing.T) {
 			}
 			spec := svc("web", "v2", 3, change)
 			m.accept("shop", spec)
-			limit := cluster.LimitOf(&spec).Replicas
+			limit := verified.LimitOf(&spec).Replicas
 			for m.services["shop/web"].Rollout.State != cluster.RolloutDone {
 				r, busy := m.round()
 				if m.assigned() > limit {

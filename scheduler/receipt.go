@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -15,7 +16,7 @@ import (
 // DraftReceipt returns the part of a receipt that the state determines: the cluster, the revision,
 // the images and the period of health. It fails unless the deployment runs the view's revision and
 // is Healthy. It reads the period from the audit log, so a healthy deployment needs no writes.
-func DraftReceipt(snap *cluster.Snapshot, view *cluster.View, name string, now time.Time) (*signing.Receipt, error) {
+func DraftReceipt(snap *cluster.Snapshot, view *verified.View, name string, now time.Time) (*signing.Receipt, error) {
 	if view == nil || view.Deployments[name] == nil || view.Deployments[name].Desired == nil {
 		return nil, fmt.Errorf("this node has accepted no valid revision of %s; check `jaco status`", name)
 	}

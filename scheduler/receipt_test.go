@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -15,7 +16,7 @@ import (
 type soak struct {
 	t     testing.TB
 	state *cluster.State
-	view  *cluster.View
+	view  *verified.View
 	now   time.Time
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // heldReasons returns the status text of each deployment whose newest revision was rolled back.
@@ -23,7 +24,7 @@ func (p *pass) heldReasons() map[string]string {
 // recordRollbackEvent records an event for the rollback of the given revision. The parameter change
 // is empty for the first event. When the event is repeated, it describes the difference from the
 // previous event.
-func (p *pass) recordRollbackEvent(a *cluster.Accepted, d cluster.DeploymentStatus, change string) {
+func (p *pass) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentStatus, change string) {
 	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), p.describeRollback(a, d))
 	if change != "" {
 		message += "; " + change
@@ -33,7 +34,7 @@ func (p *pass) recordRollbackEvent(a *cluster.Accepted, d cluster.DeploymentStat
 
 // describeRollback describes why the given revision failed, and then lists the changes that the
 // rollback does not undo.
-func (p *pass) describeRollback(a *cluster.Accepted, d cluster.DeploymentStatus) string {
+func (p *pass) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	parts := []string{d.Failure}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range sortedKeys(kept) {
@@ -70,7 +71,7 @@ func (p *pass) describeRollback(a *cluster.Accepted, d cluster.DeploymentStatus)
 
 // keptChange describes how the set of services that are exempt from a rollback has changed, or
 // returns "".
-func keptChange(before, after *cluster.Accepted) string {
+func keptChange(before, after *verified.Accepted) string {
 	var changes []string
 	for _, name := range sortedKeys(before.Kept) {
 		if after.RevisionOf(name) != before.Kept[name] {

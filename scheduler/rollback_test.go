@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -281,10 +282,10 @@ func byValue[V any](all map[string]V) (out []V) {
 }
 
 // inForce returns the view with each held revision replaced by its rollback target.
-func (m *sim) inForce() *cluster.View { return m.view.InForce(m.input().Deployments) }
+func (m *sim) inForce() *verified.View { return m.view.InForce(m.input().Deployments) }
 
 // spec looks up a replica's spec as a pass does, in the revision in force and the previous one.
-func (m *sim) spec(deployment, service, hash string) (*desired.Service, *cluster.Accepted) {
+func (m *sim) spec(deployment, service, hash string) (*desired.Service, *verified.Accepted) {
 	var statuses []cluster.DeploymentStatus // only this deployment's status, because spec is called for each of 10,000 replicas
 	if s := m.statuses[deployment]; s != nil {
 		statuses = append(statuses, *s)

@@ -89,7 +89,7 @@ func (p *pass) pauseIfFailing(s *service) {
 
 // rollBack rolls back the revision that s is being updated to. From the next plan on, the rollback
 // target (an earlier revision) runs, until a commit changes the deployment; see
-// cluster.View.InForce. rollBack does nothing if there is no target, or if the log format cannot
+// verified.View.InForce. rollBack does nothing if there is no target, or if the log format cannot
 // record the services that must be exempt from the rollback.
 func (p *pass) rollBack(s *service, why string) {
 	a := p.accepted.Deployments[s.key.Deployment].Find(s.accepted.Revision)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -270,7 +271,7 @@ func TestHealth(t *testing.T) {
 	m := newSim(t, "n1")
 	m.accept("off", svc("web", "v1", 0))
 	m.accept("new", svc("web", "v1", 1))
-	m.view.Deployments["broken"] = &cluster.Accepted{Name: "broken"}
+	m.view.Deployments["broken"] = &verified.Accepted{Name: "broken"}
 	check := func(name string, want status.HealthAxis, reason string) {
 		t.Helper()
 		for _, h := range Health(m.input()) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -69,7 +70,7 @@ func (p *pass) pinToOwner(s *service, sl *slot, on *service) {
 	case sl.home != nil && sl.home.Node != at:
 		sl.waits, sl.why = true, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but this service shares the network of service %s on node %s; "+
 			"copy the data to that node and set x-jaco-home to it, or %s",
-			sl.home.DockerName, sl.home.Node, on.key.Service, at, cluster.GiveUpAdvice(&sl.home.Volume, p.in.View))
+			sl.home.DockerName, sl.home.Node, on.key.Service, at, verified.GiveUpAdvice(&sl.home.Volume, p.in.View))
 	default:
 		sl.pin = at
 	}

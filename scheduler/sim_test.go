@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -38,7 +39,7 @@ type sim struct {
 	now      time.Time
 	state    *cluster.State
 	index    uint64 // of the last log entry
-	view     *cluster.View
+	view     *verified.View
 	nodes    map[string]*cluster.Node
 	replicas map[string]*cluster.Replica
 	services map[string]*cluster.Service
@@ -96,7 +97,7 @@ func newSim(t failer, nodes ...string) *sim {
 		services: map[string]*cluster.Service{}, statuses: map[string]*cluster.DeploymentStatus{},
 		fate: map[string]fate{}, containers: map[string]string{}, addresses: map[string]cluster.NetworkAddresses{},
 		serials: map[string]uint64{}, volumes: newSimVolumes(), mesh: simMesh{pool: cluster.DefaultPool(), nodes: map[string]*cluster.MeshNode{}},
-		view: &cluster.View{Deployments: map[string]*cluster.Accepted{}, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true}},
+		view: &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}, NoRebalance: true}},
 	}
 	m.storeEdits()
 	for _, name := range nodes {
@@ -130,7 +131,7 @@ func (m *sim) accept(name string, services ...desired.Service) signing.Hash {
 	var rev signing.Hash
 	rev[0], rev[1] = byte(m.view.Claim>>8), byte(m.view.Claim)
 	rev[2] = 0xc0
-	a := &cluster.Accepted{Name: name, Revision: rev, Claim: m.view.Claim, Desired: &desired.Deployment{Name: name}}
+	a := &verified.Accepted{Name: name, Revision: rev, Claim: m.view.Claim, Desired: &desired.Deployment{Name: name}}
 	if old := m.view.Deployments[name]; old != nil {
 		previous := *old // keeps its own Previous
 		a.Previous = &previous

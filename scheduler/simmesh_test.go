@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -61,9 +62,9 @@ func (m *sim) connect(r *cluster.Replica, spec *desired.Service) cluster.Network
 		return r.Addresses
 	}
 	at, d := map[string]netip.Addr{}, m.view.Deployments[r.Deployment].Desired
-	declared := cluster.Networks{}
+	declared := verified.Networks{}
 	for _, a := range spec.Container.Networks {
-		declared[d.EngineNetwork(a.Network)] = cluster.DeclaredNetwork{}
+		declared[d.EngineNetwork(a.Network)] = verified.DeclaredNetwork{}
 	}
 	if len(d.Networks) > 0 { // some may be external
 		declared = m.view.Networks()

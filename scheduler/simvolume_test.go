@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -93,5 +94,5 @@ func (v *simVolumes) wipe(node string) {
 func (m *sim) giveUp(node, engine string) {
 	m.index++
 	m.view.ClaimIndex = m.index
-	m.view.GiveUps = append(m.view.GiveUps, cluster.GiveUp{Node: node, Volume: engine, Commit: signing.Hash{0xfe}, ClaimIndex: m.index})
+	m.view.GiveUps = append(m.view.GiveUps, verified.GiveUp{Node: node, Volume: engine, Commit: signing.Hash{0xfe}, ClaimIndex: m.index})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // uncertainCopyWait returns why a slot without active replicas must not use the volume copy d yet,
@@ -35,7 +36,7 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 		if o.Slot == d.Slot && o != d && o.HasData && o.PinsService() && o.UsedAt.IsZero() {
 			return fmt.Sprintf("volume %s exists on node %s and on node %s, and JACO cannot tell which copy is newer; "+
 				"choose a node with x-jaco-home, or discard a copy with a commit by a root signer that has the trailer %s or %s",
-				d.DockerName, d.Node, o.Node, cluster.GiveUpTrailer(&d.Volume, p.in.View), cluster.GiveUpTrailer(&o.Volume, p.in.View))
+				d.DockerName, d.Node, o.Node, verified.GiveUpTrailer(&d.Volume, p.in.View), verified.GiveUpTrailer(&o.Volume, p.in.View))
 		}
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -315,11 +316,11 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	case c == nil || c.IsFollowing() || !c.GivenUp.IsZero():
 		return ""
 	case c.State == cluster.VolumePresent && c.HasData:
-		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.DockerName, cluster.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.HasData && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.DockerName, cluster.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	}
 	return ""
 }

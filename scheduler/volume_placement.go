@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -107,7 +108,7 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 		switch {
 		case d.Node != home.Node:
 			sl.why = reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, but volume %s is on node %s; set x-jaco-node to the same node for both, or %s",
-				home.DockerName, home.Node, d.DockerName, d.Node, cluster.GiveUpAdvice(&d.Volume, p.in.View))
+				home.DockerName, home.Node, d.DockerName, d.Node, verified.GiveUpAdvice(&d.Volume, p.in.View))
 		case sl.why.text == "":
 			sl.why = volumeReason(p.unavailableReason(d))
 		}
@@ -321,7 +322,7 @@ func (p *pass) unavailableReason(d *volumeCopy) string {
 	case n == nil:
 		return fmt.Sprintf("%s, which is no longer a cluster member; %s", where, p.witness().LostAdvice(&d.Volume))
 	case n.removed:
-		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, cluster.GiveUpAdvice(&d.Volume, p.in.View))
+		return fmt.Sprintf("%s, which cluster.yaml removes; revert the removal, or %s", where, verified.GiveUpAdvice(&d.Volume, p.in.View))
 	case n.down():
 		return where + ", which is down" + sinceText(n.since)
 	case d.State == cluster.VolumeMissing:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -127,7 +128,7 @@ func waits() map[string]dataWaitCase {
 		"the folder was renamed without x-jaco-from": {
 			func(m *sim) {
 				m.found("n2", "jaco_store_data", "db", 1)
-				m.view.LeftVolumes = []cluster.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_store_data", Commit: signing.Hash{1}}}
+				m.view.LeftVolumes = []verified.LeftVolume{{Deployment: "shop", Volume: "data", From: "store", DockerName: "jaco_store_data", Commit: signing.Hash{1}}}
 			},
 			"volume jaco_shop_data has not been created (the data is on node n2, last used 2026-03-01 12:00:00 UTC): volume data would start empty, but deployment store",
 			func(m *sim) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -136,7 +137,7 @@ func (p *pass) family(engine string) []*volumeCopy {
 
 // lastUsed returns the volume copy that a renamed deployment most likely should continue with, or
 // nil.
-func (p *pass) lastUsed(l cluster.LeftVolume) *cluster.Volume {
+func (p *pass) lastUsed(l verified.LeftVolume) *cluster.Volume {
 	var copies []cluster.Volume
 	for _, d := range p.allCopies() {
 		if d.DockerName == l.DockerName || !p.declared(d.DockerName) {
@@ -192,7 +193,7 @@ func (p *pass) missingBackup(s *service, u volumeUse) string {
 	if err != nil {
 		return ""
 	}
-	source := cluster.RestoreSource(s.key.Deployment, v)
+	source := verified.RestoreSource(s.key.Deployment, v)
 	record := p.in.View.BackupsOf(p.in.Backups, source)
 	if err := record.MissingBackup(v.Restore, target.Name, p.in.ClusterID, p.now); err != nil {
 		return fmt.Sprintf("cannot be restored from %s at target %s: %v; list the backups with jaco status backups %s", source, target.Name, err, source.Deployment)

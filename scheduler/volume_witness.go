@@ -5,20 +5,21 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// Witness returns the cluster.Witness of the records, for a view.
-func (in *Input) Witness(view *cluster.View) *cluster.Witness {
+// Witness returns the verified.Witness of the records, for a view.
+func (in *Input) Witness(view *verified.View) *verified.Witness {
 	isMember := func(name string) bool {
 		return slices.ContainsFunc(in.Nodes, func(n cluster.Node) bool { return n.Name == name })
 	}
 	era := in.Era
 	era.ID = in.ClusterID
-	return &cluster.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era, Format: in.Format, Now: in.Now}
+	return &verified.Witness{View: view, Records: in.Backups, Volumes: in.Volumes, IsMember: isMember, Cluster: era, Format: in.Format, Now: in.Now}
 }
 
-// witness returns the cluster.Witness of the pass. It has the volume records as indexVolumes has left them.
-func (p *pass) witness() *cluster.Witness {
+// witness returns the verified.Witness of the pass. It has the volume records as indexVolumes has left them.
+func (p *pass) witness() *verified.Witness {
 	if p.volumes.witness == nil {
 		w := p.in.Witness(p.accepted)
 		w.Volumes = nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -59,7 +60,7 @@ func (d *volumeCopy) isServed() bool {
 
 // volumeUse is a volume that a spec mounts by name.
 type volumeUse struct {
-	cluster.VolumeUse
+	verified.VolumeUse
 	// shared is set if several replicas of the service may share one copy.
 	shared bool
 }
@@ -86,7 +87,7 @@ type volumePass struct {
 	// owned caches the results of pass.copiesOwnedBy, by service.
 	owned map[cluster.ServiceKey][]*volumeCopy
 	// witness caches the result of pass.witness.
-	witness *cluster.Witness
+	witness *verified.Witness
 	// fenced caches the results of pass.fencedOn, by node name.
 	fenced map[string][]*cluster.Volume
 	// pending holds the replicas that may still be running although their Down node has promised to
@@ -167,7 +168,7 @@ func (s *service) usesOf(spec *desired.Service) []volumeUse {
 		d = s.accepted.Previous.Desired
 	}
 	var uses []volumeUse
-	for _, u := range cluster.VolumesOf(d, spec) {
+	for _, u := range verified.VolumesOf(d, spec) {
 		uses = append(uses, volumeUse{VolumeUse: u, shared: u.ReadOnly || u.Shared})
 	}
 	return uses
@@ -217,7 +218,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 	uses := s.usesOf(s.likelySpecOf(r))
 	if s.specOf(r) == nil {
 		for i := range uses {
-			uses[i].DockerName = cluster.MountedInPlaceOf(p.in.Volumes, r, &uses[i].VolumeUse)
+			uses[i].DockerName = verified.MountedInPlaceOf(p.in.Volumes, r, &uses[i].VolumeUse)
 		}
 	}
 	return uses
@@ -302,7 +303,7 @@ func (p *pass) rollbackNeeds(d *volumeCopy) bool {
 // If the log format has no volume records, the scheduler cannot remember that it ignored a trailer.
 // A trailer from before the node went Down is therefore skipped, because the copy may have been in
 // use at the time.
-func (d *volumeCopy) matchesGiveUp(g cluster.GiveUp, sets []*volumeCopy) bool {
+func (d *volumeCopy) matchesGiveUp(g verified.GiveUp, sets []*volumeCopy) bool {
 	if d.guessed {
 		return d.node == nil || d.node.state != cluster.NodeDown || g.ClaimIndex > d.node.modifyIndex
 	}

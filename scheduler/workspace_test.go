@@ -7,19 +7,20 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
 func TestNetworkIndexFollowsTheView(t *testing.T) {
-	on := func(network string, previous *cluster.Accepted) *cluster.Accepted {
+	on := func(network string, previous *verified.Accepted) *verified.Accepted {
 		spec := desired.Service{Name: "web"}
 		spec.Container.Networks = []desired.Attachment{{Network: network}}
-		return &cluster.Accepted{Name: "shop", Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{spec}}, Previous: previous}
+		return &verified.Accepted{Name: "shop", Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{spec}}, Previous: previous}
 	}
 	var x networkIndex
 	for i, step := range []struct {
-		shop     *cluster.Accepted
+		shop     *verified.Accepted
 		networks int
 		rebuilt  bool
 	}{
@@ -30,7 +31,7 @@ func TestNetworkIndexFollowsTheView(t *testing.T) {
 		{on("c", nil), 1, true},
 	} {
 		before := x.names
-		x.update(&cluster.View{Deployments: map[string]*cluster.Accepted{"shop": step.shop}}, 1)
+		x.update(&verified.View{Deployments: map[string]*verified.Accepted{"shop": step.shop}}, 1)
 		if rebuilt := before == nil || &before[0] != &x.names[0]; rebuilt != step.rebuilt || len(x.names) != step.networks {
 			t.Errorf("step %d: rebuilt %t, networks %v", i, rebuilt, x.names)
 		}

@@ -51,8 +51,8 @@ var heavy = map[string][]string{
 	"github.com/hashicorp/raft":              {"cluster/consensus"},
 	"github.com/ProtonMail/go-crypto":        {"signing"},
 	"github.com/google/go-containerregistry": {"gitsync/images"},
-	"github.com/hiddeco/sshsig":              {"signing", "gitsync/images"},
-	"golang.org/x/crypto/ssh":                {"signing", "gitsync", "gitsync/images", "agent/archive"},
+	"github.com/hiddeco/sshsig":              {"signing", "cluster/clustertest", "gitsync/images"},
+	"golang.org/x/crypto/ssh":                {"signing", "cluster/clustertest", "gitsync", "gitsync/images", "agent/archive"},
 	"filippo.io/age":                         {"cluster/identity"},
 	"github.com/kopia/kopia":                 {"agent/archive"},
 	"github.com/minio/minio-go":              {"agent/archive"},
@@ -71,7 +71,10 @@ var heavy = map[string][]string{
 }
 
 // pure lists the packages whose results must depend only on their arguments.
-var pure = []string{"signing", "desired", "desired/sops", "cluster", "cluster/edgestate", "cluster/liveness", "cluster/status"}
+var pure = []string{
+	"signing", "desired", "desired/sops",
+	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/verified",
+}
 
 // impure lists, by import path, the identifiers that pure packages must not use. "*" forbids the
 // whole package.

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/tmpfs"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -26,13 +27,13 @@ import (
 // liveState is the in-memory state of a single-node cluster.
 type liveState struct {
 	mu       sync.Mutex // guards the fields below
-	view     *cluster.View
+	view     *verified.View
 	replicas map[string]cluster.Replica
 	changed  chan struct{}
 	events   []cluster.Event
 }
 
-func (s *liveState) View() *cluster.View { return s.view }
+func (s *liveState) View() *verified.View { return s.view }
 
 func (s *liveState) Read() agent.Snapshot {
 	s.mu.Lock()
@@ -62,13 +63,13 @@ func (s liveSnapshot) HadCommit(signing.Hash) (bool, error)            { return 
 func (s liveSnapshot) TagRequest(cluster.RunID) (cluster.TagRequest, bool) {
 	return cluster.TagRequest{}, false
 }
-func (liveSnapshot) TagRequests() []cluster.TagRequest                 { return nil }
-func (liveSnapshot) BackupResults() []cluster.BackupResult             { return nil }
-func (liveSnapshot) Witness(*cluster.View, time.Time) *cluster.Witness { return &cluster.Witness{} }
-func (liveSnapshot) Backups() []cluster.Backup                         { return nil }
-func (liveSnapshot) Services() []cluster.Service                       { return nil }
-func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus    { return nil }
-func (liveSnapshot) DeploymentStatusesVersion() cluster.Version        { return cluster.Version{} }
+func (liveSnapshot) TagRequests() []cluster.TagRequest              { return nil }
+func (liveSnapshot) BackupResults() []cluster.BackupResult          { return nil }
+func (liveSnapshot) Node(string) (cluster.Node, bool)               { return cluster.Node{}, true }
+func (liveSnapshot) Backups() []cluster.Backup                      { return nil }
+func (liveSnapshot) Services() []cluster.Service                    { return nil }
+func (liveSnapshot) DeploymentStatuses() []cluster.DeploymentStatus { return nil }
+func (liveSnapshot) DeploymentStatusesVersion() cluster.Version     { return cluster.Version{} }
 
 func (liveSnapshot) DeploymentStatus(string) (cluster.DeploymentStatus, bool) {
 	return cluster.DeploymentStatus{}, false
@@ -194,7 +195,7 @@ func newLiveState(t *testing.T, e *Engine) *liveState {
 	crasher.Container.Command = []string{"/helper", "exit", "3"}
 	dep.Services = []desired.Service{crasher, service}
 	return &liveState{
-		view: &cluster.View{Deployments: map[string]*cluster.Accepted{
+		view: &verified.View{Deployments: map[string]*verified.Accepted{
 			dep.Name: {Name: dep.Name, Revision: signing.Hash{1}, Desired: dep}}},
 		replicas: map[string]cluster.Replica{}, changed: make(chan struct{}),
 	}
@@ -264,7 +265,7 @@ func TestLiveAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.update(func() {
-		s.view = &cluster.View{}
+		s.view = &verified.View{}
 		s.replicas = map[string]cluster.Replica{}
 	})
 	for deadline := time.Now().Add(30 * time.Second); ; {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -29,7 +30,7 @@ const (
 // Config holds the Keeper's dependencies.
 type Config struct {
 	State *cluster.State
-	Store *cluster.DiskSegments // the store that State uses
+	Store *diskstore.DiskSegments // the store that State uses
 	// Peers returns the names of the other nodes. Nodes that are likely to have the whole history
 	// come first.
 	Peers func() []string

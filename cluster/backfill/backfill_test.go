@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -67,7 +68,7 @@ type joined struct {
 func (o *origin) join(t *testing.T) *joined {
 	t.Helper()
 	n := &joined{directory: t.TempDir()}
-	store, err := cluster.OpenSegments(n.directory)
+	store, err := diskstore.OpenSegments(n.directory)
 	check(t, err)
 	state := cluster.NewState(cluster.NewMemoryObjects(), store)
 	n.Keeper = New(Config{

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 var kinds = [...]cluster.SegmentKind{cluster.EvidenceSegment, cluster.AuditSegment}
@@ -60,7 +61,7 @@ func (v *surveyor) survey(k *Keeper, files iter.Seq2[cluster.Segment, error], kn
 }
 
 // inspect returns the condition with which to queue s, or isUnknown if s needs no work.
-func (v *surveyor) inspect(store *cluster.DiskSegments, s cluster.Segment) condition {
+func (v *surveyor) inspect(store *diskstore.DiskSegments, s cluster.Segment) condition {
 	switch {
 	case !store.HasSegment(s):
 		return isMissing

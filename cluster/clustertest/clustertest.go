@@ -3,11 +3,14 @@
 package clustertest
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -29,17 +32,19 @@ var update = flag.Bool("update", false, "rewrite golden files")
 
 // Rig is a State under test. It assigns the raft index and time of each entry.
 type Rig struct {
-	T     testing.TB
-	State *cluster.State
-	Index uint64    // the index of the last entry
-	Now   time.Time // the time of the last entry
+	T        testing.TB
+	State    *cluster.State
+	Objects  *cluster.MemoryObjects
+	Segments *cluster.MemorySegments
+	Index    uint64    // the index of the last entry
+	Now      time.Time // the time of the last entry
 }
 
 // NewRig returns a Rig with an empty state.
 func NewRig(t testing.TB) *Rig {
 	t.Helper()
-	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	return &Rig{T: t, State: state, Now: Start}
+	objects, segments := cluster.NewMemoryObjects(), cluster.NewMemorySegments()
+	return &Rig{T: t, State: cluster.NewState(objects, segments), Objects: objects, Segments: segments, Now: Start}
 }
 
 // Initialized returns a Rig whose cluster has the members node-1 and node-2, and whose anchor
@@ -93,10 +98,32 @@ func Node(name string) cluster.Node {
 }
 
 // Anchor returns the anchor commit of the cluster that Init creates.
-func Anchor() cluster.StoredObject {
-	o := signing.Object{Type: signing.CommitObject, Data: []byte("anchor")}
+func Anchor() cluster.StoredObject { return Object(signing.CommitObject, "anchor") }
+
+// Object returns an object with its correct id.
+func Object(kind signing.ObjectType, data string) cluster.StoredObject {
+	o := signing.Object{Type: kind, Data: []byte(data)}
 	id, _ := signing.HashObject(o) // fails only if the data looks like a SHA-1 collision attack
 	return cluster.StoredObject{ID: id, Object: o}
+}
+
+// Numbered returns n distinct objects of the given size.
+func Numbered(n, size int) []cluster.StoredObject {
+	out := make([]cluster.StoredObject, n)
+	for i := range out {
+		out[i] = Object(signing.BlobObject, fmt.Sprintf("%s%d", strings.Repeat(" ", max(0, size-len(strconv.Itoa(i)))), i))
+	}
+	return out
+}
+
+// Saved returns a raft snapshot of a state.
+func Saved(t testing.TB, state *cluster.State) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	if err := state.Save(&out); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
 }
 
 // Replica returns a replica of the service shop/api that is assigned to node-1.

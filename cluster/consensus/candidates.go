@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // zoneLabel is the node label in cluster.yaml that names a node's zone.
@@ -18,7 +19,7 @@ type Members struct {
 	Index  uint64
 	Nodes  []cluster.Node
 	// View provides the nodes' zones. If it is nil, no zones are known.
-	View *cluster.View
+	View *verified.View
 	// Heard holds each node's latest heartbeat in the current raft term. Term is how long ago that
 	// term started.
 	Heard map[string]liveness.LastHeartbeat

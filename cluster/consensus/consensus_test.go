@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 // startSingleNode starts a single-node cluster.
@@ -381,7 +382,7 @@ func refusals() map[string]refusal {
 				t.Fatal(files, err)
 			}
 			n.open()
-		}, ErrDamaged, "snapshots can be read: " + cluster.DamageAdvice},
+		}, ErrDamaged, "snapshots can be read: " + diskstore.DamageAdvice},
 		"snapshot that does not load": {func(t *testing.T, n *testNode) {
 			bootstrapped(t, n)
 			n.run()

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 // A node whose state differs from the majority's cannot know which entry or snapshot is wrong. It removes all of
@@ -41,7 +41,7 @@ func (c *Consensus) Discard() (restart bool) {
 	now := c.cfg.Clock()
 	last, _ := guard.GetUint64([]byte(keyDiscardedAt))              // 0 if it is not set
 	if now.Sub(time.Unix(int64(last), 0)).Abs() < discardInterval { //nolint:gosec // a Unix time
-		c.fsm.halt(fmt.Errorf("%w, again after a repair: check the machine's memory and disk; %s", ErrDiverged, cluster.DamageAdvice))
+		c.fsm.halt(fmt.Errorf("%w, again after a repair: check the machine's memory and disk; %s", ErrDiverged, diskstore.DamageAdvice))
 		return false
 	}
 	if err := errors.Join(guard.SetUint64([]byte(keyDiscard), 1), guard.SetUint64([]byte(keyDiscardedAt), uint64(now.Unix()))); err != nil { //nolint:gosec // a Unix time

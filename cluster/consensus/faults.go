@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 // diskRetryInterval is the interval between retries of a failed disk write.
@@ -175,9 +176,9 @@ func (f *faults) shuttingDown() bool {
 // withAdvice appends a remedy for the operator to a storage error. It returns the error unchanged
 // if no remedy is known.
 func withAdvice(dir string, err error) error {
-	advice := cluster.DiskAdvice(dir, err)
+	advice := diskstore.DiskAdvice(dir, err)
 	if advice == "" && errors.Is(err, ErrDamaged) {
-		advice = cluster.DiskAdvice(dir, cluster.ErrCorrupt)
+		advice = diskstore.DiskAdvice(dir, cluster.ErrCorrupt)
 	}
 	if advice == "" {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 const (
@@ -73,7 +74,7 @@ func (c *Consensus) openStores(create bool) (*stores, error) {
 // checkLog returns an error if the log is missing or damaged. Raft would replace a missing log with
 // an empty one, and forget this node's vote.
 func checkLog(dir, path string) error {
-	err := cluster.CheckBolt(path, openTimeout)
+	err := diskstore.CheckBolt(path, openTimeout)
 	switch {
 	case err == nil:
 		return nil

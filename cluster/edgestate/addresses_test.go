@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -114,8 +115,8 @@ func (w *meshWorld) release() {
 func network(n int) string { return fmt.Sprintf("jaco_d%03d_net", n) }
 
 // view returns a view that declares all networks.
-func (w *meshWorld) view() *cluster.View {
-	v := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}
+func (w *meshWorld) view() *verified.View {
+	v := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	for i := range w.networks {
 		name := fmt.Sprintf("d%03d", i)
 		v.Deployments[name] = acceptedDeployment(name, nil, []desired.Service{attached("web", "net")}...)
@@ -226,7 +227,7 @@ func BenchmarkBuildEdge(b *testing.B) {
 	init.Node.Name = "node-0000"
 	r.Must(init)
 	nodes, given := thousandNodes()
-	view := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}
+	view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	plan := &cluster.ApplyPlan{Slices: given}
 	for i, n := range nodes {
 		if i > 0 {

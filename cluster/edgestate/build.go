@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -25,7 +26,7 @@ import (
 //   - the cluster is not initialized;
 //   - v is nil;
 //   - the node has slices, but has not verified any commit yet.
-func (c *Cache) Build(s *cluster.Snapshot, v *cluster.View, node string, overlay []cluster.ReplicaReport, previous *State) (State, bool) {
+func (c *Cache) Build(s *cluster.Snapshot, v *verified.View, node string, overlay []cluster.ReplicaReport, previous *State) (State, bool) {
 	meta := s.Meta()
 	if meta == nil || v == nil {
 		return State{}, false
@@ -77,9 +78,9 @@ func concat[T any](parts []*part, list func(*part) []T) []T {
 // added to part or commonInputs, or Cache returns outdated results.
 type builder struct {
 	snapshot *cluster.Snapshot
-	view     *cluster.View
+	view     *verified.View
 	node     string
-	declared cluster.Networks
+	declared verified.Networks
 	overlay  map[string]cluster.ReplicaReport // this node's newer replica reports, by replica ID
 	overlaid map[string]bool                  // the deployments of those replicas
 	previous stateIndex
@@ -202,7 +203,7 @@ func (b *builder) services(deployment string) []Service {
 }
 
 // attachAll calls attach for every service of a revision. The revision may be nil.
-func (b *builder) attachAll(found map[string]*Service, a *cluster.Accepted) {
+func (b *builder) attachAll(found map[string]*Service, a *verified.Accepted) {
 	if a == nil || a.Desired == nil {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -30,14 +31,14 @@ func attached(name string, networks ...string) desired.Service {
 	return s
 }
 
-func acceptedDeployment(name string, networks []desired.Network, services ...desired.Service) *cluster.Accepted {
-	return &cluster.Accepted{Name: name, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: name, Services: services, Networks: networks}}
+func acceptedDeployment(name string, networks []desired.Network, services ...desired.Service) *verified.Accepted {
+	return &verified.Accepted{Name: name, Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: name, Services: services, Networks: networks}}
 }
 
 // edgeView returns a view with these deployments: shop, whose previous revision had an additional
 // service and network; blog, which uses shop's network front and a network on the host; and broken,
 // which has no compiled revision.
-func edgeView() *cluster.View {
+func edgeView() *verified.View {
 	front := desired.Network{Name: "front", Engine: "front", Labels: map[string]string{"tier": "1"}}
 	back := desired.Network{Name: "back", Internal: true}
 	web := attached("web", "front:www,shop")
@@ -49,7 +50,7 @@ func edgeView() *cluster.View {
 	blog := acceptedDeployment("blog", []desired.Network{
 		{Name: "shopfront", Engine: "front", External: true}, {Name: "lan", Engine: "lan", External: true},
 	}, attached("blog", "lan", "shopfront"), attached("local", "lan"), attached("alone"))
-	return &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{
+	return &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{
 		"shop": shop, "blog": blog, "broken": {Name: "broken", Claim: 1},
 	}}
 }
@@ -164,11 +165,11 @@ func onlyServices(e State, names ...string) []Service {
 // accepted revisions must keep its existing networks.
 func TestBuildWithUnknownConfiguration(t *testing.T) {
 	empty, r := clustertest.NewRig(t), edgeRig(t)
-	fresh := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+	fresh := &verified.View{Deployments: map[string]*verified.Accepted{}}
 	for _, tt := range []struct {
 		name  string
 		state *cluster.Snapshot
-		view  *cluster.View
+		view  *verified.View
 		node  string
 		want  bool
 	}{

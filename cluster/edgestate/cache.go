@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Cache builds the successive States of a node. It keeps each deployment's services and routes, and
@@ -32,26 +33,26 @@ type Cache struct {
 
 // viewSummary holds the data that depends only on the running view.
 type viewSummary struct {
-	source        *cluster.View
+	source        *verified.View
 	names         []string // the deployments, sorted
-	declared      cluster.Networks
+	declared      verified.Networks
 	hasRoutes     bool
 	certificates  []Certificate
 	passwordFiles []PasswordFile
 
 	// The running view depends only on these two inputs, unless a revision may wait for a backup.
-	accepted *cluster.View
+	accepted *verified.View
 	statuses cluster.Version
 	mayHold  bool
 }
 
 // update makes the summary match the running view of a snapshot.
-func (c *viewSummary) update(s *cluster.Snapshot, accepted *cluster.View) {
+func (c *viewSummary) update(s *cluster.Snapshot, accepted *verified.View) {
 	statuses := s.DeploymentStatusesVersion()
 	if accepted == c.accepted && statuses == c.statuses && !c.mayHold {
 		return
 	}
-	if v := cluster.RunningView(s, accepted); !reflect.DeepEqual(v, c.source) { // DeepEqual skips identical pointers
+	if v := verified.RunningView(s, accepted); !reflect.DeepEqual(v, c.source) { // DeepEqual skips identical pointers
 		*c = viewSummary{
 			source: v, names: slices.Sorted(maps.Keys(v.Deployments)), declared: v.NetworksAfter(c.source, c.declared),
 			hasRoutes: hasRoutes(v), certificates: RouteCertificates(v), passwordFiles: PasswordFiles(v),
@@ -62,7 +63,7 @@ func (c *viewSummary) update(s *cluster.Snapshot, accepted *cluster.View) {
 
 // members holds State.Nodes, with the inputs from which it was computed.
 type members struct {
-	view             *cluster.View
+	view             *verified.View
 	nodes, meshNodes cluster.Version
 	list             []Node
 	traffic          map[string]trafficRule
@@ -72,7 +73,7 @@ type members struct {
 type commonInputs struct {
 	node         string
 	servesRoutes bool
-	declared     cluster.Networks
+	declared     verified.Networks
 	traffic      map[string]trafficRule
 	local        map[string]bool
 }
@@ -83,14 +84,14 @@ type part struct {
 	routes   []Route
 
 	// The remaining fields are the inputs, apart from commonInputs and Cache.snapshot.
-	accepted *cluster.Accepted
+	accepted *verified.Accepted
 	networks []*networkSlices
 	previous []Service // the deployment's services in the previous State, without endpoints
 	overlaid bool      // the overlay had a report on one of the replicas
 }
 
 // newBuilder updates the cached data that belongs to no deployment, and returns a builder that uses it.
-func (c *Cache) newBuilder(s *cluster.Snapshot, accepted *cluster.View, node string, overlay []cluster.ReplicaReport) *builder {
+func (c *Cache) newBuilder(s *cluster.Snapshot, accepted *verified.View, node string, overlay []cluster.ReplicaReport) *builder {
 	c.view.update(s, accepted)
 	c.slices.dropChanged(s)
 	b := &builder{snapshot: s, view: c.view.source, node: node, declared: c.view.declared, slices: &c.slices, traffic: c.members.traffic}

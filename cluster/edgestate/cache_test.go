@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // TestCacheEqualsBuildFromScratch follows random histories. After each step, the cached build must equal
@@ -108,7 +109,7 @@ func recordFeatures(seen map[string]bool, h *history, e *State, message []byte) 
 		record("ready backend", len(e.Routes[i].Backends) > 0 && e.Routes[i].Backends[0].Ready)
 	}
 	s := h.State.Read()
-	record("hold", cluster.ScheduledView(s, h.view).Deployments["b"] != h.view.Deployments["b"] && h.view.InForce(s.DeploymentStatuses()) == h.view)
+	record("hold", verified.ScheduledView(s, h.view).Deployments["b"] != h.view.Deployments["b"] && h.view.InForce(s.DeploymentStatuses()) == h.view)
 	for _, status := range s.DeploymentStatuses() {
 		record("rollback", h.view.Deployments[status.Name].RolledBack(status))
 	}

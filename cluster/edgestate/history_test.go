@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -20,7 +21,7 @@ import (
 type history struct {
 	*clustertest.Rig
 	*rand.Rand
-	view    *cluster.View
+	view    *verified.View
 	overlay []cluster.ReplicaReport
 	saved   []byte // a raft snapshot
 	serial  uint64
@@ -42,7 +43,7 @@ func pick[T any](h *history, list ...T) (element T) {
 
 func newHistory(t *testing.T, seed uint64) *history {
 	t.Helper()
-	h := &history{Rig: edgeRig(t), Rand: rand.New(rand.NewPCG(seed, 0)), view: &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}}
+	h := &history{Rig: edgeRig(t), Rand: rand.New(rand.NewPCG(seed, 0)), view: &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}}
 	h.Must(&cluster.SetFormat{Format: pick(h, cluster.FormatLogins-1, cluster.FormatNewest)})
 	for range 20 {
 		h.commit()

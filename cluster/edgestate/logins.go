@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -23,7 +24,7 @@ func (f PasswordFile) Key() string { return f.Deployment + "/" + f.Secret + "/" 
 
 // PasswordFiles returns the htpasswd files that the routes of the accepted revisions use, ordered by
 // deployment and secret.
-func PasswordFiles(v *cluster.View) []PasswordFile {
+func PasswordFiles(v *verified.View) []PasswordFile {
 	var out []PasswordFile
 	for _, name := range deploymentsWith(v, func(d *desired.Deployment) bool { return len(d.PasswordFiles) > 0 }) {
 		d := v.Deployments[name].Desired
@@ -81,7 +82,7 @@ type AuthPool struct {
 
 // AuthPools returns the auth services of the given routes with their backends, as the node would use
 // them.
-func AuthPools(s *cluster.Snapshot, v *cluster.View, node string, routes []Route) []AuthPool {
+func AuthPools(s *cluster.Snapshot, v *verified.View, node string, routes []Route) []AuthPool {
 	if !slices.ContainsFunc(routes, func(r Route) bool { _, found := r.AuthService(); return found }) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -42,7 +43,7 @@ type ScrapeTarget struct {
 
 // metrics returns the value of State.Metrics. The view must be the node's accepted view, whose
 // newest revisions have the current privileges.
-func (b *builder) metrics(accepted *cluster.View, nodes []Node) *Metrics {
+func (b *builder) metrics(accepted *verified.View, nodes []Node) *Metrics {
 	self := slices.IndexFunc(nodes, func(n Node) bool { return n.Name == b.node })
 	if accepted.Cluster.Metrics == nil || self < 0 {
 		return nil
@@ -66,7 +67,7 @@ func (b *builder) metrics(accepted *cluster.View, nodes []Node) *Metrics {
 
 // ScrapeTargets returns the running replicas that offer metrics, sorted by deployment. It omits the
 // replicas of nodes that are Down.
-func ScrapeTargets(s *cluster.Snapshot, v *cluster.View) []ScrapeTarget {
+func ScrapeTargets(s *cluster.Snapshot, v *verified.View) []ScrapeTarget {
 	b := &builder{snapshot: s, view: v, slices: new(sliceCache)}
 	var out []ScrapeTarget
 	for _, name := range slices.Sorted(maps.Keys(v.Deployments)) {
@@ -80,7 +81,7 @@ func ScrapeTargets(s *cluster.Snapshot, v *cluster.View) []ScrapeTarget {
 }
 
 // FindScrapeTarget returns the entry of ScrapeTargets for one replica ID.
-func FindScrapeTarget(s *cluster.Snapshot, v *cluster.View, replica string) (ScrapeTarget, bool) {
+func FindScrapeTarget(s *cluster.Snapshot, v *verified.View, replica string) (ScrapeTarget, bool) {
 	r, ok := s.Replica(replica)
 	if !ok {
 		return ScrapeTarget{}, false
@@ -120,7 +121,7 @@ func (b *builder) scrapeTarget(r *cluster.Replica) (ScrapeTarget, bool) {
 // verifiedAddresses returns a replica's addresses, sorted by network. It omits an address unless an
 // accepted revision attaches the service to that network, and the address is in a slice (subnet) of
 // the replica's own node. A node therefore cannot report the address of an unrelated container.
-func (b *builder) verifiedAddresses(a *cluster.Accepted, r *cluster.Replica) []netip.Addr {
+func (b *builder) verifiedAddresses(a *verified.Accepted, r *cluster.Replica) []netip.Addr {
 	var out []netip.Addr
 	for network, address := range r.Addresses.Sorted() {
 		if !attaches(a, cluster.DeclaredService(r.Service), network) {
@@ -134,7 +135,7 @@ func (b *builder) verifiedAddresses(a *cluster.Accepted, r *cluster.Replica) []n
 }
 
 // attaches reports whether any revision of a deployment attaches the service to an engine network.
-func attaches(a *cluster.Accepted, service, network string) bool {
+func attaches(a *verified.Accepted, service, network string) bool {
 	for d := range a.Revisions() {
 		spec := d.Service(service)
 		if spec != nil && slices.ContainsFunc(spec.Container.Networks, func(at desired.Attachment) bool { return d.EngineNetwork(at.Network) == network }) {
@@ -146,7 +147,7 @@ func attaches(a *cluster.Accepted, service, network string) bool {
 
 // environmentOf returns a deployment's environment. A folder without environments belongs to the
 // cluster's first environment.
-func environmentOf(v *cluster.View, a *cluster.Accepted) string {
+func environmentOf(v *verified.View, a *verified.Accepted) string {
 	if a.Environment == "" && len(v.Environments) > 0 {
 		return v.Environments[0]
 	}

@@ -8,12 +8,13 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // loginView returns routesView with a login on shop.example.com/web. Its service also has an open
 // route on another domain, and so does a service that only shares the domain.
-func loginView() *cluster.View {
+func loginView() *verified.View {
 	v := routesView()
 	shop := v.Deployments["shop"].Desired
 	shop.Routes[3].Auth = &desired.RouteAuth{Basic: "users"}

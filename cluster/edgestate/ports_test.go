@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -15,7 +16,7 @@ func TestTrafficFollowsPortsAndNodes(t *testing.T) {
 		open, closed cluster.PortSet
 		dropped      cluster.PortSet
 		cause        cluster.NodeCause
-		change       func(*clustertest.Rig, *cluster.Accepted)
+		change       func(*clustertest.Rig, *verified.Accepted)
 		port         uint16 // 0 if the route must not use the replica
 		resolves     bool
 	}{
@@ -25,14 +26,14 @@ func TestTrafficFollowsPortsAndNodes(t *testing.T) {
 		{name: "new port not checked yet", open: "9090", port: 9090, resolves: true},
 		{name: "new port closed", open: "9090", closed: "8080", port: 9090},
 		{name: "new port dropped", open: "9090", closed: "8080", dropped: "8080"},
-		{name: "second commit with the closed port", open: "9090", closed: "8080", port: 9090, change: func(_ *clustertest.Rig, a *cluster.Accepted) {
+		{name: "second commit with the closed port", open: "9090", closed: "8080", port: 9090, change: func(_ *clustertest.Rig, a *verified.Accepted) {
 			first := *a
 			a.Revision, a.Previous = [20]byte{3}, &first
 		}},
-		{name: "old port belonged to another spec", open: "9090", closed: "8080", change: func(_ *clustertest.Rig, a *cluster.Accepted) {
+		{name: "old port belonged to another spec", open: "9090", closed: "8080", change: func(_ *clustertest.Rig, a *verified.Accepted) {
 			a.Previous.Desired.Services = []desired.Service{{Name: "web", SpecHash: "before"}}
 		}},
-		{name: "converged on the new port", open: "9090", closed: "8080", change: func(r *clustertest.Rig, a *cluster.Accepted) {
+		{name: "converged on the new port", open: "9090", closed: "8080", change: func(r *clustertest.Rig, a *verified.Accepted) {
 			r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: a.Revision}}})
 		}},
 		{name: "jacod restarts", open: "8080", cause: cluster.NodeStopping, port: 8080, resolves: true},

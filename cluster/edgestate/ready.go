@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // trafficRule states when the replicas of a node receive traffic. A node without heartbeats may have lost
@@ -55,7 +56,7 @@ func (b *builder) readyReplicas(replicas []cluster.Replica) map[string]bool {
 
 // mayFailOver reports whether any revision of a replica's deployment enables failover for one of its volumes.
 func (b *builder) mayFailOver(r *cluster.Replica) bool {
-	own := cluster.View{Deployments: map[string]*cluster.Accepted{r.Deployment: b.view.Deployments[r.Deployment]}}
+	own := verified.View{Deployments: map[string]*verified.Accepted{r.Deployment: b.view.Deployments[r.Deployment]}}
 	failsOver := own.FailsOver()
 	return slices.ContainsFunc(b.view.EngineVolumes(r), func(name string) bool { return failsOver[name] })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -40,7 +41,7 @@ func printEdge(e *State) string {
 
 // resumeRig returns a rig in which node-1 runs two services of a deployment, together with that
 // node's view and State.
-func resumeRig(t *testing.T) (r *clustertest.Rig, v *cluster.View, told State) {
+func resumeRig(t *testing.T) (r *clustertest.Rig, v *verified.View, told State) {
 	t.Helper()
 	r = edgeRig(t)
 	running(t, r, "shop", "web", 1, "node-1", cluster.ReplicaReport{Phase: cluster.Running, NoHealthcheck: true, Addresses: "front=10.32.0.66"})
@@ -49,7 +50,7 @@ func resumeRig(t *testing.T) (r *clustertest.Rig, v *cluster.View, told State) {
 	front := desired.Network{Name: "front", Engine: "front"}
 	web, db := attached("web", "front:www"), attached("db", "back:store")
 	db.Container.DNS = []netip.Addr{netip.MustParseAddr("192.0.2.53")}
-	v = &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{"shop": acceptedDeployment("shop", []desired.Network{back, front}, db, web)}}
+	v = &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"shop": acceptedDeployment("shop", []desired.Network{back, front}, db, web)}}
 	told, ok := Build(r.State.Read(), v, "node-1", nil, nil)
 	if !ok {
 		t.Fatal("Build cannot determine the configuration")
@@ -73,8 +74,8 @@ func TestRetiredNetworksStay(t *testing.T) {
 	if got := printEdge(&told); got != all {
 		t.Fatalf("at first:\n%s\nwant:\n%s", got, all)
 	}
-	gone := &cluster.View{Claim: 2, Deployments: map[string]*cluster.Accepted{}}
-	build := func(view *cluster.View) {
+	gone := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{}}
+	build := func(view *verified.View) {
 		t.Helper()
 		// A restarted jacod receives the previous state from its edge as a JSON Summary.
 		data, err := json.Marshal(told.Summary())
@@ -134,7 +135,7 @@ func TestRenamedNetworkStays(t *testing.T) {
 	r, v, told := resumeRig(t)
 	shop := acceptedDeployment("shop", []desired.Network{{Name: "front", Engine: "front"}, {Name: "new"}}, attached("db", "new"), attached("web", "front:www"))
 	shop.Previous = acceptedDeployment("shop", shop.Desired.Networks, shop.Desired.Services...)
-	v = &cluster.View{Claim: v.Claim + 2, Deployments: map[string]*cluster.Accepted{"shop": shop}}
+	v = &verified.View{Claim: v.Claim + 2, Deployments: map[string]*verified.Accepted{"shop": shop}}
 	r.Must(&cluster.ApplyPlan{Slices: []cluster.Slice{clustertest.Slice("node-1", "jaco_shop_new", 1, "10.32.0.112/28")}})
 	next, _ := Build(r.State.Read(), v, "node-1", nil, &told)
 	want := keptFront + keptBack +
@@ -151,7 +152,7 @@ func TestRetiredServiceKeepsItsName(t *testing.T) {
 	r, v, told := resumeRig(t)
 	shop := acceptedDeployment("shop", v.Deployments["shop"].Desired.Networks, attached("web", "back", "front"))
 	shop.Previous = acceptedDeployment("shop", shop.Desired.Networks, shop.Desired.Services...)
-	next, _ := Build(r.State.Read(), &cluster.View{Claim: 3, Deployments: map[string]*cluster.Accepted{"shop": shop}}, "node-1", nil, &told)
+	next, _ := Build(r.State.Read(), &verified.View{Claim: 3, Deployments: map[string]*verified.Accepted{"shop": shop}}, "node-1", nil, &told)
 	want := keptFront + keptBack + keptDB + "\nweb.shop on front[] jaco_shop_back[], dns []: 1 on node-1 at front=10.32.0.66, ready true"
 	if got := printEdge(&next); got != want {
 		t.Errorf("%s\nwant:\n%s", got, want)
@@ -162,7 +163,7 @@ func TestRetiredServiceKeepsItsName(t *testing.T) {
 // cluster or node, or for other slices, and that the view takes precedence over kept data.
 func TestForeignPreviousStateIsIgnored(t *testing.T) {
 	r, v, told := resumeRig(t)
-	gone := &cluster.View{Claim: 2, Deployments: map[string]*cluster.Accepted{}}
+	gone := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{}}
 	for _, tt := range []struct {
 		name   string
 		change func(e *State)
@@ -190,7 +191,7 @@ func TestForeignPreviousStateIsIgnored(t *testing.T) {
 		t.Errorf("a released network still has %s", got)
 	}
 	changed := acceptedDeployment("shop", []desired.Network{{Name: "back"}, {Name: "front", Engine: "front", Internal: true}}, v.Deployments["shop"].Desired.Services...)
-	next, _ = Build(r.State.Read(), &cluster.View{Claim: 2, Deployments: map[string]*cluster.Accepted{"shop": changed}}, "node-1", nil, &told)
+	next, _ = Build(r.State.Read(), &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{"shop": changed}}, "node-1", nil, &told)
 	if !next.Networks[0].Internal || next.Networks[1].Internal {
 		t.Errorf("the previous state overrides the view: %+v", next.Networks)
 	}
@@ -213,7 +214,7 @@ func TestPublished(t *testing.T) {
 	} {
 		web := attached("web", c.networks...)
 		web.Container.Ports = make([]desired.Port, c.ports)
-		v := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{"shop": acceptedDeployment("shop", networks, web)}}
+		v := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"shop": acceptedDeployment("shop", networks, web)}}
 		told, ok := Build(r.State.Read(), v, "node-1", nil, nil)
 		if !ok || len(told.Services) != 1 || told.Services[0].Published != c.want {
 			t.Errorf("%s: %+v", name, told.Services)
@@ -238,7 +239,7 @@ func TestHostGateway(t *testing.T) {
 		web.Container.ExtraHosts = c.hosts
 		a := acceptedDeployment("shop", []desired.Network{{Name: "front", Engine: "front"}}, web)
 		a.HostGateway = c.allowed
-		told, ok := Build(r.State.Read(), &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{"shop": a}}, "node-1", nil, nil)
+		told, ok := Build(r.State.Read(), &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{"shop": a}}, "node-1", nil, nil)
 		if !ok || len(told.Services) != 1 || told.Services[0].HostGateway != c.want {
 			t.Errorf("%s: %+v", name, told.Services)
 		}

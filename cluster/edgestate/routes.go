@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -54,7 +55,7 @@ type Certificate struct {
 func (c Certificate) Key() string { return c.Deployment + "/" + c.Secret + "/" + c.Digest }
 
 // Routes returns the routes of the view with their backends, as the node would serve them.
-func Routes(s *cluster.Snapshot, v *cluster.View, node string) []Route {
+func Routes(s *cluster.Snapshot, v *verified.View, node string) []Route {
 	var c Cache
 	b := c.newBuilder(s, v, node, nil)
 	out := []Route{}
@@ -66,7 +67,7 @@ func Routes(s *cluster.Snapshot, v *cluster.View, node string) []Route {
 
 // RouteCertificates returns the user-supplied certificates that the routes of the accepted
 // revisions use, ordered by deployment and secret.
-func RouteCertificates(v *cluster.View) []Certificate {
+func RouteCertificates(v *verified.View) []Certificate {
 	var out []Certificate
 	for _, name := range deploymentsWith(v, func(d *desired.Deployment) bool { return len(d.RouteSecrets) > 0 }) {
 		d := v.Deployments[name].Desired
@@ -79,7 +80,7 @@ func RouteCertificates(v *cluster.View) []Certificate {
 }
 
 // hasRoutes reports whether the view has any route, including routes to the cluster's own domains.
-func hasRoutes(v *cluster.View) bool {
+func hasRoutes(v *verified.View) bool {
 	if len(v.Cluster.Ingress.ClusterDomains()) > 0 {
 		return true
 	}
@@ -121,13 +122,13 @@ type candidate struct {
 
 // pools computes and caches the backends for the routes of one deployment.
 type pools struct {
-	accepted   *cluster.Accepted
+	accepted   *verified.Accepted
 	candidates map[string][]candidate // by service
 	// backends caches the results of backendsFor. A result depends only on the service and on the
 	// route's port and scheme in the current and the previous revision.
 	backends map[poolKey][]Backend
 	// earlierRoutes caches the routes of earlier revisions, by key.
-	earlierRoutes map[*cluster.Accepted]map[string]*desired.Route
+	earlierRoutes map[*verified.Accepted]map[string]*desired.Route
 	status        cluster.DeploymentStatus
 }
 
@@ -138,11 +139,11 @@ type poolKey struct {
 }
 
 // pools collects the replicas of a deployment that have an address.
-func (b *builder) pools(a *cluster.Accepted) *pools {
+func (b *builder) pools(a *verified.Accepted) *pools {
 	status, _ := b.snapshot.DeploymentStatus(a.Name)
 	p := &pools{
 		accepted: a, candidates: map[string][]candidate{}, backends: map[poolKey][]Backend{},
-		earlierRoutes: map[*cluster.Accepted]map[string]*desired.Route{}, status: status,
+		earlierRoutes: map[*verified.Accepted]map[string]*desired.Route{}, status: status,
 	}
 	replicas := b.replicas(a.Name)
 	ready := b.readyReplicas(replicas)
@@ -232,7 +233,7 @@ func (p *pools) openEarlierRoute(route *desired.Route, c *candidate) *desired.Ro
 }
 
 // routeIn returns the route with the same key and service in an earlier revision, or nil.
-func (p *pools) routeIn(a *cluster.Accepted, route *desired.Route) *desired.Route {
+func (p *pools) routeIn(a *verified.Accepted, route *desired.Route) *desired.Route {
 	if a == nil || a.Desired == nil {
 		return nil
 	}
@@ -265,7 +266,7 @@ func (b *builder) addressOf(r *cluster.Replica) netip.Addr {
 }
 
 // deploymentsWith returns the sorted names of the compiled deployments that match.
-func deploymentsWith(v *cluster.View, matches func(*desired.Deployment) bool) []string {
+func deploymentsWith(v *verified.View, matches func(*desired.Deployment) bool) []string {
 	var names []string
 	for name, a := range v.Deployments {
 		if a.Desired != nil && matches(a.Desired) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -27,7 +28,7 @@ func routeTo(domain, path, service string, port uint16) desired.Route {
 
 // routesView returns edgeView with routes. They include a route whose port differs in the previous
 // revision, and a route to a service on a network that node-3 has no slice of.
-func routesView() *cluster.View {
+func routesView() *verified.View {
 	v := edgeView()
 	shop := v.Deployments["shop"]
 	shop.Desired.Routes = []desired.Route{
@@ -113,7 +114,7 @@ func TestBuildEdgeRoutes(t *testing.T) {
 func TestIngressNodes(t *testing.T) {
 	r := edgeRig(t)
 	yes, no := true, false
-	ingress := func(v *cluster.View, node string) (nodes []string, routes int, more *desired.Ingress) {
+	ingress := func(v *verified.View, node string) (nodes []string, routes int, more *desired.Ingress) {
 		t.Helper()
 		e, ok := Build(r.State.Read(), v, node, nil, nil)
 		if !ok {
@@ -152,7 +153,7 @@ func TestIngressNodes(t *testing.T) {
 
 // manyRoutes returns a state and view with the given number of deployments. Each has one service
 // with two replicas and 100 routes.
-func manyRoutes(t testing.TB, deployments int) (*clustertest.Rig, *cluster.View) {
+func manyRoutes(t testing.TB, deployments int) (*clustertest.Rig, *verified.View) {
 	t.Helper()
 	r := clustertest.NewRig(t)
 	init := clustertest.Init()
@@ -160,7 +161,7 @@ func manyRoutes(t testing.TB, deployments int) (*clustertest.Rig, *cluster.View)
 	r.Must(init)
 	r.Must(&cluster.ReportMesh{Node: "node-1", PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel"})
 	r.Must(&cluster.ApplyPlan{Blocks: []cluster.NodeBlock{{Node: "node-1", Prefix: netip.MustParsePrefix("10.32.0.0/20")}}})
-	v := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}
+	v := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	for i := range deployments {
 		name := fmt.Sprintf("d%d", i)
 		a := acceptedDeployment(name, nil, attached("web", "default"))
@@ -250,7 +251,7 @@ func TestRoutesFollowHold(t *testing.T) {
 		},
 		Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent, HasData: true}},
 	})
-	revision := func(n byte, web, dbHash string) *cluster.Accepted {
+	revision := func(n byte, web, dbHash string) *verified.Accepted {
 		db := attached("db", "front")
 		db.SpecHash, db.Container.Mounts = dbHash, []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
 		a := acceptedDeployment("shop", []desired.Network{{Name: "front", Engine: "front"}}, attached(web, "front"), db)
@@ -261,8 +262,8 @@ func TestRoutesFollowHold(t *testing.T) {
 	}
 	held := revision(2, "app", "db-2")
 	held.Previous = revision(1, "web", "spec-db")
-	v, s := &cluster.View{Claim: 2, Deployments: map[string]*cluster.Accepted{"shop": held}}, r.State.Read()
-	if v.BackupHolds(cluster.HoldState{Format: cluster.FormatNewest, Services: s.Services(), Volumes: s.Volumes()})["shop"] == nil {
+	v, s := &verified.View{Claim: 2, Deployments: map[string]*verified.Accepted{"shop": held}}, r.State.Read()
+	if v.BackupHolds(verified.HoldState{Format: cluster.FormatNewest, Services: s.Services(), Volumes: s.Volumes()})["shop"] == nil {
 		t.Fatal("no hold")
 	}
 	e, _ := Build(s, v, "node-1", nil, nil)

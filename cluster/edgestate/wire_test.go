@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // TestWireRoundTrip checks that states survive a round trip, and that unchanged routes are not sent
@@ -74,7 +75,7 @@ func TestWireRoundTrip(t *testing.T) {
 	v.Deployments["d0"].Desired.Routes = v.Deployments["d0"].Desired.Routes[1:]
 	pass("a route is gone", build(), 100_000)
 	routes := v.Deployments
-	v.Deployments = map[string]*cluster.Accepted{}
+	v.Deployments = map[string]*verified.Accepted{}
 	pass("no route is left", build(), 5_000)
 	v.Deployments = routes
 	pass("all are back", build(), 100_000)

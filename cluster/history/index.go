@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -38,7 +39,7 @@ type entry struct {
 	outcome Outcome
 	reason  string
 	// accepted is the revision in the view, or nil if the view does not hold it.
-	accepted *cluster.Accepted
+	accepted *verified.Accepted
 }
 
 // logged reads the new audit entries, and returns a deployment's revisions, oldest first. After an

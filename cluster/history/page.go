@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -72,7 +73,7 @@ type Page struct {
 type Sources struct {
 	Snapshot *cluster.Snapshot
 	Evidence *cluster.Evidence // of Snapshot
-	View     *cluster.View
+	View     *verified.View
 	// Compile returns a deployment as of a commit. If the commit has no valid version of the
 	// deployment, Compile returns nil without an error.
 	Compile func(deployment string, commit signing.Hash) (*desired.Deployment, error)
@@ -110,7 +111,7 @@ func (x *Index) Page(ctx context.Context, in Sources, q Query) *Page {
 // merge combines the revisions in the view with the logged revisions, newest first. For the period
 // that the view covers, the view decides which valid revisions exist: the log may also mention a
 // commit that this node has not accepted.
-func merge(in Sources, newest *cluster.Accepted, logged []entry) []entry {
+func merge(in Sources, newest *verified.Accepted, logged []entry) []entry {
 	var held []entry
 	for a := newest; a != nil && a.Desired != nil; a = a.Previous {
 		claim, recent := in.Snapshot.Claim(a.Claim)
@@ -139,7 +140,7 @@ func merge(in Sources, newest *cluster.Accepted, logged []entry) []entry {
 
 // correctOutcomes applies the cluster state to the outcomes, because events are recorded later than
 // the state and can be lost. The parameter complete reports whether the whole audit log was read.
-func correctOutcomes(s *cluster.Snapshot, newest *cluster.Accepted, all []entry, complete bool) {
+func correctOutcomes(s *cluster.Snapshot, newest *verified.Accepted, all []entry, complete bool) {
 	var recorded cluster.DeploymentStatus
 	if newest != nil {
 		recorded, _ = s.DeploymentStatus(newest.Name)
@@ -153,7 +154,7 @@ func correctOutcomes(s *cluster.Snapshot, newest *cluster.Accepted, all []entry,
 		case isNewest && newest.RolledBack(recorded) && e.outcome != RolledBack:
 			e.outcome, e.reason = RolledBack, recorded.Failure
 		case e.outcome != RollingOut:
-		case isNewest && cluster.HasPausedRollout(s, newest):
+		case isNewest && verified.HasPausedRollout(s, newest):
 			e.outcome, e.reason = Failed, "the rollout is paused"
 		case !isNewest && complete:
 			e.outcome = Superseded

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -21,7 +22,7 @@ import (
 type shop struct {
 	*clustertest.Rig
 	index    Index
-	newest   *cluster.Accepted
+	newest   *verified.Accepted
 	tags     map[signing.Hash]int
 	compiles int
 }
@@ -58,7 +59,7 @@ func (s *shop) deploy(message string, events ...cluster.EventType) signing.Hash 
 	if s.newest != nil {
 		s.newest.Previous = nil
 	}
-	s.newest = &cluster.Accepted{Name: "shop", Revision: id, Desired: d, Previous: s.newest, Signers: []signing.Approval{{Signer: "alice"}}}
+	s.newest = &verified.Accepted{Name: "shop", Revision: id, Desired: d, Previous: s.newest, Signers: []signing.Approval{{Signer: "alice"}}}
 	replica := clustertest.Replica(s.tags[id], uint64(s.tags[id]))
 	replica.Revision = id
 	service, _ := s.State.Read().Service("shop", "api")
@@ -75,7 +76,7 @@ func (s *shop) record(id signing.Hash, events ...cluster.EventType) {
 }
 
 func (s *shop) sources() Sources {
-	return Sources{Snapshot: s.State.Read(), Evidence: s.State.Read().Evidence(), View: &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": s.newest}}, Compile: s.compile}
+	return Sources{Snapshot: s.State.Read(), Evidence: s.State.Read().Evidence(), View: &verified.View{Deployments: map[string]*verified.Accepted{"shop": s.newest}}, Compile: s.compile}
 }
 
 func (s *shop) page(q Query) *Page {

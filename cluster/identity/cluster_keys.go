@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // This file holds the operations on the cluster's own keys, which only a voter can decrypt.
@@ -71,12 +72,12 @@ func (i *Identity) Certify(s *cluster.Snapshot, name string, key ed25519.PublicK
 
 // KeyCommand returns the command for the next step of a key rotation. New keys are encrypted to the
 // given voters.
-func (i *Identity) KeyCommand(s *cluster.Snapshot, plan cluster.KeyPlan, voters map[string]string, now time.Time, random io.Reader) (cluster.Command, error) {
+func (i *Identity) KeyCommand(s *cluster.Snapshot, plan verified.KeyPlan, voters map[string]string, now time.Time, random io.Reader) (cluster.Command, error) {
 	generation := cluster.CA{Generation: plan.Generation}
 	switch plan.Action {
-	case cluster.KeyActionBeginCA:
+	case verified.KeyActionBeginCA:
 		return &cluster.RotateCA{Step: cluster.RotationBegin, CA: generation}, nil
-	case cluster.KeyActionAddCA:
+	case verified.KeyActionAddCA:
 		current, err := i.CA(s)
 		if err != nil {
 			return nil, err
@@ -87,14 +88,14 @@ func (i *Identity) KeyCommand(s *cluster.Snapshot, plan cluster.KeyPlan, voters 
 		}
 		key, err := next.seal(cluster.SealedNextCAKey, voters)
 		return &cluster.RotateCA{Step: cluster.RotationProgress, CA: ca, Key: key}, err
-	case cluster.KeyActionFinishCA:
+	case verified.KeyActionFinishCA:
 		next, err := i.openCA(s, cluster.SealedNextCAKey, s.Meta().Keys.NextCA.Certificate)
 		if err != nil {
 			return nil, err
 		}
 		key, err := next.seal(cluster.SealedCAKey, voters)
 		return &cluster.RotateCA{Step: cluster.RotationFinish, CA: generation, Key: key}, err
-	case cluster.KeyActionNewSecret:
+	case verified.KeyActionNewSecret:
 		earlier, err := i.unitSecrets(s)
 		if err != nil {
 			return nil, err

@@ -15,7 +15,9 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -25,7 +27,7 @@ import (
 type rotationCluster struct {
 	*sealedState
 	nodes  []*rotationNode
-	view   cluster.View
+	view   verified.View
 	random io.Reader
 }
 
@@ -86,7 +88,7 @@ func (c *rotationCluster) claim() uint64 {
 
 // lead takes the leader's next step, if one is ready.
 func (c *rotationCluster) lead() {
-	if plan := cluster.PlanKeys(c.state.Read(), &c.view); plan.Ready() {
+	if plan := verified.PlanKeys(c.state.Read(), &c.view); plan.Ready() {
 		command, err := c.voter().KeyCommand(c.state.Read(), plan, c.voters(), epoch, c.random)
 		must(c.t, err)
 		c.apply(command)
@@ -176,7 +178,7 @@ func TestRotationKeepsNodesConnected(t *testing.T) {
 		first := c.voter().AuthorityHash()
 		for range 2 {
 			c.view.KeyRequests.CA = c.claim()
-			for cluster.PlanKeys(c.state.Read(), &c.view).Action != cluster.KeyActionNone {
+			for verified.PlanKeys(c.state.Read(), &c.view).Action != verified.KeyActionNone {
 				n := c.nodes[random.IntN(len(c.nodes))]
 				report := c.step(n)
 				if random.IntN(4) == 0 { // it crashes before it reports
@@ -380,12 +382,12 @@ func (s bundleSigner) Sign(digest [32]byte) (signature, certificate []byte, err 
 func TestBundleAcrossRotation(t *testing.T) {
 	c := newRotationCluster(t)
 	thief, first := c.nodes[0].steal(t), c.voter().AuthorityHash()
-	verify := func(signer *Identity, pinned [32]byte) (*cluster.BundleReport, error) {
+	verify := func(signer *Identity, pinned [32]byte) (*proof.BundleReport, error) {
 		var bundle bytes.Buffer
-		must(t, cluster.WriteBundle(&bundle, c.state.Read(), bundleSigner{signer}))
-		return cluster.VerifyBundle(&bundle, cluster.BundleOptions{CAHash: &pinned})
+		must(t, proof.WriteBundle(&bundle, c.state.Read(), bundleSigner{signer}))
+		return proof.VerifyBundle(&bundle, proof.BundleOptions{CAHash: &pinned})
 	}
-	warnsOfRetiredCA := func(report *cluster.BundleReport) bool {
+	warnsOfRetiredCA := func(report *proof.BundleReport) bool {
 		return slices.ContainsFunc(report.Warnings, func(w string) bool { return strings.Contains(w, "was retired") })
 	}
 	c.view.KeyRequests.CA = c.claim()

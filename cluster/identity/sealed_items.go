@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // ErrNoUnitSecret is returned if the leader has not yet created the cluster secret. The encryption
@@ -99,14 +100,14 @@ func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
 //
 // Before log format 10, the result also includes ClusterUnit, because older members cannot work
 // without the key of cluster.yaml.
-func UnitKeysOf(s *cluster.Snapshot, v *cluster.View, node string) map[string]bool {
+func UnitKeysOf(s *cluster.Snapshot, v *verified.View, node string) map[string]bool {
 	units := s.DeploymentsOn(node)
 	delete(units, ClusterUnit)
 	if s.Format() < cluster.FormatRevocation {
 		units[ClusterUnit] = true
 	}
 	if v != nil && v.Cluster.IngressNode(node) {
-		running := cluster.RunningView(s, v)
+		running := verified.RunningView(s, v)
 		for _, c := range slices.Concat(edgestate.RouteCertificates(v), edgestate.RouteCertificates(running)) {
 			units[c.Deployment] = true
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -122,10 +123,10 @@ func TestUnitSecretOfAnOlderCluster(t *testing.T) {
 func TestUnitKeysOf(t *testing.T) {
 	s := newSealedState(t)
 	blog := &desired.Deployment{Name: "blog", RouteSecrets: []desired.RouteSecret{{Name: "tls"}}}
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"blog": {Name: "blog", Desired: blog}}}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"blog": {Name: "blog", Desired: blog}}}
 	ingress := true
 	view.Cluster.Nodes = map[string]desired.NodeSettings{"node-1": {Ingress: &ingress}}
-	want := func(node string, v *cluster.View, want string) {
+	want := func(node string, v *verified.View, want string) {
 		t.Helper()
 		if got := strings.Join(slices.Sorted(maps.Keys(UnitKeysOf(s.state.Read(), v, node))), " "); got != want {
 			t.Errorf("%s may have the identities of %s, want %s", node, got, want)

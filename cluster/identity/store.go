@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 // The files of a node's identity.
@@ -98,7 +98,7 @@ func (s *Store) Load() (*Identity, error) {
 	}
 	id, err := newIdentity(f, s.clock)
 	if err != nil {
-		return nil, fmt.Errorf("load identity from %s: %w: %s", s.dir, err, cluster.DamageAdvice)
+		return nil, fmt.Errorf("load identity from %s: %w: %s", s.dir, err, diskstore.DamageAdvice)
 	}
 	return id, nil
 }
@@ -204,10 +204,10 @@ func (s *Store) write(name string, data []byte) error {
 
 // withAdvice wraps a file system error in ErrUnreadable, and adds advice for the operator.
 func (s *Store) withAdvice(path string, err error) error {
-	advice := cmp.Or(cluster.DiskAdvice(s.dir, err), "check the disk")
+	advice := cmp.Or(diskstore.DiskAdvice(s.dir, err), "check the disk")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		advice = cluster.DamageAdvice
+		advice = diskstore.DamageAdvice
 	case errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTDIR):
 		advice = "move away the file or directory that blocks this path"
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // A claim is a log entry that names an approved commit. A leader that has refused the newest claim
@@ -28,7 +29,7 @@ type Agreement struct {
 
 // AgreementWith computes the Agreement from the latest heartbeats. If the leader has not refused a
 // claim, no agreement is needed and only the leader is counted.
-func AgreementWith(view *cluster.View, self string, members []cluster.Node, heartbeats map[string]LastHeartbeat) Agreement {
+func AgreementWith(view *verified.View, self string, members []cluster.Node, heartbeats map[string]LastHeartbeat) Agreement {
 	a := Agreement{With: 1}
 	if view == nil || view.Refusal == nil {
 		return a
@@ -65,7 +66,7 @@ func (a Agreement) Outvoted(led time.Duration) bool {
 // Another node has accepted the claim, and the clocks of both nodes are now close to the leader's
 // clock, so that both can accept a new claim. Without a new claim, the two nodes would disagree on
 // the desired state until the next commit.
-func ClocksAgreeAgain(view *cluster.View, self string, heartbeats map[string]LastHeartbeat) bool {
+func ClocksAgreeAgain(view *verified.View, self string, heartbeats map[string]LastHeartbeat) bool {
 	agrees := func(n LastHeartbeat) bool { return n.ClockOffset.Abs() < cluster.ClockTolerance/2 }
 	if own, found := heartbeats[self]; !view.Untimely() || !found || !agrees(own) {
 		return false

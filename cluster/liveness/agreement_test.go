@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -30,7 +31,7 @@ func TestAgreement(t *testing.T) {
 		{name: "one is silent", said: []Heartbeat{with, {}}, later: true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			view := &cluster.View{Claim: 7, Commit: own, Refusal: &signing.Refusal{Reason: cluster.ReasonWrongTime}}
+			view := &verified.View{Claim: 7, Commit: own, Refusal: &signing.Refusal{Reason: cluster.ReasonWrongTime}}
 			if test.accepted {
 				view.Refusal = nil
 			}
@@ -68,7 +69,7 @@ func TestClocksAgreeAgain(t *testing.T) {
 		"the other has not judged it": {cluster.ReasonWrongTime, LastHeartbeat{Heartbeat: refuses}, LastHeartbeat{Heartbeat: Heartbeat{Claim: 6}}, false},
 		"no clock has a part in it":   {signing.ReasonUnsigned, LastHeartbeat{Heartbeat: refuses}, LastHeartbeat{Heartbeat: accepts}, false},
 	} {
-		view := &cluster.View{Claim: 7, Refusal: &signing.Refusal{Reason: test.reason}}
+		view := &verified.View{Claim: 7, Refusal: &signing.Refusal{Reason: test.reason}}
 		if got := ClocksAgreeAgain(view, "self", map[string]LastHeartbeat{"self": test.own, "other": test.other}); got != test.want {
 			t.Errorf("%s: %t", name, got)
 		}

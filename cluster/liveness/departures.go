@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // DepartureTimeout is how long a node that a commit removes may remain a member while its replicas
@@ -36,7 +37,7 @@ type Departures struct {
 // Being Suspect is not enough, because a Suspect node has only just left the routes and may still
 // be answering requests. A node that is not Down also waits while it may have the only complete copy
 // of the history; see HistoryTimeout. Due returns nil if v is nil.
-func (d *Departures) Due(s *cluster.Snapshot, v *cluster.View, heard map[string]LastHeartbeat, now time.Time) map[string]bool {
+func (d *Departures) Due(s *cluster.Snapshot, v *verified.View, heard map[string]LastHeartbeat, now time.Time) map[string]bool {
 	if v == nil {
 		return nil
 	}

@@ -6,13 +6,14 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // TestDepartures checks that a removed node stays until its replicas have moved, but no longer than
 // DepartureTimeout.
 func TestDepartures(t *testing.T) {
-	removed := &cluster.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}}}
+	removed := &verified.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}}}
 	for _, test := range []struct {
 		name   string
 		state  cluster.NodeState
@@ -52,10 +53,10 @@ func TestDepartures(t *testing.T) {
 func TestRevertedDepartureRestartsTimeout(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.ApplyPlan{Create: []cluster.Replica{clustertest.Replica(1, 1)}})
-	removed, kept := new(cluster.View), new(cluster.View)
+	removed, kept := new(verified.View), new(verified.View)
 	removed.Cluster.Nodes = map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}
 	var d Departures
-	for i, view := range []*cluster.View{removed, kept, removed, nil} {
+	for i, view := range []*verified.View{removed, kept, removed, nil} {
 		if due := d.Due(r.State.Read(), view, nil, clustertest.Start.Add(time.Duration(i)*DepartureTimeout*2/3)); len(due) != 0 {
 			t.Errorf("look %d: %v leave", i, due)
 		}
@@ -69,7 +70,7 @@ func TestDepartureWaitsForHistory(t *testing.T) {
 	for len(r.State.Read().Segments()) == 0 {
 		r.Must(&cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventConverged}}})
 	}
-	removed := &cluster.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}}}
+	removed := &verified.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"node-1": {Availability: desired.NodeRemoved}}}}
 	lacks := func(n int) Heartbeat { return Heartbeat{Index: r.Index, History: HistoryGaps{Missing: n}} }
 	for _, test := range []struct {
 		name   string

@@ -3,8 +3,8 @@ package notify
 import (
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -15,7 +15,7 @@ func TestCommitStatusesNameTheEnvironment(t *testing.T) {
 		r := newRig(t, forge(desired.GitHub, "https://api.github.com"))
 		stop := r.lead()
 		defer stop()
-		r.set(func(_ *status.Status, view *cluster.View) { view.Environments = []string{"live", "staging"} })
+		r.set(func(_ *status.Status, view *verified.View) { view.Environments = []string{"live", "staging"} })
 		r.deployment(shop("", revisionA, status.HealthProgressing, ""))
 		r.wantStatuses("first environment", "pending jaco/prod/shop@live aa deploying")
 		r.deployment(status.Deployment{Name: "shop--staging", Target: revisionB, Health: status.HealthProgressing})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -70,7 +71,7 @@ type notice struct {
 // input holds the cluster state from which facts are computed.
 type input struct {
 	status *status.Status
-	view   *cluster.View
+	view   *verified.View
 	nodes  []cluster.Node
 	drift  []cluster.RecordedEvent // drift corrections that are new to the receiver
 	// content returns an ID for a unit's content at the branch head, or "" if it is unknown.
@@ -351,7 +352,7 @@ func downReason(s *status.Status, n *cluster.Node) string {
 
 // invalidOf returns the reason why a deployment's newest revision is invalid, such as a compile
 // failure. It returns nil if the revision is valid.
-func invalidOf(view *cluster.View, name string) *cluster.Invalid {
+func invalidOf(view *verified.View, name string) *verified.Invalid {
 	if view == nil || view.Deployments[name] == nil {
 		return nil
 	}

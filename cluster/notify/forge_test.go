@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -54,7 +55,7 @@ func TestCommitStatuses(t *testing.T) {
 		r.wantStatuses("degraded", "failure jaco/prod/shop aa degraded: web: no node")
 		r.deployment(shop(revisionA, revisionA, status.HealthHealthy, ""))
 		r.wantStatuses("healthy again", "success jaco/prod/shop aa deployed and healthy")
-		r.set(func(st *status.Status, _ *cluster.View) {
+		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revisionB, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob"}}}
 		})
 		r.wantStatuses("awaits", "pending jaco/prod/shop bb needs approval: 1 of 2 signatures (alice); can still sign: bob")
@@ -63,16 +64,16 @@ func TestCommitStatuses(t *testing.T) {
 		r.wantStatuses("another leader")
 		stop()
 		// A later revision arrives while there is no leader.
-		r.set(func(st *status.Status, _ *cluster.View) { st.Sync.Pending = nil })
+		r.set(func(st *status.Status, _ *verified.View) { st.Sync.Pending = nil })
 		r.deployment(shop(revisionA, revisionC, status.HealthProgressing, ""))
 		stop = r.lead()
 		r.wantStatuses("replaced", "error jaco/prod/shop bb superseded by a later commit before it was deployed", "pending jaco/prod/shop cc deploying")
-		r.set(func(st *status.Status, _ *cluster.View) {
+		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync.Head = revisionB
 			st.Sync.Refused = []status.Refusal{{Revision: revisionB, Head: revisionB, Code: "unsigned", Reason: "no signature"}}
 		})
 		r.wantStatuses("refused", "failure jaco/prod bb refused (unsigned): no signature")
-		r.set(func(st *status.Status, _ *cluster.View) { st.Sync.Accepted = revisionB })
+		r.set(func(st *status.Status, _ *verified.View) { st.Sync.Accepted = revisionB })
 		r.wantStatuses("accepted after all", "success jaco/prod bb accepted")
 		stop()
 	})
@@ -86,7 +87,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		r := newRig(t, settings)
 		r.content = strings.Repeat("1", 40)
 		waits := func(revision string) {
-			r.set(func(st *status.Status, _ *cluster.View) {
+			r.set(func(st *status.Status, _ *verified.View) {
 				st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revision, Need: 1, Eligible: []string{"bob"}}}
 			})
 		}
@@ -100,7 +101,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		r.wantStatuses("another leader")
 		waits(revisionC)
 		r.wantStatuses("another push, another leader")
-		r.set(func(_ *status.Status, view *cluster.View) { view.Cluster.Notifications = channels(slack("ops")) })
+		r.set(func(_ *status.Status, view *verified.View) { view.Cluster.Notifications = channels(slack("ops")) })
 		r.want("a channel", "*awaiting-approval* [prod] deployment shop at cc")
 		waits(revisionA)
 		r.want("another push to a channel")
@@ -109,7 +110,7 @@ func TestWaitingThroughOtherPushes(t *testing.T) {
 		r.mu.Unlock()
 		waits(revisionB)
 		r.want("another content", "*awaiting-approval* [prod] deployment shop at bb")
-		r.set(func(_ *status.Status, view *cluster.View) { view.Cluster.Notifications = settings })
+		r.set(func(_ *status.Status, view *verified.View) { view.Cluster.Notifications = settings })
 		r.wantStatuses("and at the forge", "error jaco/prod/shop aa superseded by a later commit before it was deployed", "pending jaco/prod/shop bb needs approval: 0 of 1 signatures; can still sign: bob")
 		stop()
 	})
@@ -123,7 +124,7 @@ func TestApprovedAfterOtherPushes(t *testing.T) {
 		r.content = strings.Repeat("1", 40)
 		stop := r.lead()
 		waits := func(revision string) {
-			r.set(func(st *status.Status, _ *cluster.View) {
+			r.set(func(st *status.Status, _ *verified.View) {
 				st.Sync.Pending = []status.Pending{{Deployment: "shop", Revision: revision, Need: 1, Eligible: []string{"bob"}}}
 			})
 		}
@@ -131,7 +132,7 @@ func TestApprovedAfterOtherPushes(t *testing.T) {
 		r.wantStatuses("awaits", "pending jaco/prod/shop aa needs approval: 0 of 1 signatures; can still sign: bob")
 		waits(revisionB)
 		r.wantStatuses("another push")
-		r.set(func(st *status.Status, _ *cluster.View) { st.Sync.Pending = nil })
+		r.set(func(st *status.Status, _ *verified.View) { st.Sync.Pending = nil })
 		r.deployment(shop("", revisionB, status.HealthProgressing, ""))
 		r.wantStatuses("approved", "pending jaco/prod/shop aa deploying")
 		stop()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -25,7 +26,7 @@ func TestJobFailed(t *testing.T) {
 				run.EndedAt, run.ExitCode = &at, &code
 			}
 			runs = append([]status.Run{run}, runs...)
-			r.set(func(st *status.Status, _ *cluster.View) {
+			r.set(func(st *status.Status, _ *verified.View) {
 				st.Jobs = []status.Job{{Deployment: "shop", Job: "backup", Runs: runs}}
 			})
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -49,7 +50,7 @@ func TestStoredKeys(t *testing.T) {
 			},
 			Volumes: []status.Volume{{Deployment: "a", Name: "data", State: cluster.VolumeSuperseded, RestoredFrom: &at}},
 		},
-		view:  &cluster.View{Deployments: map[string]*cluster.Accepted{"c": {Invalid: &cluster.Invalid{Revision: signing.Hash{1}, Reason: text}}}},
+		view:  &verified.View{Deployments: map[string]*verified.Accepted{"c": {Invalid: &verified.Invalid{Revision: signing.Hash{1}, Reason: text}}}},
 		nodes: []cluster.Node{{Name: "n4", State: cluster.NodeDown, Since: at, Reason: text}},
 		drift: []cluster.RecordedEvent{{Number: 7}},
 	}

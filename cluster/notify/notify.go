@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -27,7 +28,7 @@ type State interface {
 
 // Views provides the desired state that this node has accepted.
 type Views interface {
-	View() *cluster.View
+	View() *verified.View
 	Changed() <-chan struct{}
 }
 

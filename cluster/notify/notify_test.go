@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
@@ -63,7 +64,7 @@ func TestCertificates(t *testing.T) {
 				at := until
 				c.NotAfter = &at
 			}
-			r.set(func(st *status.Status, _ *cluster.View) { st.Certificates = []status.Certificate{c} })
+			r.set(func(st *status.Status, _ *verified.View) { st.Certificates = []status.Certificate{c} })
 		}
 		say(status.CertificatePending, "")
 		say(status.CertificateValid, "")
@@ -92,7 +93,7 @@ func TestDrained(t *testing.T) {
 		stop := r.lead()
 		defer func() { stop() }()
 		say := func(availability desired.NodeAvailability, drain *status.Drain) {
-			r.set(func(st *status.Status, _ *cluster.View) {
+			r.set(func(st *status.Status, _ *verified.View) {
 				st.Nodes = []status.Node{{Name: "n1", Availability: string(availability), Drain: drain}}
 			})
 		}
@@ -120,29 +121,29 @@ func TestNotices(t *testing.T) {
 		r := newRig(t, channels(slack("ops")))
 		stop := r.lead()
 		defer stop()
-		r.set(func(st *status.Status, _ *cluster.View) {
+		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync = status.Sync{Head: revisionB, Refused: []status.Refusal{
 				{Revision: revisionB, Head: revisionB, Code: "unsigned", Reason: "commit bb is not signed", Advice: "git commit --amend -S"},
 				{Revision: revisionA, Head: revisionA, Code: "foxtrot-merge"}, // an earlier refusal, already fixed
 			}}
 		})
 		r.want("refused", "*refused* [prod] commit bb0000000000 was refused (unsigned): commit bb is not signed\n```git commit --amend -S```")
-		r.set(func(st *status.Status, _ *cluster.View) { st.Sync.Accepted = revisionB })
+		r.set(func(st *status.Status, _ *verified.View) { st.Sync.Accepted = revisionB })
 		r.want("accepted after all")
-		r.set(func(st *status.Status, _ *cluster.View) {
+		r.set(func(st *status.Status, _ *verified.View) {
 			st.Sync.Head, st.Sync.Refused = revisionC, nil
 			st.Sync.Pending = []status.Pending{{
 				Deployment: "shop", Revision: revisionC, Have: []string{"alice"}, Need: 2, Eligible: []string{"bob", "carol"}, Command: "git tag -s approve/shop/1",
 			}}
 		})
 		r.want("awaiting", "*awaiting-approval* [prod] deployment shop at cc0000000000 needs approval: 1 of 2 signatures (alice); can still sign: bob, carol\n```git tag -s approve/shop/1```")
-		r.set(func(st *status.Status, view *cluster.View) {
+		r.set(func(st *status.Status, view *verified.View) {
 			st.Sync.Pending = nil
 			st.Sync.Invalid = &status.Invalid{Revision: revisionC, Reason: "cluster.yaml:3: no"}
 			st.Deployments = []status.Deployment{shop(revisionA, revisionA, status.HealthProgressing, "")}
-			accepted := &cluster.Accepted{Name: "shop", Invalid: &cluster.Invalid{Reason: "deployments/shop/compose.yaml:7: <no>"}}
+			accepted := &verified.Accepted{Name: "shop", Invalid: &verified.Invalid{Reason: "deployments/shop/compose.yaml:7: <no>"}}
 			accepted.Invalid.Revision[0] = 0xcc
-			view.Deployments = map[string]*cluster.Accepted{"shop": accepted}
+			view.Deployments = map[string]*verified.Accepted{"shop": accepted}
 		})
 		r.deployment(status.Deployment{Name: "wiki", Revision: revisionA, Target: revisionA, Sync: status.AxisSuspect, Reason: "approved with a stolen key", Health: status.HealthProgressing})
 		r.want("invalid", "*refused* [prod] cluster.yaml at cc0000000000 is invalid, so the last valid version stays in effect: cluster.yaml:3: no",
@@ -273,7 +274,7 @@ func TestReceiversFollowClusterYAML(t *testing.T) {
 		defer stop()
 		r.want("nobody")
 		settings := func(n *desired.Notifications) {
-			r.set(func(_ *status.Status, view *cluster.View) { view.Cluster.Notifications = n })
+			r.set(func(_ *status.Status, view *verified.View) { view.Cluster.Notifications = n })
 		}
 		settings(channels(slack("ops")))
 		r.want("added", "*degraded*")
@@ -418,7 +419,7 @@ func TestQueueIsBounded(t *testing.T) {
 		gate := make(chan struct{})
 		r.answer = func(recorded) *http.Response { <-gate; return respond(http.StatusOK, "") }
 		stop := r.lead()
-		r.set(func(st *status.Status, _ *cluster.View) {
+		r.set(func(st *status.Status, _ *verified.View) {
 			for n := range 2 * maxQueue {
 				st.Deployments = append(st.Deployments, status.Deployment{
 					Name: fmt.Sprintf("d%04d", n), Revision: revisionA, Target: revisionA, Health: status.HealthDegraded, Reason: "x",

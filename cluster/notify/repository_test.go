@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -14,7 +15,7 @@ func TestRepositoryProblems(t *testing.T) {
 		stop := r.lead()
 		defer stop()
 		sync := func(state cluster.SyncState, reason string) {
-			r.set(func(st *status.Status, _ *cluster.View) { st.Sync.State, st.Sync.Reason = state, reason })
+			r.set(func(st *status.Status, _ *verified.View) { st.Sync.State, st.Sync.Reason = state, reason })
 		}
 		const failing = "*repository* [prod] the cluster cannot fetch the fleet repository, so new commits are not deployed: "
 		const working = "*repository* [prod] the cluster can fetch the fleet repository again"

@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -37,7 +38,7 @@ type rig struct {
 
 	mu     sync.Mutex // guards the fields below
 	index  uint64
-	view   *cluster.View
+	view   *verified.View
 	status *status.Status
 	news   chan struct{} // closed when the view is replaced
 	// calls holds the recorded requests. answer returns the response to a request, or nil to
@@ -71,7 +72,7 @@ func newRig(t *testing.T, settings *desired.Notifications) *rig {
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
 	r := &rig{
 		t: t, state: state, logged: &bytes.Buffer{}, news: make(chan struct{}),
-		view:    &cluster.View{Deployments: map[string]*cluster.Accepted{}, Cluster: desired.Cluster{Notifications: settings}},
+		view:    &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: desired.Cluster{Notifications: settings}},
 		status:  &status.Status{Cluster: status.Cluster{ID: "0123456789abcdef", Name: "prod"}},
 		secrets: map[string]string{"token": "S3CRET-token", "ops-url": "https://hooks.example.com/S3CRET-path", "signing": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"},
 		answer:  func(recorded) *http.Response { return respond(http.StatusOK, "ok") },
@@ -113,7 +114,7 @@ func (r *rig) apply(command cluster.Command) uint64 {
 }
 
 // set changes the status and the view, and wakes the Notifier.
-func (r *rig) set(change func(st *status.Status, view *cluster.View)) {
+func (r *rig) set(change func(st *status.Status, view *verified.View)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st, view := *r.status, *r.view
@@ -126,7 +127,7 @@ func (r *rig) set(change func(st *status.Status, view *cluster.View)) {
 
 // deployment adds d to the status, replacing any deployment with the same name.
 func (r *rig) deployment(d status.Deployment) {
-	r.set(func(st *status.Status, _ *cluster.View) {
+	r.set(func(st *status.Status, _ *verified.View) {
 		if i := slices.IndexFunc(st.Deployments, func(old status.Deployment) bool { return old.Name == d.Name }); i >= 0 {
 			st.Deployments[i] = d
 		} else {
@@ -141,7 +142,7 @@ func shop(runs, wants string, health status.HealthAxis, reason string) status.De
 }
 
 // View implements Views.
-func (r *rig) View() *cluster.View {
+func (r *rig) View() *verified.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.view

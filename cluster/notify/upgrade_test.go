@@ -6,6 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/tests/harness/rig/bubble"
 )
 
@@ -17,7 +18,7 @@ func TestUpgradeFailed(t *testing.T) {
 		stop := r.lead()
 		defer stop()
 		says := func(beat liveness.UpgradeStatus) {
-			r.set(func(st *status.Status, _ *cluster.View) {
+			r.set(func(st *status.Status, _ *verified.View) {
 				st.Nodes = []status.Node{{Name: "n1", State: cluster.NodeReady, Availability: "active", Version: "v1.6.0", Upgrade: &beat}}
 			})
 		}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
@@ -185,12 +186,12 @@ func (c *Client) Audit(ctx context.Context, request AuditRequest, each func(clus
 }
 
 // Trace links a container or replica to the signatures that approved it.
-func (c *Client) Trace(ctx context.Context, id string) (*cluster.TraceReport, error) {
+func (c *Client) Trace(ctx context.Context, id string) (*proof.TraceReport, error) {
 	out, err := c.api.Trace(ctx, &jacov1.TraceRequest{Id: id})
 	if err != nil {
 		return nil, c.explain(err)
 	}
-	report := new(cluster.TraceReport)
+	report := new(proof.TraceReport)
 	if err := json.Unmarshal(out.GetTraceJson(), report); err != nil {
 		return nil, fmt.Errorf("decode trace: %w", err)
 	}

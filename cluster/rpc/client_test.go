@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
@@ -197,8 +198,8 @@ func TestRefreshAndTrace(t *testing.T) {
 	if head, contains, err := c.Refresh(t.Context(), "ab"); head != "head of ab" || !contains || err != nil {
 		t.Errorf("refresh: %q, %v, %v", head, contains, err)
 	}
-	want := &cluster.TraceReport{Container: "12", Facts: []cluster.Fact{{Name: "node", Value: "n1", Source: cluster.FactReported}}}
-	m.trace = func(id string) (*cluster.TraceReport, error) {
+	want := &proof.TraceReport{Container: "12", Facts: []proof.Fact{{Name: "node", Value: "n1", Source: proof.FactReported}}}
+	m.trace = func(id string) (*proof.TraceReport, error) {
 		if id != "12" {
 			return nil, fmt.Errorf("no container %s: %w", id, ErrNotFound)
 		}

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
@@ -29,15 +29,15 @@ func (r readControl) Commits(ctx context.Context, in *jacov1.CommitsRequest) (*j
 }
 
 // CommitsSince returns an accepted commit and the accepted commits after it, as described for
-// cluster.CommitsSince. It returns nil if the daemon is too old to support the call.
-func (c *Client) CommitsSince(ctx context.Context, revision, deployment string) ([]cluster.BranchCommit, error) {
+// verified.CommitsSince. It returns nil if the daemon is too old to support the call.
+func (c *Client) CommitsSince(ctx context.Context, revision, deployment string) ([]verified.BranchCommit, error) {
 	out, err := c.api.Commits(ctx, &jacov1.CommitsRequest{Since: revision, Deployment: deployment})
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return nil, c.explain(err)
 	}
-	var commits []cluster.BranchCommit
+	var commits []verified.BranchCommit
 	for _, commit := range out.GetCommits() {
-		commits = append(commits, cluster.BranchCommit{ID: commit.GetId(), Subject: commit.GetSubject(), Supersedes: commit.GetSupersedes()})
+		commits = append(commits, verified.BranchCommit{ID: commit.GetId(), Subject: commit.GetSubject(), Supersedes: commit.GetSupersedes()})
 	}
 	return commits, nil
 }

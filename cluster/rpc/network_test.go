@@ -20,6 +20,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -56,7 +57,7 @@ func TestEachProtocolHasItsServices(t *testing.T) {
 	s.node.unitKey = func(string, string) (*identity.UnitKey, error) { return shop, nil }
 	s.node.check = func(string, Secret) (time.Time, error) { return noon.AddDate(100, 0, 0), nil }
 	s.node.hello = func(context.Context, string) (*HelloResult, error) { return &HelloResult{Checkpoint: []byte("x")}, nil }
-	s.member.trace = func(string) (*cluster.TraceReport, error) { return &cluster.TraceReport{}, nil }
+	s.member.trace = func(string) (*proof.TraceReport, error) { return &proof.TraceReport{}, nil }
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	ctx = metadata.AppendToOutgoingContext(ctx, bearerHeader, bearerScheme+"0123456789abcdef.AAAAAAAAAAAAAAAAAAAAAA")
@@ -189,9 +190,9 @@ func TestNonMemberConnectionsAreBounded(t *testing.T) {
 		return &HelloResult{Checkpoint: []byte("x")}, nil
 	}
 	s.node.check = func(string, Secret) (time.Time, error) { return noon.AddDate(100, 0, 0), nil }
-	s.member.trace = func(string) (*cluster.TraceReport, error) {
+	s.member.trace = func(string) (*proof.TraceReport, error) {
 		taken.Store(int64(len(s.listener.read.slots)))
-		return &cluster.TraceReport{}, nil
+		return &proof.TraceReport{}, nil
 	}
 	peers, _ := c.peers(t, two, s)
 	for protocol, stranger := range map[string]struct {
@@ -282,11 +283,11 @@ func TestRemoteRead(t *testing.T) {
 	c, s := oneNode(t)
 	client, _ := readerOf(t, c, s, noon.AddDate(100, 0, 0))
 	s.member.records, s.member.lines = []cluster.AuditRecord{{Number: 3}}, []LogLine{{Slot: 4}}
-	s.member.trace = func(id string) (*cluster.TraceReport, error) {
+	s.member.trace = func(id string) (*proof.TraceReport, error) {
 		if id != "r1" {
 			return nil, errors.Join(ErrNotFound)
 		}
-		return &cluster.TraceReport{Replica: id}, nil
+		return &proof.TraceReport{Replica: id}, nil
 	}
 	s.member.export = func(w io.Writer) error { _, err := w.Write([]byte("bundle")); return err }
 	got, err := client.Status(t.Context())

@@ -9,17 +9,18 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
 // PeerGrants serves secrets and backups from a voter to a non-voting node. The parameter node is
-// the caller's name, taken from its certificate. A request for anything that cluster.SecretGrants
+// the caller's name, taken from its certificate. A request for anything that verified.SecretGrants
 // does not list for the caller returns an error that wraps ErrForbidden.
 type PeerGrants interface {
 	// Decrypt decrypts one value of cluster.yaml.
 	Decrypt(ctx context.Context, node, encrypted string) ([]byte, error)
 	// RepositoryPasswords returns the passwords of a deployment's repositories, newest first.
-	RepositoryPasswords(ctx context.Context, node string, of cluster.BackupRepository) ([]string, error)
+	RepositoryPasswords(ctx context.Context, node string, of verified.BackupRepository) ([]string, error)
 	// AccessBackups runs a backup request on the calling node's behalf, and writes the result to w.
 	// It serves repositories whose passwords the caller is not given.
 	AccessBackups(ctx context.Context, node string, request *BackupRequest, w io.Writer) error
@@ -40,7 +41,7 @@ const (
 // BackupRequest asks a voter to access the backups of one volume.
 type BackupRequest struct {
 	Action BackupAction
-	Series cluster.BackupSeries
+	Series verified.BackupSeries
 	// Identity identifies the backup target as the caller found it. The voter must find the same
 	// identity at the target.
 	Identity string
@@ -90,7 +91,7 @@ func (s *peerServer) RepositoryPasswords(ctx context.Context, in *jacov1.Reposit
 	if s.network.Grants == nil {
 		return nil, toStatus(errNoGrants)
 	}
-	passwords, err := s.network.Grants.RepositoryPasswords(ctx, callerOf(ctx), cluster.BackupRepository{Target: in.GetTarget(), Deployment: in.GetDeployment()})
+	passwords, err := s.network.Grants.RepositoryPasswords(ctx, callerOf(ctx), verified.BackupRepository{Target: in.GetTarget(), Deployment: in.GetDeployment()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -99,7 +100,7 @@ func (s *peerServer) RepositoryPasswords(ctx context.Context, in *jacov1.Reposit
 
 // RepositoryPasswords asks a voter for the passwords of a deployment's repositories, newest first.
 // The first call may take seconds, because the voter runs a deliberately slow key derivation.
-func (p *Peers) RepositoryPasswords(ctx context.Context, node string, of cluster.BackupRepository) ([]string, error) {
+func (p *Peers) RepositoryPasswords(ctx context.Context, node string, of verified.BackupRepository) ([]string, error) {
 	var out *jacov1.RepositoryPasswordsResponse
 	err := p.call(ctx, node, "ask", proposeTimeout, func(ctx context.Context, api jacov1.PeerClient) (err error) {
 		out, err = api.RepositoryPasswords(ctx, &jacov1.RepositoryPasswordsRequest{Target: of.Target, Deployment: of.Deployment})
@@ -118,7 +119,7 @@ func (s *peerServer) AccessBackups(in *jacov1.AccessBackupsRequest, stream grpc.
 	}
 	request := &BackupRequest{
 		Action:   BackupAction(in.GetAction()),
-		Series:   cluster.BackupSeries{Target: in.GetTarget(), Name: cluster.DataName{Deployment: in.GetDeployment(), Volume: in.GetVolume()}},
+		Series:   verified.BackupSeries{Target: in.GetTarget(), Name: cluster.DataName{Deployment: in.GetDeployment(), Volume: in.GetVolume()}},
 		Identity: in.GetIdentity(), SharedOnly: in.GetSharedOnly(), IDs: in.GetIds(), Verification: cluster.Verification(in.GetVerification()),
 	}
 	err := s.network.Grants.AccessBackups(stream.Context(), callerOf(stream.Context()), request, backupSender{stream})

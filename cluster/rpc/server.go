@@ -13,7 +13,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
@@ -52,8 +54,8 @@ type Member interface {
 	// the head is the given revision or descends from it. The revision may be empty.
 	Refresh(ctx context.Context, revision string) (head string, contains bool, err error)
 	// CommitsSince returns an accepted commit and the accepted commits after it, as described for
-	// cluster.CommitsSince.
-	CommitsSince(revision, deployment string) []cluster.BranchCommit
+	// verified.CommitsSince.
+	CommitsSince(revision, deployment string) []verified.BranchCommit
 	// Reanchor makes this node trust the given commit of a rewritten git history.
 	Reanchor(ctx context.Context, operator string, commit signing.Hash) (*ReanchorResult, error)
 	// MoveRepository changes the URL or the credentials of the cluster's repository. It returns
@@ -64,7 +66,7 @@ type Member interface {
 	// BackupKeys returns the passwords of the backup targets.
 	BackupKeys(ctx context.Context, operator string) ([]BackupKey, error)
 	// Trace links a container or replica to the signatures that approved it.
-	Trace(ctx context.Context, id string) (*cluster.TraceReport, error)
+	Trace(ctx context.Context, id string) (*proof.TraceReport, error)
 	// Receipt returns this node's signed statement that a deployment is healthy, and since when. The
 	// name may have an environment, as in "shop@staging".
 	Receipt(ctx context.Context, deployment string) (string, error)

@@ -18,7 +18,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -30,7 +32,7 @@ type fakeMember struct {
 	state        chan struct{} // closed and replaced at each change
 	asked        int           // calls of Status
 	refresh      func(ctx context.Context, revision string) (string, bool, error)
-	trace        func(id string) (*cluster.TraceReport, error)
+	trace        func(id string) (*proof.TraceReport, error)
 	export       func(io.Writer) error
 	records      []cluster.AuditRecord
 	filter       cluster.AuditFilter
@@ -89,7 +91,7 @@ func (m *fakeMember) Refresh(ctx context.Context, revision string) (string, bool
 }
 
 // CommitsSince implements Member.
-func (m *fakeMember) CommitsSince(string, string) []cluster.BranchCommit { return nil }
+func (m *fakeMember) CommitsSince(string, string) []verified.BranchCommit { return nil }
 
 // MoveRepository implements Member.
 func (m *fakeMember) MoveRepository(_ context.Context, operator string, request *MoveRequest) ([]string, error) {
@@ -117,7 +119,7 @@ func (m *fakeMember) Reanchor(_ context.Context, operator string, commit signing
 }
 
 // Trace implements Member.
-func (m *fakeMember) Trace(_ context.Context, id string) (*cluster.TraceReport, error) {
+func (m *fakeMember) Trace(_ context.Context, id string) (*proof.TraceReport, error) {
 	return m.trace(id)
 }
 
@@ -386,7 +388,7 @@ func TestErrorsKeepTheirMessage(t *testing.T) {
 		{fmt.Errorf("ask: %w", context.Canceled), context.Canceled, context.Canceled.Error()},
 		{fmt.Errorf("too early: %w", ErrNotInitialized), ErrNotInitialized, ErrNotInitialized.Error()},
 	} {
-		m.trace = func(string) (*cluster.TraceReport, error) { return nil, test.err }
+		m.trace = func(string) (*proof.TraceReport, error) { return nil, test.err }
 		m.refresh = func(context.Context, string) (string, bool, error) { return "", false, test.err }
 		m.export = func(io.Writer) error { return test.err }
 		m.failure = test.err

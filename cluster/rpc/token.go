@@ -207,7 +207,7 @@ func CheckTTL(kind cluster.TokenKind, ttl time.Duration) error {
 }
 
 // CheckToken verifies the token that a client presents. The parameter stored is the cluster's
-// record for that ID (cluster.EffectiveToken), or nil. Errors wrap cluster.ErrToken and include
+// record for that ID (verified.EffectiveToken), or nil. Errors wrap cluster.ErrToken and include
 // advice.
 //
 // A join token that was already used passes this check, because the node that used it may be

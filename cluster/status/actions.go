@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -83,7 +84,7 @@ func actionStatus(in Input, q *cluster.TagRequest, all []cluster.TagRequest) Act
 	}
 	begun := !q.BeganAt.IsZero()
 	switch {
-	case !begun && a.Action != signing.ActionRestart && cluster.Overtaken(q, in.View):
+	case !begun && a.Action != signing.ActionRestart && verified.Overtaken(q, in.View):
 		a.State, a.Reason = TagFailed, "a commit changed the deployment before the tag took effect: push a new tag"
 	case !begun && !q.Waits(in.Now):
 		a.State, a.Reason = TagFailed, fmt.Sprintf("the tag did not take effect within %s: push a new tag", cluster.RunRequestAge)
@@ -151,11 +152,11 @@ func retryState(in Input, q *cluster.TagRequest) (TagState, string) {
 	switch {
 	case q.BeganAt.IsZero():
 		return TagPending, "the retry begins when the rollback has started and the nodes have checked their images"
-	case cluster.Overtaken(q, in.View) || recorded.Request != q.ID:
+	case verified.Overtaken(q, in.View) || recorded.Request != q.ID:
 		return TagDone, "a later commit or retry has followed"
 	case a.RolledBack(recorded):
 		return TagFailed, "the revision was rolled back again: " + recorded.Failure
-	case cluster.HasPausedRollout(in.Snapshot, a):
+	case verified.HasPausedRollout(in.Snapshot, a):
 		return TagFailed, "a rollout is paused again"
 	case recorded.Converged != q.Revision:
 		return TagPending, "revision " + q.Revision.Short() + " is being rolled out"
@@ -178,7 +179,7 @@ func approveCommand(q *cluster.TagRequest, all []cluster.TagRequest) string {
 
 // RetryCommand returns the shell command that retries revision a of the view. The parameter requests
 // holds the recorded tags, whose names it avoids.
-func RetryCommand(v *cluster.View, a *cluster.Accepted, requests []cluster.TagRequest) string {
+func RetryCommand(v *verified.View, a *verified.Accepted, requests []cluster.TagRequest) string {
 	deployment := signing.QualifiedName(signing.SplitUnitName(v.Environments, a.Name))
 	var name string
 	for n := 1; name == "" || slices.ContainsFunc(requests, func(o cluster.TagRequest) bool { return o.Tag == name }); n++ {

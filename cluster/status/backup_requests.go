@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // BackupRequestState is the progress of an unscheduled backup.
@@ -45,7 +46,7 @@ func backupRequestStatuses(in Input) []BackupRequest {
 	if in.View == nil {
 		return out
 	}
-	state := cluster.HoldState{
+	state := verified.HoldState{
 		Format: in.Snapshot.Format(), Statuses: in.Snapshot.DeploymentStatuses(), Services: in.Snapshot.Services(),
 		Volumes: in.Snapshot.Volumes(), Results: in.Snapshot.BackupResults(), Nodes: in.Snapshot.Nodes(),
 	}
@@ -78,7 +79,7 @@ func backupRequestStatuses(in Input) []BackupRequest {
 
 // backupTagStatuses returns the status of each backup that a tag requests. It skips volumes that
 // have no x-jaco-backup in the given revision.
-func backupTagStatuses(s *cluster.HoldState, q *cluster.TagRequest, a *cluster.Accepted, now time.Time) []BackupRequest {
+func backupTagStatuses(s *verified.HoldState, q *cluster.TagRequest, a *verified.Accepted, now time.Time) []BackupRequest {
 	var out []BackupRequest
 	status := BackupRequest{Deployment: q.Deployment, Tag: q.Tag, Signer: q.Signer}
 	for _, v := range a.Desired.Volumes {
@@ -104,7 +105,7 @@ func backupTagStatuses(s *cluster.HoldState, q *cluster.TagRequest, a *cluster.A
 	return out
 }
 
-func (s BackupRequest) pending(b cluster.PendingBackup) BackupRequest {
+func (s BackupRequest) pending(b verified.PendingBackup) BackupRequest {
 	s.Volume, s.Node, s.State, s.Reason = b.Volume, b.Node, BackupRequestWaiting, b.Problem
 	if b.Problem != "" {
 		s.State = BackupRequestFailed

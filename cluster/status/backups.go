@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -65,7 +66,7 @@ type LostVolume struct {
 	Advice string `json:"advice"`
 }
 
-func lostVolume(w *cluster.Witness, deployment string, v *desired.Volume) *LostVolume {
+func lostVolume(w *verified.Witness, deployment string, v *desired.Volume) *LostVolume {
 	if !w.IsLost(deployment, v) {
 		return nil
 	}
@@ -118,7 +119,7 @@ func backupStatuses(in Input) []Backup {
 	}
 	view, records := in.View.InForce(in.Snapshot.DeploymentStatuses()), in.Snapshot.Backups()
 	var queue []dueBackup
-	witness := cluster.NewWitness(in.Snapshot, in.View, in.Now)
+	witness := verified.NewWitness(in.Snapshot, in.View, in.Now)
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
 			continue
@@ -149,7 +150,7 @@ func backupStatuses(in Input) []Backup {
 }
 
 // volumeBackupStatus also returns when the volume's next scheduled backup is or was due, or zero.
-func volumeBackupStatus(in Input, view *cluster.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string) (s Backup, due time.Time) {
+func volumeBackupStatus(in Input, view *verified.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string) (s Backup, due time.Time) {
 	record, found := in.Snapshot.Backup(deployment, v.Name)
 	if !found || !record.Describes(engine) {
 		record = cluster.Backup{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -32,7 +33,7 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		report := backupReport(s, "node-1", test.recordEngine, test.recordOf)
 		report.Backup.Warnings = []cluster.BackupWarning{{Kind: cluster.BackupNotVerified, Message: "no space"}, {Kind: cluster.BackupShrank, Message: "it shrank", Remedy: "restore it"}}
 		s.Must(report)
-		view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{
+		view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{
 			Name: "data", Engine: test.engine, Backup: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "15 3 * * *", Timezone: "UTC"}},
 		}}}}}}
 		view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
@@ -58,14 +59,14 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 // TestBackupStatus checks the state, reason and warnings that status shows for a volume's backups.
 func TestBackupStatus(t *testing.T) {
 	now := time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Volumes: []desired.Volume{{
 		Name: "data", Backup: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "15 3 * * *", Timezone: "UTC"}},
 	}}}}}}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
 	good := cluster.Backup{Deployment: "shop", Volume: "data", Began: now.Add(-8 * time.Hour), Ended: now.Add(-8 * time.Hour), Saved: now.Add(-8 * time.Hour), Target: "main"}
 	for name, c := range map[string]struct {
 		change func(*cluster.Backup)
-		view   func(*cluster.View)
+		view   func(*verified.View)
 		state  BackupState
 		reason string
 	}{
@@ -74,7 +75,7 @@ func TestBackupStatus(t *testing.T) {
 		"failed":        {change: func(b *cluster.Backup) { b.Problem = "the disk is full" }, state: BackupFailed, reason: "the disk is full"},
 		"unproved":      {change: func(b *cluster.Backup) { b.Unproved = "no orders" }, state: BackupUnproved, reason: "no orders"},
 		"overdue":       {change: func(b *cluster.Backup) { b.Saved = now.Add(-40 * time.Hour) }, state: BackupOverdue, reason: "scheduled for 2026-12-20T03:15:00Z"},
-		"nowhere to go": {view: func(v *cluster.View) { v.Cluster.Backup = nil }, state: BackupFailed, reason: "backup.targets"},
+		"nowhere to go": {view: func(v *verified.View) { v.Cluster.Backup = nil }, state: BackupFailed, reason: "backup.targets"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clustertest.Initialized(t)
@@ -118,7 +119,7 @@ func TestStateBackups(t *testing.T) {
 		}
 	}
 	s.Must(report("node-2", "node-2"))
-	view := &cluster.View{}
+	view := &verified.View{}
 	view.Cluster.Backup = &desired.Backup{
 		Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}, Cluster: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "*/30 * * * *", Timezone: "UTC"}},
 	}
@@ -145,7 +146,7 @@ func TestBackupRequestStatus(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	r.Must(shopData())
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{
 		Name: "shop", Volumes: []desired.Volume{{Name: "cache"}, {Name: "data", Backup: &desired.VolumeBackup{}}},
 	}}}}
 	if got, err := view.BackupVolumes("shop"); err != nil || len(got) != 1 || got[0] != "data" {
@@ -180,10 +181,10 @@ func TestQueuedBackupNamesTheBackupAhead(t *testing.T) {
 	s := clustertest.Initialized(t)
 	s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
 	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_a_data"}, {DockerName: "jaco_b_data"}}, Complete: true})
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{}}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}
 	for _, name := range []string{"a", "b"} {
-		view.Deployments[name] = &cluster.Accepted{Name: name, Desired: &desired.Deployment{Name: name, Volumes: []desired.Volume{{
+		view.Deployments[name] = &verified.Accepted{Name: name, Desired: &desired.Deployment{Name: name, Volumes: []desired.Volume{{
 			Name: "data", Backup: &desired.VolumeBackup{Schedule: desired.Schedule{Cron: "* * * * *", Timezone: "UTC"}},
 		}}}}
 	}

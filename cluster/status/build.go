@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/signing"
@@ -17,7 +18,7 @@ import (
 // Input holds the inputs of Build.
 type Input struct {
 	Snapshot *cluster.Snapshot
-	View     *cluster.View // the desired state that the answering node has verified; nil if not known yet
+	View     *verified.View // the desired state that the answering node has verified; nil if not known yet
 	Now      time.Time
 	// Health holds the scheduler's assessment of each deployment.
 	Health map[string]DeploymentHealth
@@ -249,7 +250,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 	recorded, _ := in.Snapshot.DeploymentStatus(name)
 	state.Revision = hashText(recorded.Converged)
 
-	var accepted *cluster.Accepted
+	var accepted *verified.Accepted
 	if in.View != nil {
 		accepted = in.View.Deployments[name]
 	}
@@ -277,7 +278,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 	state.Services = serviceStatuses(in, name, services, replicas)
 	if accepted != nil {
 		for i := range state.Services {
-			state.Services[i].Note = cluster.SeparateData(accepted.Desired, services[state.Services[i].Name])
+			state.Services[i].Note = verified.SeparateData(accepted.Desired, services[state.Services[i].Name])
 		}
 	}
 	setSyncAxis(&state, accepted, pending)
@@ -289,7 +290,7 @@ func deploymentStatus(in Input, name string, replicas []cluster.Replica, pending
 
 // setSyncAxis sets a deployment's Sync field. Problems with the repository's content or approvals
 // take precedence over an unfinished rollout.
-func setSyncAxis(state *Deployment, accepted *cluster.Accepted, pending *signing.Pending) {
+func setSyncAxis(state *Deployment, accepted *verified.Accepted, pending *signing.Pending) {
 	if accepted != nil && accepted.Invalid != nil {
 		state.Sync, state.Reason = AxisInvalid, accepted.Invalid.Reason
 		return
@@ -386,8 +387,8 @@ func serviceStatus(in Input, deployment, name string, spec *desired.Service, rep
 
 // rolloutStatus returns the rollout state and reason to show for a service. spec is the service's
 // current spec, or nil if the service was removed or its spec is unknown.
-func rolloutStatus(view *cluster.View, record *cluster.Service, spec *desired.Service) (state cluster.RolloutState, reason string) {
-	var accepted *cluster.Accepted
+func rolloutStatus(view *verified.View, record *cluster.Service, spec *desired.Service) (state cluster.RolloutState, reason string) {
+	var accepted *verified.Accepted
 	if view != nil {
 		accepted = view.Deployments[record.Deployment]
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -31,16 +32,16 @@ func spec(name, version string) desired.Service {
 }
 
 // accepted returns a revision of the deployment shop with the given services.
-func accepted(revision signing.Hash, services ...desired.Service) *cluster.Accepted {
-	return &cluster.Accepted{
+func accepted(revision signing.Hash, services ...desired.Service) *verified.Accepted {
+	return &verified.Accepted{
 		Name: "shop", Revision: revision, Signers: []signing.Approval{{Signer: "alice"}},
 		Desired: &desired.Deployment{Name: "shop", Services: services},
 	}
 }
 
 // viewOf returns a view that contains the deployment shop, or no deployment if shop is nil.
-func viewOf(shop *cluster.Accepted) *cluster.View {
-	v := &cluster.View{Claim: 7, Commit: newCommit, Anchor: clustertest.Anchor().ID, Signers: []string{"alice"}, Deployments: map[string]*cluster.Accepted{}}
+func viewOf(shop *verified.Accepted) *verified.View {
+	v := &verified.View{Claim: 7, Commit: newCommit, Anchor: clustertest.Anchor().ID, Signers: []string{"alice"}, Deployments: map[string]*verified.Accepted{}}
 	if shop != nil {
 		v.Deployments["shop"] = shop
 	}
@@ -65,13 +66,13 @@ func markConverged(r *clustertest.Rig, revision signing.Hash) {
 	r.Must(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: revision}}})
 }
 
-func statusOf(r *clustertest.Rig, view *cluster.View) *Status {
+func statusOf(r *clustertest.Rig, view *verified.View) *Status {
 	r.T.Helper()
 	return Build(Input{Snapshot: r.State.Read(), View: view, Soft: Soft{Node: "node-1"}})
 }
 
 func TestStatusAxes(t *testing.T) {
-	invalid := &cluster.Invalid{Revision: newCommit, Reason: "deployments/shop/compose.yaml:3: no"}
+	invalid := &verified.Invalid{Revision: newCommit, Reason: "deployments/shop/compose.yaml:3: no"}
 	broken := accepted(oldCommit, spec("api", "1"))
 	broken.Invalid = invalid
 	waiting := viewOf(accepted(oldCommit, spec("api", "1")))
@@ -82,14 +83,14 @@ func TestStatusAxes(t *testing.T) {
 	fresh.Pending = []signing.Pending{{Unit: "shop", Revision: newCommit, Reason: "needs bob", Command: "git tag"}}
 	waits := "commit " + newCommit.Short() + " is waiting for approval: needs bob\ngit tag"
 	outdated := accepted(oldCommit, spec("api", "1"))
-	outdated.Outdated = &cluster.Outdated{Reason: "1 of 2 approvals"}
+	outdated.Outdated = &verified.Outdated{Reason: "1 of 2 approvals"}
 	suspect := accepted(oldCommit, spec("api", "1"))
-	suspect.Outdated = &cluster.Outdated{Suspect: true, Reason: "laptop lost"}
+	suspect.Outdated = &verified.Outdated{Suspect: true, Reason: "laptop lost"}
 
 	for _, test := range []struct {
 		name      string
 		converged signing.Hash
-		view      *cluster.View
+		view      *verified.View
 		health    DeploymentHealth
 		want      Deployment // Services and Ignored are not compared
 	}{
@@ -101,7 +102,7 @@ func TestStatusAxes(t *testing.T) {
 			Deployment{Target: newCommit.String(), Signers: []string{"alice"}, Sync: AxisOutOfSync, Health: HealthMissing}},
 		{"does not compile", oldCommit, viewOf(broken), DeploymentHealth{HealthHealthy, ""},
 			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisInvalid, Health: HealthHealthy, Reason: invalid.Reason}},
-		{"never compiled", signing.Hash{}, viewOf(&cluster.Accepted{Name: "shop", Invalid: invalid}), DeploymentHealth{HealthMissing, "nothing"},
+		{"never compiled", signing.Hash{}, viewOf(&verified.Accepted{Name: "shop", Invalid: invalid}), DeploymentHealth{HealthMissing, "nothing"},
 			Deployment{Signers: []string{}, Sync: AxisInvalid, Health: HealthMissing, Reason: invalid.Reason}},
 		{"waits for a signature", oldCommit, waiting, DeploymentHealth{HealthHealthy, ""},
 			Deployment{Revision: oldCommit.String(), Target: oldCommit.String(), Signers: []string{"alice"}, Sync: AxisAwaitingApproval, Health: HealthHealthy, Reason: waits}},
@@ -237,7 +238,7 @@ func TestStatusSync(t *testing.T) {
 		}})
 	}
 	view := viewOf(nil)
-	view.ClusterInvalid = &cluster.Invalid{Revision: newCommit, Reason: "cluster.yaml:1: no"}
+	view.ClusterInvalid = &verified.Invalid{Revision: newCommit, Reason: "cluster.yaml:1: no"}
 	view.Pending = []signing.Pending{{Unit: "shop", Revision: newCommit, Need: 2, Command: "git …", Reason: "needs two"}}
 	got := Build(Input{Snapshot: r.State.Read(), View: view}).Sync
 	want := Sync{
@@ -351,14 +352,14 @@ func TestStatusShowsLeaderFetch(t *testing.T) {
 func TestStatusListsAreNeverNull(t *testing.T) {
 	mayBeNull := []string{"fetched_at", "invalid", "started_at", "restarts", "cpu_pressure", "memory_pressure", "disk_used", "cpu", "memory", "disk", "firewall", "ingress", "index", "lag", "heartbeat_age", "clock_offset", "drain", "upgrade"}
 	null := regexp.MustCompile(`"([a-z_]+)":null`)
-	pending := viewOf(&cluster.Accepted{Name: "shop"})
+	pending := viewOf(&verified.Accepted{Name: "shop"})
 	pending.Pending = []signing.Pending{{Unit: "shop"}}
 	busy := clustertest.Initialized(t)
 	replicaAt(busy, 1, 1, "1")
 	for name, status := range map[string]*Status{
 		"nothing at all":    statusOf(clustertest.NewRig(t), nil),
 		"no view yet":       statusOf(clustertest.Initialized(t), nil),
-		"empty view":        statusOf(clustertest.Initialized(t), &cluster.View{}),
+		"empty view":        statusOf(clustertest.Initialized(t), &verified.View{}),
 		"empty deployment":  statusOf(busy, pending),
 		"service alone":     statusOf(clustertest.Initialized(t), viewOf(accepted(newCommit, spec("api", "1")))),
 		"replica, no view":  statusOf(busy, nil),

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -94,7 +95,7 @@ type suppliedName struct{ deployment, secret string }
 
 // wantedCertificates returns the TLS setting of each domain that needs a certificate. If routes for
 // one domain disagree, the public CA takes precedence, as it does in the ingress.
-func wantedCertificates(view *cluster.View) map[string]routeTLS {
+func wantedCertificates(view *verified.View) map[string]routeTLS {
 	wanted := map[string]routeTLS{}
 	add := func(deployment, domain string, tls desired.RouteTLS) {
 		if domain != "" && tls.Mode != desired.TLSOff && wanted[domain].Mode != desired.TLSAuto {

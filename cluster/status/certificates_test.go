@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -47,7 +48,7 @@ func TestCertificateStatuses(t *testing.T) {
 	for _, secret := range []string{"own", "soon", "spent"} {
 		routes = append(routes, desired.Route{Domain: secret + ".example", Path: "/", TLS: desired.RouteTLS{Mode: desired.TLSSecret, Secret: secret}})
 	}
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Routes: routes}}}}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": {Name: "shop", Desired: &desired.Deployment{Name: "shop", Routes: routes}}}}
 	view.Cluster.Ingress = &desired.Ingress{WebhookDomain: "hook.example", ACME: desired.ACME{DNS: desired.DNSZones{{Name: "zone.example"}}}}
 	at := func(d time.Duration) *time.Time { when := now.Add(d); return &when }
 	next := now.Add(time.Hour).UTC().Format(time.RFC3339)

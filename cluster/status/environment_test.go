@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -17,7 +18,7 @@ func TestStatusShowsEnvironments(t *testing.T) {
 	for _, d := range st.Deployments {
 		got += fmt.Sprintf(" %s=%s@%s", d.Name, d.Folder, d.Environment)
 	}
-	got += " " + cluster.GiveUpTrailer((&cluster.Volume{Node: "n1", DockerName: "jaco_shop_data", Deployment: "shop"}), view)
+	got += " " + verified.GiveUpTrailer((&cluster.Volume{Node: "n1", DockerName: "jaco_shop_data", Deployment: "shop"}), view)
 	if want := `[prod staging] shop=shop@prod shop--staging=shop@staging "Give-Up: n1/jaco_shop_data@prod"`; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // supersededByFailover reports whether a completed failover replaced the volume copy with a
@@ -25,7 +26,7 @@ func addFailoverNotes(in Input, deployments []Deployment) {
 		files := in.View.Deployments[v.Deployment].Desired
 		for k := range deployments[i].Services {
 			s := &deployments[i].Services[k]
-			if files == nil || !slices.ContainsFunc(cluster.VolumesOf(files, files.Service(s.Name)), func(u cluster.VolumeUse) bool { return u.DockerName == v.DockerName }) {
+			if files == nil || !slices.ContainsFunc(verified.VolumesOf(files, files.Service(s.Name)), func(u verified.VolumeUse) bool { return u.DockerName == v.DockerName }) {
 				continue
 			}
 			s.Note = cluster.JoinReasons(s.Note, fmt.Sprintf("volume %s was restored from the backup of %s after node %s was lost; later writes exist only on that node",

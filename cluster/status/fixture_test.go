@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -57,14 +58,14 @@ func putNamedToken(number int, kind cluster.TokenKind, name string) *cluster.Put
 }
 
 // heldShop returns a view in which revision 2 is held and db is kept at it.
-func heldShop(first, second func(d *desired.Deployment)) (*cluster.View, cluster.DeploymentStatus) {
-	return &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": shopRevision(2, shopRevision(1, nil, first), second)}},
+func heldShop(first, second func(d *desired.Deployment)) (*verified.View, cluster.DeploymentStatus) {
+	return &verified.View{Deployments: map[string]*verified.Accepted{"shop": shopRevision(2, shopRevision(1, nil, first), second)}},
 		cluster.DeploymentStatus{Name: "shop", Converged: signing.Hash{1}, RolledBack: signing.Hash{2}, Kept: []cluster.KeptService{{Service: "db", Healthy: signing.Hash{2}}}}
 }
 
 // shopRevision returns revision n of a deployment with the services db and web. The spec hash of
 // each service is its name followed by n.
-func shopRevision(n byte, previous *cluster.Accepted, change func(d *desired.Deployment)) *cluster.Accepted {
+func shopRevision(n byte, previous *verified.Accepted, change func(d *desired.Deployment)) *verified.Accepted {
 	attach := func() []desired.Attachment { return []desired.Attachment{{Network: "default"}} }
 	d := &desired.Deployment{
 		Name: "shop",
@@ -83,7 +84,7 @@ func shopRevision(n byte, previous *cluster.Accepted, change func(d *desired.Dep
 		s := &d.Services[i]
 		s.SpecHash, s.Container.Image = fmt.Sprint(s.Name, n), fmt.Sprint(s.Name, ":", n)
 	}
-	return &cluster.Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: d, Previous: previous}
+	return &verified.Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: d, Previous: previous}
 }
 
 // withVolumes returns an initialized cluster at FormatVolumes.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -45,7 +46,7 @@ type PathMount struct {
 }
 
 // PathMounts lists the host paths of the replicas that have not ended and are not being stopped.
-func PathMounts(view *cluster.View, replicas []cluster.Replica) []PathMount {
+func PathMounts(view *verified.View, replicas []cluster.Replica) []PathMount {
 	var mounts []PathMount
 	for i := range replicas {
 		r := &replicas[i]
@@ -69,7 +70,7 @@ func slotName(key cluster.ServiceKey, slot int) string {
 
 // SplitPathWarnings returns a warning for each host path that is written on one node and mounted on
 // another. Writers that all ask for separate data cause no warning.
-func SplitPathWarnings(view *cluster.View, mounts []PathMount, detected map[string]cluster.PathContent) []string {
+func SplitPathWarnings(view *verified.View, mounts []PathMount, detected map[string]cluster.PathContent) []string {
 	split := map[string]map[string]bool{} // the involved replicas, by path
 	for _, w := range mounts {
 		if w.ReadOnly || detected[w.Path] != "" {

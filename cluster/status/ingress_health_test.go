@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -147,7 +148,7 @@ func probed(unreachable bool) *edgestate.MeshStatus {
 }
 
 // routedShop returns a view with a route, and starts the route's only replica on node-1.
-func routedShop(r *clustertest.Rig) *cluster.View {
+func routedShop(r *clustertest.Rig) *verified.View {
 	r.Must(&cluster.ReportMesh{Node: "node-1", PublicKey: [32]byte{1}, Port: 51820, Mode: "kernel"})
 	block := netip.PrefixFrom(r.State.Read().Meta().Pool.Addr(), cluster.BlockBits)
 	subnet := netip.PrefixFrom(block.Addr(), 24)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -76,13 +77,13 @@ func keysStatus(in Input) Keys {
 		secret.Reason = "the old key is kept until the re-encrypted files are rolled out in " + cluster.ListNames(stale.Deployments)
 	}
 
-	switch plan := cluster.PlanKeys(in.Snapshot, in.View); plan.Action {
-	case cluster.KeyActionNone:
-	case cluster.KeyActionNewSecret:
+	switch plan := verified.PlanKeys(in.Snapshot, in.View); plan.Action {
+	case verified.KeyActionNone:
+	case verified.KeyActionNewSecret:
 		secret.Rotating, secret.Reason = true, rotationReason(plan, in.Snapshot)
 	default:
 		ca.Rotating, ca.Reason = true, rotationReason(plan, in.Snapshot)
-		if cluster.SecretRotationDue(in.Snapshot, in.View) {
+		if verified.SecretRotationDue(in.Snapshot, in.View) {
 			secret.Rotating, secret.Reason = true, "waiting for the CA rotation to finish; the cluster's state is not backed up until then"
 		}
 	}
@@ -90,7 +91,7 @@ func keysStatus(in Input) Keys {
 }
 
 // rotationReason explains why the next step of a key rotation is delayed, or returns "".
-func rotationReason(p cluster.KeyPlan, s *cluster.Snapshot) string {
+func rotationReason(p verified.KeyPlan, s *cluster.Snapshot) string {
 	contested := slices.DeleteFunc(slices.Clone(p.Waiting), func(name string) bool {
 		node, _ := s.Node(name)
 		return node.Rotation.Stage != cluster.KeysContested

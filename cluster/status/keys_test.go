@@ -7,13 +7,14 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 func TestKeysStatus(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.RemoveNode{Name: "node-2"})
-	view := &cluster.View{}
+	view := &verified.View{}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "nas", Path: "/mnt"}}}
 	input := func() Input { return Input{Snapshot: r.State.Read(), View: view} }
 	wantWarnings := func(parts ...string) {
@@ -53,17 +54,17 @@ func TestTokenStatusFollowsOwner(t *testing.T) {
 	issued := r.Must(putNamedToken(1, cluster.TokenRead, "ci")).Index
 	for _, test := range []struct {
 		name   string
-		alice  cluster.TokenOwner
+		alice  verified.TokenOwner
 		state  cluster.TokenState
 		reason string
 	}{
-		{"listed", cluster.TokenOwner{}, cluster.TokenActive, ""},
-		{"removed", cluster.TokenOwner{Removed: true}, cluster.TokenRevoked, "removed from trust.yaml"},
-		{"added again", cluster.TokenOwner{RevokedThrough: issued + 1}, cluster.TokenRevoked, "removed from trust.yaml"},
-		{"compromised", cluster.TokenOwner{RevokedThrough: issued, Compromised: true}, cluster.TokenRevoked, "compromised"},
-		{"issued afterwards", cluster.TokenOwner{RevokedThrough: issued - 1, Compromised: true}, cluster.TokenActive, ""},
+		{"listed", verified.TokenOwner{}, cluster.TokenActive, ""},
+		{"removed", verified.TokenOwner{Removed: true}, cluster.TokenRevoked, "removed from trust.yaml"},
+		{"added again", verified.TokenOwner{RevokedThrough: issued + 1}, cluster.TokenRevoked, "removed from trust.yaml"},
+		{"compromised", verified.TokenOwner{RevokedThrough: issued, Compromised: true}, cluster.TokenRevoked, "compromised"},
+		{"issued afterwards", verified.TokenOwner{RevokedThrough: issued - 1, Compromised: true}, cluster.TokenActive, ""},
 	} {
-		view := &cluster.View{TokenOwners: map[string]cluster.TokenOwner{"alice": test.alice}}
+		view := &verified.View{TokenOwners: map[string]verified.TokenOwner{"alice": test.alice}}
 		got := tokenStatuses(Input{Snapshot: r.State.Read(), View: view, Now: r.Now})
 		if len(got) != 1 || got[0].State != test.state || !strings.Contains(got[0].RevokeReason, test.reason) || got[0].Node != "node-2" {
 			t.Errorf("%s: %+v, want state %s and reason %q", test.name, got, test.state, test.reason)

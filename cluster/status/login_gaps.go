@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // loginGap is a node that cannot enforce `auth` on routes.
@@ -54,7 +55,7 @@ type routePlace struct{ domain, path string }
 // protectedRoutes returns the routes with `auth` that this node serves, by deployment.
 func protectedRoutes(in Input) map[string]map[routePlace]bool {
 	found := map[string]map[routePlace]bool{}
-	for name, a := range cluster.RunningView(in.Snapshot, in.View).Deployments {
+	for name, a := range verified.RunningView(in.Snapshot, in.View).Deployments {
 		if a.Desired == nil {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -29,7 +30,7 @@ func loginInput(t *testing.T, format uint32, version string, beat liveness.Heart
 		"node-1": {Heartbeat: liveness.Heartbeat{Version: "v2", Format: cluster.FormatNewest}}, "node-2": {Heartbeat: beat},
 	}}
 	return Input{
-		Snapshot: r.State.Read(), View: &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": shop}},
+		Snapshot: r.State.Read(), View: &verified.View{Deployments: map[string]*verified.Accepted{"shop": shop}},
 		Soft: Soft{Node: "node-1", Version: "v2", Quorum: true, FromLeader: leader},
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // metricsWarnings returns a warning if a deployment has the privilege "metrics" although the metrics
 // listener is disabled.
-func metricsWarnings(view *cluster.View) []string {
+func metricsWarnings(view *verified.View) []string {
 	if view == nil || view.Cluster.Metrics != nil {
 		return nil
 	}

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 func TestMetricsWarnings(t *testing.T) {
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"blog": {}, "monitoring": {Allowed: []string{desired.PrivilegeMetrics}}}}
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"blog": {}, "monitoring": {Allowed: []string{desired.PrivilegeMetrics}}}}
 	if got := metricsWarnings(view); len(got) != 1 || !strings.HasPrefix(got[0], "deployment monitoring has the privilege metrics") {
 		t.Errorf("warnings = %q, want one about the disabled listener", got)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -168,7 +169,7 @@ func TestStatusNodeReasons(t *testing.T) {
 		node    cluster.Node
 		soft    Soft
 		heard   *liveness.LastHeartbeat
-		view    *cluster.View
+		view    *verified.View
 		waiting bool // a replica is still assigned to the node
 		state   cluster.NodeState
 		want    string
@@ -375,7 +376,7 @@ func TestReplicasOnDownNodeAreNotCounted(t *testing.T) {
 
 func TestRefusalText(t *testing.T) {
 	v := viewOf(nil)
-	if got := v.RefusalText() + (*cluster.View)(nil).RefusalText(); got != "" {
+	if got := v.RefusalText() + (*verified.View)(nil).RefusalText(); got != "" {
 		t.Errorf("a view without a refusal returns %q", got)
 	}
 	v.Refusal = &signing.Refusal{Reason: signing.ReasonMerge, Detail: "two bases"}
@@ -387,7 +388,7 @@ func TestRefusalText(t *testing.T) {
 // TestStatusOfRemovedNode checks that a node that has accepted its own removal reports the removal,
 // and not a missing leader.
 func TestStatusOfRemovedNode(t *testing.T) {
-	view := &cluster.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"n2": {Availability: desired.NodeRemoved}}}}
+	view := &verified.View{Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{"n2": {Availability: desired.NodeRemoved}}}}
 	warned := func(node string, quorum bool) string {
 		soft := Soft{Node: node, Quorum: quorum, Voters: map[string]bool{"n1": true, "n3": true, "n4": true}}
 		return strings.Join(Build(Input{Snapshot: mixedCluster(t).State.Read(), View: view, Soft: soft}).Cluster.Warnings, "\n")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // addOIDCFailures adds a warning for each cause that keeps users from logging in by OIDC, and marks
@@ -16,7 +17,7 @@ func addOIDCFailures(in Input, status *Status) {
 		return
 	}
 	places := map[routePlace]bool{}
-	for _, a := range cluster.RunningView(in.Snapshot, in.View).Deployments {
+	for _, a := range verified.RunningView(in.Snapshot, in.View).Deployments {
 		if a.Desired == nil {
 			continue
 		}

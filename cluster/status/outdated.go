@@ -1,7 +1,7 @@
 package status
 
 import (
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -13,7 +13,7 @@ type Outdated struct {
 	Pending
 }
 
-func outdatedStatuses(view *cluster.View) []Outdated {
+func outdatedStatuses(view *verified.View) []Outdated {
 	var list []Outdated
 	for _, r := range view.Outdated {
 		status := Outdated{Sync: AxisPolicyOutdated, Pending: pendingStatus(r.Pending)}
@@ -27,7 +27,7 @@ func outdatedStatuses(view *cluster.View) []Outdated {
 
 // clusterFileWarnings reports missing approvals of cluster.yaml. Unlike a deployment, cluster.yaml
 // has no row in the status output that could show them.
-func clusterFileWarnings(view *cluster.View) []string {
+func clusterFileWarnings(view *verified.View) []string {
 	if view == nil {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -53,7 +54,7 @@ const emptyTree = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
 // reviewCommand returns the shell command that shows a waiting change, or "". It has full hashes,
 // because git prefers a tag to an abbreviated hash of the same spelling. Its options keep renames and
 // .gitattributes from hiding lines, and cat -v does the same for terminal escape codes.
-func reviewCommand(view *cluster.View, p signing.Pending) string {
+func reviewCommand(view *verified.View, p signing.Pending) string {
 	folder, _ := view.Locate(p.Unit)
 	paths := ShellQuote("deployments/" + folder)
 	switch {

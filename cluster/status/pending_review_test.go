@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -33,15 +33,15 @@ func TestReviewCommandShowsEveryWaitingLine(t *testing.T) {
 	commit(`printf "first\033[8mconcealed\n" > deployments/shop/a`)
 	sh("git tag " + approved.Short())
 	waiting := commit("git mv b deployments/shop/b")
-	view := &cluster.View{Approved: map[string]signing.Hash{"shop": approved}}
-	for _, view := range []*cluster.View{view, {}} { // also for a new deployment
+	view := &verified.View{Approved: map[string]signing.Hash{"shop": approved}}
+	for _, view := range []*verified.View{view, {}} { // also for a new deployment
 		diff := sh("cd deployments; " + reviewCommand(view, signing.Pending{Unit: "shop", Revision: waiting, Command: "git tag"}))
 		if !strings.Contains(diff, "+first^[[8mconcealed") || !strings.Contains(diff, "+moved") {
 			t.Errorf("the review lacks a line:\n%s", diff)
 		}
 	}
 
-	view = &cluster.View{Environments: []string{"prod"}, OwnClusterFile: true}
+	view = &verified.View{Environments: []string{"prod"}, OwnClusterFile: true}
 	view.Approved = map[string]signing.Hash{signing.ClusterUnit: commit("mkdir clusters; echo own > clusters/prod.yaml; echo unused > cluster.yaml")}
 	for _, step := range []struct {
 		script  string

@@ -1,6 +1,9 @@
 package status
 
-import "github.com/jaco-sh/jaco/cluster"
+import (
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+)
 
 // correctPhase replaces the phase and reason that status shows for a running replica if the replica
 // cannot serve its clients, because its node has an outage or a routed port is closed.
@@ -35,5 +38,5 @@ func closedPort(in Input, r *cluster.Replica) uint16 {
 	if r.Ports.Closed == "" || in.View == nil {
 		return 0
 	}
-	return cluster.ScheduledView(in.Snapshot, in.View).Deployments[r.Deployment].ClosedPort(r)
+	return verified.ScheduledView(in.Snapshot, in.View).Deployments[r.Deployment].ClosedPort(r)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // heldJobStatuses lists the one-shot jobs that a rollback has removed but that still have a
@@ -30,7 +31,7 @@ func heldJobStatuses(in Input, runs map[cluster.ServiceKey][]cluster.Replica, li
 // viewOfRollout returns the desired state against which to compare the revision of a service's
 // rollout. If the rollout is paused, the deployment may have been rolled back, so the result has
 // that rollback applied. Otherwise the result is the node's accepted desired state.
-func viewOfRollout(in Input, record *cluster.Service) *cluster.View {
+func viewOfRollout(in Input, record *cluster.Service) *verified.View {
 	recorded, found := in.Snapshot.DeploymentStatus(record.Deployment)
 	if !found || record.Rollout.State != cluster.RolloutPaused {
 		return in.View

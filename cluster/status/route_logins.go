@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // addLoginFailures marks the routes whose password file or auth service is unusable as failed.
@@ -49,8 +50,8 @@ func addLoginFailures(in Input, status *Status) {
 // forwardAuthReasons explains, for each auth service of the routes, why it cannot check requests. It
 // omits the services that have a ready replica.
 func forwardAuthReasons(in Input, routes []edgestate.Route) map[edgestate.AuthService]string {
-	reasons, running := map[edgestate.AuthService]string{}, cluster.RunningView(in.Snapshot, in.View)
-	declares := func(v *cluster.View, s edgestate.AuthService) bool {
+	reasons, running := map[edgestate.AuthService]string{}, verified.RunningView(in.Snapshot, in.View)
+	declares := func(v *verified.View, s edgestate.AuthService) bool {
 		a := v.Deployments[s.Deployment]
 		return a != nil && a.Desired != nil && a.Desired.Service(s.Service) != nil
 	}

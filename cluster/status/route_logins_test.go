@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -54,7 +55,7 @@ func TestLoginAfterRollback(t *testing.T) {
 	failed := shopRevision(2, open, func(d *desired.Deployment) {
 		d.Routes, d.Services = []desired.Route{route}, append(d.Services, desired.Service{Name: "sso"})
 	})
-	got := Build(Input{Snapshot: r.State.Read(), View: &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": failed}}}).Routes[0]
+	got := Build(Input{Snapshot: r.State.Read(), View: &verified.View{Deployments: map[string]*verified.Accepted{"shop": failed}}}).Routes[0]
 	if got.Auth != LoginForward || !strings.Contains(got.Reason, "the auth service sso of deployment shop is only in a revision that was rolled back") {
 		t.Errorf("the route is %+v", got)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -74,7 +75,7 @@ func ingressPort(r *desired.Route) uint16 {
 // unservedReason explains why some ingress node does not serve a port. It returns "" if all ingress
 // nodes serve the port. Nodes that are unreachable or have not reported are ignored, because
 // clients can use the other nodes.
-func unservedReason(v *cluster.View, nodes []Node, port uint16) string {
+func unservedReason(v *verified.View, nodes []Node, port uint16) string {
 	var reasons []string
 	hasIngress := false
 	for i := range nodes {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -36,7 +37,7 @@ func TestUnservedReason(t *testing.T) {
 		{"one that is no ingress node", map[string]desired.NodeSettings{"n1": {Ingress: &yes}}, []Node{serves("n1", 80), lost}, 80, ""},
 		{"no ingress node", map[string]desired.NodeSettings{"n1": {Ingress: &no}}, []Node{serves("n1", 80)}, 80, "no node serves routes: cluster.yaml sets `ingress: false` for every node"},
 	} {
-		view := &cluster.View{Cluster: desired.Cluster{Nodes: test.settings}}
+		view := &verified.View{Cluster: desired.Cluster{Nodes: test.settings}}
 		if got := unservedReason(view, test.nodes, test.port); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -132,7 +133,7 @@ func TestStatusOfRemovedService(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.ApplyPlan{Services: []cluster.Service{{Deployment: "shop", Name: "api", Reason: "no node", Rollout: cluster.Rollout{State: cluster.RolloutPaused, SpecHash: "1", Reason: "crashed"}}}})
 	replicaAt(r, 1, 1, "1", cluster.ReplicaReport{Phase: cluster.Running})
-	for name, view := range map[string]*cluster.View{"deployment": viewOf(nil), "service": viewOf(accepted(newCommit))} {
+	for name, view := range map[string]*verified.View{"deployment": viewOf(nil), "service": viewOf(accepted(newCommit))} {
 		got := statusOf(r, view).Deployments[0].Services[0]
 		if got.Rollout != cluster.RolloutNone || got.Reason != "the service is being removed" {
 			t.Errorf("%s: rollout %q: %q", name, got.Rollout, got.Reason)

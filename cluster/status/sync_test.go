@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -42,15 +43,15 @@ func TestStatusOfStalledApproval(t *testing.T) {
 func TestStatusFreshness(t *testing.T) {
 	const age = 72 * time.Hour
 	for name, test := range map[string]struct {
-		view *cluster.View
+		view *verified.View
 		now  time.Time
 		want bool
 	}{
 		"no view yet":       {nil, clustertest.Start.Add(age), false},
-		"no limit":          {&cluster.View{Advanced: clustertest.Start}, clustertest.Start.Add(100 * age), false},
-		"nothing came ever": {&cluster.View{MaxAge: age}, clustertest.Start.Add(100 * age), false},
-		"fresh":             {&cluster.View{MaxAge: age, Advanced: clustertest.Start}, clustertest.Start.Add(age), false},
-		"stale":             {&cluster.View{MaxAge: age, Advanced: clustertest.Start, Commit: newCommit}, clustertest.Start.Add(age + time.Second), true},
+		"no limit":          {&verified.View{Advanced: clustertest.Start}, clustertest.Start.Add(100 * age), false},
+		"nothing came ever": {&verified.View{MaxAge: age}, clustertest.Start.Add(100 * age), false},
+		"fresh":             {&verified.View{MaxAge: age, Advanced: clustertest.Start}, clustertest.Start.Add(age), false},
+		"stale":             {&verified.View{MaxAge: age, Advanced: clustertest.Start, Commit: newCommit}, clustertest.Start.Add(age + time.Second), true},
 	} {
 		r := clustertest.Initialized(t)
 		status := Build(Input{Snapshot: r.State.Read(), View: test.view, Now: test.now, Soft: Soft{Quorum: true}})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -13,7 +14,7 @@ func TestTagStatuses(t *testing.T) {
 	r := clustertest.Initialized(t)
 	r.Must(&cluster.SetFormat{Format: cluster.FormatNewest})
 	r.Must(shopData())
-	view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": shopRevision(1, nil, func(d *desired.Deployment) {
+	view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": shopRevision(1, nil, func(d *desired.Deployment) {
 		d.Services = append(d.Services, desired.Service{Name: "report", Job: true, OnDemand: true})
 		d.Volumes[0].Backup = &desired.VolumeBackup{}
 	})}}

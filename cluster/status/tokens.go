@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Token describes a token. It contains neither the secret nor its hash.
@@ -35,7 +36,7 @@ func tokenStatuses(in Input) []Token {
 		if !in.Now.Before(k.ExpiresAt) {
 			continue
 		}
-		k.RevokeReason = cluster.RevokeReason(in.Snapshot, in.View, &k)
+		k.RevokeReason = verified.RevokeReason(in.Snapshot, in.View, &k)
 		statuses = append(statuses, Token{
 			ID: k.ID, Name: k.DisplayName(), Kind: k.Kind, Owner: k.Owner, State: k.State(in.Now), Node: k.Node,
 			IssuedAt: optionalTime(k.IssuedAt), ExpiresAt: k.ExpiresAt, UsedBy: k.UsedBy,

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -73,7 +74,7 @@ func (c *volumeCopies) replacement(v *cluster.Volume) (deployment string, curren
 
 // switchAdvice describes the edit that makes a volume in a compose file use the given Docker
 // volume.
-func switchAdvice(view *cluster.View, deployment string, current *desired.Volume, engine string) string {
+func switchAdvice(view *verified.View, deployment string, current *desired.Volume, engine string) string {
 	name, from := deployment+"/"+current.Name, desired.VolumeFrom(engine)
 	var lines, replaced []string
 	if from != name && from != current.From {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // volumeCopies determines which volume copies the status shows as live (used by services) or
@@ -13,10 +14,10 @@ import (
 type volumeCopies struct {
 	byEngine map[string][]cluster.Volume
 	nodes    map[string]cluster.NodeState
-	accepted *cluster.View // includes rolled-back revisions; nil if not known yet
-	view     *cluster.View // the desired state with rollbacks applied
+	accepted *verified.View // includes rolled-back revisions; nil if not known yet
+	view     *verified.View // the desired state with rollbacks applied
 	statuses []cluster.DeploymentStatus
-	witness  *cluster.Witness
+	witness  *verified.Witness
 	// starting holds the node and deployment of each replica that waits to start. Its volume may turn out
 	// to be unusable.
 	starting map[[2]string]bool
@@ -41,7 +42,7 @@ func newVolumeCopies(u *volumeUses) *volumeCopies {
 	for i := range u.Nodes {
 		c.nodes[u.Nodes[i].Name] = u.Nodes[i].State
 	}
-	c.witness = &cluster.Witness{
+	c.witness = &verified.Witness{
 		View: u.View, Records: u.Backups, Volumes: u.all, Cluster: u.Era, Format: u.Format, Now: u.Now,
 		IsMember: func(node string) bool { return c.nodes[node] != "" },
 	}
@@ -121,7 +122,7 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 		text = "its data was moved, and all its writes exist on another node; " + remove
 	case !s.Live && v.State != cluster.VolumePlanned && c.view != nil:
 		if text = c.rollbackReason(v); text == "" {
-			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + cluster.GiveUpAdvice(v, c.accepted)
+			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + verified.GiveUpAdvice(v, c.accepted)
 		}
 	default:
 		text = c.origin(v)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Volume describes one recorded copy of a volume on one node.
@@ -68,7 +69,7 @@ func (v Volume) ShownState() string {
 
 // VolumeInput holds the inputs of Volumes.
 type VolumeInput struct {
-	View     *cluster.View // nil if not known yet; no volume is then reported as an orphan
+	View     *verified.View // nil if not known yet; no volume is then reported as an orphan
 	Nodes    []cluster.Node
 	Replicas []cluster.Replica
 	Volumes  []cluster.Volume
@@ -265,7 +266,7 @@ func (u *volumeUses) boundVolumes(node string) []cluster.Volume {
 
 // removalImpact explains what happens to the services that use the given volumes if their node is
 // removed. It returns "" if there are no volumes.
-func removalImpact(view *cluster.View, volumes []cluster.Volume) string {
+func removalImpact(view *verified.View, volumes []cluster.Volume) string {
 	if len(volumes) == 0 {
 		return ""
 	}
@@ -273,7 +274,7 @@ func removalImpact(view *cluster.View, volumes []cluster.Volume) string {
 	for i := range volumes {
 		names[i] = volumes[i].DockerName
 	}
-	trailer := cluster.GiveUpTrailer(&volumes[0], view)
+	trailer := verified.GiveUpTrailer(&volumes[0], view)
 	if len(names) == 1 {
 		return fmt.Sprintf("services that use its volume %s cannot run until x-jaco-home names another node that has the data, "+
 			"or a root signer discards the data with the commit trailer %s", names[0], trailer)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -24,7 +25,7 @@ func mounts(s desired.Service, volumes ...string) desired.Service {
 // clusterWithVolumes returns a cluster with planned, held, missing and given-up volumes, mostly on
 // node-1. Its only service has one replica, which runs on node-1. The previous revision also
 // mounted the volume wal.
-func clusterWithVolumes(t *testing.T) (*clustertest.Rig, *cluster.View) {
+func clusterWithVolumes(t *testing.T) (*clustertest.Rig, *verified.View) {
 	t.Helper()
 	r := withVolumes(t)
 	r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{
@@ -199,7 +200,7 @@ func TestSeparateData(t *testing.T) {
 			t.Errorf("%s: note %q, want %q; %s %q", name, got.Services[0].Note, test.want, got.Health, got.Reason)
 		}
 	}
-	if got := cluster.SeparateData(nil, nil) + strings.Join((*cluster.View)(nil).EngineVolumes(&cluster.Replica{}), ""); got != "" {
+	if got := verified.SeparateData(nil, nil) + strings.Join((*verified.View)(nil).EngineVolumes(&cluster.Replica{}), ""); got != "" {
 		t.Errorf("of nothing: %q", got)
 	}
 }
@@ -234,7 +235,7 @@ func TestRemovalAdvice(t *testing.T) {
 		"given up":                      {givenUp(moved), volume("n2", cluster.VolumePresent, 2, 2), true},
 	} {
 		got := Volumes(VolumeInput{
-			View: &cluster.View{}, Volumes: []cluster.Volume{tt.copy, tt.other}, Format: cluster.FormatNewest,
+			View: &verified.View{}, Volumes: []cluster.Volume{tt.copy, tt.other}, Format: cluster.FormatNewest,
 			Nodes: []cluster.Node{{Name: "n1", State: cluster.NodeReady}, {Name: "n2", State: cluster.NodeReady}, {Name: "down", State: cluster.NodeDown}},
 		})
 		s := got[slices.IndexFunc(got, func(s Volume) bool { return s.Node == "n1" })]
@@ -255,7 +256,7 @@ func TestRecreatedVolumeProtectsOldCopy(t *testing.T) {
 	}})
 	r.Must(&cluster.ReportVolumes{Node: "node-2", Complete: true})                                        // the disk is lost
 	r.Must(&cluster.ReportVolumes{Node: "node-2", Volumes: []cluster.VolumeReport{{DockerName: "data"}}}) // docker volume create data
-	got := Volumes(VolumeInput{View: &cluster.View{}, Volumes: r.State.Read().Volumes(), Format: cluster.FormatNewest,
+	got := Volumes(VolumeInput{View: &verified.View{}, Volumes: r.State.Read().Volumes(), Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}}})
 	for _, s := range got {
 		if s.Removable {
@@ -269,7 +270,7 @@ func TestRecreatedVolumeProtectsOldCopy(t *testing.T) {
 func TestGiveUpWarning(t *testing.T) {
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	view := &cluster.View{GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{0xab}, Reason: `"x" is no NODE/VOLUME`, At: now}}}
+	view := &verified.View{GiveUpProblems: []verified.GiveUpProblem{{Commit: signing.Hash{0xab}, Reason: `"x" is no NODE/VOLUME`, At: now}}}
 	told := func(at time.Time) bool {
 		return slices.ContainsFunc(clusterWarnings(Input{View: view, Now: at, Snapshot: state.Read()}, nil), func(text string) bool {
 			return strings.Contains(text, `Give-Up trailer in commit ab00000`) && strings.Contains(text, `"x" is no NODE/VOLUME`)
@@ -282,7 +283,7 @@ func TestGiveUpWarning(t *testing.T) {
 
 func TestAdviceForCopyOfMissingVolume(t *testing.T) {
 	got := Volumes(VolumeInput{
-		View: &cluster.View{}, Format: cluster.FormatNewest,
+		View: &verified.View{}, Format: cluster.FormatNewest,
 		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}},
 		Volumes: []cluster.Volume{
 			{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, HasData: true},

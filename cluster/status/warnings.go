@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // clusterWarnings returns the warnings that concern the cluster as a whole.
@@ -33,8 +34,8 @@ func clusterWarnings(in Input, nodes []Node) []string {
 		out = append(out, text)
 	}
 	out = append(out, clusterFileWarnings(in.View)...)
-	if in.View != nil && cluster.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
-		out = append(out, "no node is removed, because "+cluster.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
+	if in.View != nil && verified.RemovesAll(&in.View.Cluster, in.Snapshot.Nodes()) {
+		out = append(out, "no node is removed, because "+verified.LastNodeAdvice+"\nThe removal takes effect as soon as another node joins.")
 	}
 	out = append(out, metricsWarnings(in.View)...)
 	out = append(out, giveUpWarnings(in)...)

@@ -3,7 +3,7 @@ package verifier
 import (
 	"context"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 // stepIfWritable is like step, and records a disk fault. After a fault, it verifies no claim until the
@@ -17,7 +17,7 @@ func (v *Verifier) stepIfWritable(ctx context.Context) (err error) {
 		err = v.step(ctx)
 	}
 	switch {
-	case cluster.IsDiskFault(err):
+	case diskstore.IsDiskFault(err):
 		if v.fault.Store(&err); !failing {
 			v.config.Logger.Error("disk write failed; retrying until it succeeds", "what", "trust store", "error", err)
 		}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -49,7 +51,7 @@ type Evaluation struct {
 	compiled map[contentKey]*compiled
 	content  *cluster.Content // has Digest
 
-	unstarted map[string]cluster.Unstarted // by newly compiled deployment
+	unstarted map[string]verified.Unstarted // by newly compiled deployment
 }
 
 // Moved reports whether the evaluation is worth a new claim in the raft log. It is true if any of
@@ -114,7 +116,7 @@ func evaluate(src signing.Source, record *Record, tip signing.Hash, options sign
 	}
 	src = verdict.Computed.Over(src)
 	e := &Evaluation{From: record.Position, Verdict: verdict, Rules: options.Rules, compiled: map[contentKey]*compiled{}}
-	guard, err := cluster.PruneGuard(src, record.Position, verdict, options)
+	guard, err := claimcheck.PruneGuard(src, record.Position, verdict, options)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +212,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 			pin.RestoreLimits = restoreLimits(result.deployment, record, options)
 		}
 		if result.deployment != nil && e.Rules >= signing.RulesChanges {
-			pin.PathDates = cluster.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)
+			pin.PathDates = verified.NewPathDates(result.deployment, pin.RequestedAt, record.pathDates)
 		}
 		e.Units[name] = before.next(pin)
 	}
@@ -218,7 +220,7 @@ func (e *Evaluation) compileUnits(src signing.Source, record *Record, options si
 }
 
 // pathDates yields the PathDates of each running revision.
-func (r *Record) pathDates(yield func(cluster.PathDates) bool) {
+func (r *Record) pathDates(yield func(verified.PathDates) bool) {
 	for _, unit := range r.Units {
 		if unit.Active != nil && !yield(unit.Active.PathDates) {
 			return

@@ -3,7 +3,7 @@ package verifier
 import (
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -26,7 +26,7 @@ func (p *Pin) grants(d *desired.Deployment) (privileges []string, roots map[stri
 // warnOfAssumedGrants marks a deployment as outdated if an earlier JACO release accepted its active
 // revision, but this release would refuse the revision under the current trust.yaml. The revision
 // keeps running.
-func (v *Verifier) warnOfAssumedGrants(view *cluster.View, record *Record) {
+func (v *Verifier) warnOfAssumedGrants(view *verified.View, record *Record) {
 	var trust *signing.Trust
 	for name, a := range view.Deployments {
 		if a.Desired == nil || a.Outdated != nil || len(a.Privileges) == 0 || record.Units[name].Active.Privileges != nil {
@@ -40,7 +40,7 @@ func (v *Verifier) warnOfAssumedGrants(view *cluster.View, record *Record) {
 			}
 		}
 		if err := Outdated(trust.For(record.Position, name), a.Desired); err != nil {
-			a.Outdated = &cluster.Outdated{Reason: err.Error()}
+			a.Outdated = &verified.Outdated{Reason: err.Error()}
 		}
 	}
 }

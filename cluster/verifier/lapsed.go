@@ -4,7 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -12,10 +13,10 @@ import (
 // unit contains changes that have never run and whose approvals no longer count. The map "before" holds
 // the records before the claim, which a renamed deployment continues.
 func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[string]*compiled) {
-	e.unstarted = map[string]cluster.Unstarted{}
+	e.unstarted = map[string]verified.Unstarted{}
 	var removed []UnitRecord // whose last revision was invalid
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if before[name].Invalid != nil && !cluster.IsOnBranch(e.Verdict.Position.Units[name]) {
+		if before[name].Invalid != nil && !claimcheck.IsOnBranch(e.Verdict.Position.Units[name]) {
 			removed = append(removed, before[name])
 		}
 	}
@@ -24,7 +25,7 @@ func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[stri
 		if e.Rules < signing.RulesChanges || record.Active != nil && record.Active.Tree == unit.Tree {
 			continue
 		}
-		unstarted := cluster.Unstarted{Approvals: approvalsSince(record.Active, unit)}
+		unstarted := verified.Unstarted{Approvals: approvalsSince(record.Active, unit)}
 		trust := e.Trust.For(e.Verdict.Position, name)
 		var err error
 		switch {
@@ -35,7 +36,7 @@ func (e *Evaluation) refuseLapsed(before map[string]UnitRecord, results map[stri
 			err = unstarted.CheckApprovals(trust, name, unit, false)
 		case record.Active == nil && record.Invalid == nil: // a renamed folder keeps the approvals of its old name
 			for i := 0; i < len(removed) && err == nil; i++ {
-				err = cluster.Unstarted{Approvals: approvalsSince(removed[i].Active, unit)}.CheckApprovals(trust, name, unit, true)
+				err = verified.Unstarted{Approvals: approvalsSince(removed[i].Active, unit)}.CheckApprovals(trust, name, unit, true)
 			}
 		}
 		if unstarted.Lapsed = unstarted.Lapsed || err != nil; err != nil && result.invalid == nil {

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // blockRollbacksToLostPorts forbids a rollback if the older revision has a host port that another environment has taken
 // since. The older revision could otherwise receive that environment's traffic.
-func blockRollbacksToLostPorts(view *cluster.View) {
+func blockRollbacksToLostPorts(view *verified.View) {
 	if len(view.Environments) < 2 {
 		return
 	}

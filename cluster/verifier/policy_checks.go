@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -112,7 +114,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 		}
 	}
 	if limited {
-		terms.MaxSize = cluster.MaxFleetSize(e.Rules)
+		terms.MaxSize = verified.MaxFleetSize(e.Rules)
 	}
 	if terms.Cluster, err = e.clusterSettings(src, results); err != nil {
 		return err
@@ -135,7 +137,7 @@ func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results
 // strangerTo returns one of a refused revision's rivals that the revision's signers may not approve.
 // Such a revision must not get the route or port while the owner hands it to another
 // of its own deployments. The result is "" if there is no such deployment.
-func (e *Evaluation) strangerTo(name string, rivals []string, terms cluster.TakeOver) string {
+func (e *Evaluation) strangerTo(name string, rivals []string, terms claimcheck.TakeOver) string {
 	if e.Rules < signing.RulesChanges {
 		return ""
 	}

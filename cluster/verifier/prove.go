@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -15,7 +17,7 @@ var ErrUnproved = errors.New("the spec does not match any approved revision")
 
 // Proof identifies the signed revision that a spec was compiled from.
 type Proof struct {
-	Source       cluster.ProofSource
+	Source       proof.ProofSource
 	Signers      []signing.Approval
 	TrustVersion int                // version of the policy under which the revision was approved
 	Claim        uint64             // number of the claim that approved or activated the revision
@@ -69,7 +71,7 @@ func (p *prover) fromPins(record *Record) (*Proof, error) {
 			return nil, err
 		}
 		if matches {
-			return &Proof{cluster.ProofTrustStore, pin.Signers, pin.TrustVersion, pin.Claim, pin.Promotion}, nil
+			return &Proof{proof.ProofTrustStore, pin.Signers, pin.TrustVersion, pin.Claim, pin.Promotion}, nil
 		}
 	}
 	return nil, nil
@@ -93,7 +95,7 @@ func (p *prover) fromClaim(claim cluster.Claim, position signing.Position) (*Pro
 	if matches, err := p.compilesToSpec(unitKey(p.deployment, unit)); err != nil || !matches {
 		return nil, err
 	}
-	return &Proof{cluster.ProofAnchor, unit.Signers, trust.Version, claim.Number, unit.Promotion}, nil
+	return &Proof{proof.ProofAnchor, unit.Signers, trust.Version, claim.Number, unit.Promotion}, nil
 }
 
 func (p *prover) compilesToSpec(key contentKey) (bool, error) {
@@ -134,7 +136,7 @@ func (v *Verifier) replayClaims(ctx context.Context, evidence *cluster.Evidence,
 		if err != nil || verdict.Refusal != nil || verdict.Position.Commit != claim.Commit {
 			continue // this node refused the claim originally, for the same reason
 		}
-		guard, err := cluster.PruneGuard(evidence, position, verdict, options)
+		guard, err := claimcheck.PruneGuard(evidence, position, verdict, options)
 		if err != nil {
 			return err
 		}

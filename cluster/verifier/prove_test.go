@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -18,16 +19,16 @@ func TestProveFromTrustStore(t *testing.T) {
 	spec := b.View().Deployments["shop"].Desired.Service("web").SpecHash
 	const pins = 2 + maxEarlier
 	for later := range pins + 1 {
-		want := cluster.ProofTrustStore
+		want := proof.ProofTrustStore
 		if later == pins {
-			want = cluster.ProofAnchor
+			want = proof.ProofAnchor
 		}
-		proof := rig.Must[*Proof](t)(b.Prove(t.Context(), "shop", "web", first, spec))
-		if proof.Source != want || proof.Claim != 1 || proof.TrustVersion != 1 || len(proof.Signers) != 1 || proof.Signers[0].Commit != first {
-			t.Errorf("after %d later revisions: %+v, want a proof from the %s", later, proof, want)
+		got := rig.Must[*Proof](t)(b.Prove(t.Context(), "shop", "web", first, spec))
+		if got.Source != want || got.Claim != 1 || got.TrustVersion != 1 || len(got.Signers) != 1 || got.Signers[0].Commit != first {
+			t.Errorf("after %d later revisions: %+v, want a proof from the %s", later, got, want)
 		}
-		if proof, err := b.Prove(t.Context(), "shop", "web", first, "another"); err == nil {
-			t.Errorf("after %d later revisions, another spec has the proof %+v", later, proof)
+		if got, err := b.Prove(t.Context(), "shop", "web", first, "another"); err == nil {
+			t.Errorf("after %d later revisions, another spec has the got %+v", later, got)
 		}
 		b.claim(b.deploy(b.alice, "shop", fmt.Sprint("web:", later+1)), nil)
 	}
@@ -46,14 +47,14 @@ func TestProveAfterRetirement(t *testing.T) {
 	b.install(leader)
 	segments := b.fetchFrom(leader)
 	segments.down = true
-	if proof, err := b.Prove(t.Context(), "shop", "web", commits[5], spec); err != nil || proof.Source != cluster.ProofTrustStore {
-		t.Errorf("the running revision: %+v, %v", proof, err)
+	if got, err := b.Prove(t.Context(), "shop", "web", commits[5], spec); err != nil || got.Source != proof.ProofTrustStore {
+		t.Errorf("the running revision: %+v, %v", got, err)
 	}
-	if proof, err := b.Prove(t.Context(), "shop", "web", old, oldSpec); !errors.Is(err, cluster.ErrSegmentMissing) {
-		t.Errorf("a retired revision without its segments: %+v, %v", proof, err)
+	if got, err := b.Prove(t.Context(), "shop", "web", old, oldSpec); !errors.Is(err, cluster.ErrSegmentMissing) {
+		t.Errorf("a retired revision without its segments: %+v, %v", got, err)
 	}
 	segments.down = false
-	if proof, err := b.Prove(t.Context(), "shop", "web", old, oldSpec); err != nil || proof.Source != cluster.ProofAnchor || proof.Claim != 1 {
-		t.Errorf("a retired revision: %+v, %v", proof, err)
+	if got, err := b.Prove(t.Context(), "shop", "web", old, oldSpec); err != nil || got.Source != proof.ProofAnchor || got.Claim != 1 {
+		t.Errorf("a retired revision: %+v, %v", got, err)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -48,7 +48,7 @@ func TestMassDeletionUnderOlderRules(t *testing.T) {
 	}
 	tip := b.deploy(b.alice, "web", "nginx:2")
 	b.claim(tip, nil)
-	if record := b.Record(); record.Position.Commit != accepted || record.Refusal == nil || record.Refusal.Reason != cluster.ReasonPrune {
+	if record := b.Record(); record.Position.Commit != accepted || record.Refusal == nil || record.Refusal.Reason != claimcheck.ReasonPrune {
 		t.Fatalf("accepted %s, refusal %+v", record.Position.Commit, record.Refusal)
 	}
 	for _, name := range []string{"api", "shop", "web"} {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -83,7 +83,7 @@ func sectionDigests(src signing.Source, blob signing.Hash) (map[string][32]byte,
 
 // outdatedPart returns the position with only cluster.yaml and the deployments that the view marks
 // as outdated. Those marks come from Pin.Standing, so the other units need not be checked again.
-func outdatedPart(view *cluster.View, position signing.Position) signing.Position {
+func outdatedPart(view *verified.View, position signing.Position) signing.Position {
 	all := position.Units
 	position.Units = map[string]signing.Unit{}
 	for name := range all {
@@ -97,7 +97,7 @@ func outdatedPart(view *cluster.View, position signing.Position) signing.Positio
 // viewOutdated adds information about approvals to a view: the version of the approval rules, and
 // the remedy for each outdated or suspect unit. A failure is only logged, and the view is still
 // published.
-func (v *Verifier) viewOutdated(view *cluster.View, record *Record) {
+func (v *Verifier) viewOutdated(view *verified.View, record *Record) {
 	view.Rules, view.GuardBackupSecrets = record.Rules, true
 	options := v.options(record.Rules, v.config.Now(), nil)
 	trust, err := record.Position.Trust(v.config.Objects)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -52,7 +53,7 @@ func (v *Verifier) TagSigner(trust *signing.Trust, tag *signing.Tag) (string, er
 	return trust.TagSigner(tag, v.config.Now())
 }
 
-// VerifyTag verifies a new request tag under this node's trust policy; see cluster.RequestCheck.Verify.
+// VerifyTag verifies a new request tag under this node's trust policy; see claimcheck.RequestCheck.Verify.
 // The result "tagged" lists the retained revisions that have the content of the tagged commit.
 func (v *Verifier) VerifyTag(tag *signing.RequestTag) (q cluster.TagRequest, tagged []signing.Hash, err error) {
 	record := v.Record()
@@ -88,7 +89,7 @@ func (v *Verifier) VerifyCommand(q *cluster.TagRequest, approvals []cluster.TagR
 	return command, tags, err
 }
 
-// verifyRecord is cluster.RequestCheck.VerifyRecord under this node's trust policy.
+// verifyRecord is claimcheck.RequestCheck.VerifyRecord under this node's trust policy.
 func (v *Verifier) verifyRecord(q *cluster.TagRequest) (tag *signing.RequestTag, need int, err error) {
 	record := v.Record()
 	check, err := v.requestCheck(&record, cluster.ClockTolerance)
@@ -102,14 +103,14 @@ func (v *Verifier) verifyRecord(q *cluster.TagRequest) (tag *signing.RequestTag,
 }
 
 // requestCheck returns the check for the record's policy and revisions at the current time.
-func (v *Verifier) requestCheck(record *Record, slack time.Duration) (*cluster.RequestCheck, error) {
+func (v *Verifier) requestCheck(record *Record, slack time.Duration) (*claimcheck.RequestCheck, error) {
 	trust, err := record.Position.Trust(v.config.Objects)
-	return &cluster.RequestCheck{
+	return &claimcheck.RequestCheck{
 		Objects: v.config.Objects, Position: record.Position, Trust: trust, Revision: record.revision, Time: v.config.Now(), Slack: slack,
 	}, err
 }
 
-// revision implements cluster.RequestCheck.Revision.
+// revision implements claimcheck.RequestCheck.Revision.
 func (r *Record) revision(unit string, commit signing.Hash) signing.Unit {
 	for _, pin := range r.Units[unit].pins() {
 		if pin.Revision == commit || commit.IsZero() && pin == r.Units[unit].Active {
@@ -159,7 +160,7 @@ func verifyCommand(verify func(*cluster.TagRequest) (*signing.RequestTag, int, e
 
 // checkTaggedCommit returns an error unless a tag points to a retained revision of its deployment or
 // to a recently accepted commit. A tag from another repository therefore cannot be replayed.
-func checkTaggedCommit(check *cluster.RequestCheck, unit string, commit signing.Hash) error {
+func checkTaggedCommit(check *claimcheck.RequestCheck, unit string, commit signing.Hash) error {
 	head := check.Position.Commit
 	if !commit.IsZero() && !check.Revision(unit, commit).Tree.IsZero() || searchAncestors(check.Objects, head, commit, maxTagDepth) {
 		return nil

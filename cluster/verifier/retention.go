@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -27,7 +28,7 @@ func (v *Verifier) Retirements(snapshot *cluster.Snapshot, retention cluster.Ret
 		inUse.ids[replica.Revision] = true
 	}
 	for _, request := range snapshot.TagRequests() {
-		if request.Refused == "" && !errors.Is(cluster.CheckTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), cluster.ErrTagTooOld) {
+		if request.Refused == "" && !errors.Is(claimcheck.CheckTagTime(request.SignedAt, v.config.Now(), cluster.ClockTolerance), claimcheck.ErrTagTooOld) {
 			inUse.addRequest(&record, &request)
 		}
 	}
@@ -163,7 +164,7 @@ func (s *objectSet) addTree(root signing.Hash) {
 }
 
 // addRecentCommits adds the commits that a request tag may point to, and those that
-// cluster.CommitsSince lists.
+// verified.CommitsSince lists.
 func (s *objectSet) addRecentCommits(head signing.Hash, limit int) {
 	searchAncestors(s, head, signing.Hash{}, limit)
 	for range limit {
@@ -182,6 +183,6 @@ func (s *objectSet) addRequest(r *Record, request *cluster.TagRequest) {
 		return
 	}
 	searchAncestors(s, r.Position.Commit, tag.Object, maxTagDepth)
-	check := cluster.RequestCheck{Objects: s, Position: r.Position, Revision: r.revision}
+	check := claimcheck.RequestCheck{Objects: s, Position: r.Position, Revision: r.revision}
 	check.HasContentOf(request.Deployment, tag.Object, request.Revision)
 }

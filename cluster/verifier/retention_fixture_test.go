@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -146,7 +147,7 @@ func encodedRecord(t *testing.T, r *Record) string {
 }
 
 // specsOf lists the spec hashes of the revisions of each deployment that may run, newest first.
-func specsOf(view *cluster.View) map[string][]string {
+func specsOf(view *verified.View) map[string][]string {
 	specs := map[string][]string{}
 	for name, a := range view.Deployments {
 		for ; a != nil && a.Desired != nil; a = a.Previous {

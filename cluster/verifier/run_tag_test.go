@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -58,13 +59,13 @@ func TestVerifyRunTag(t *testing.T) {
 	record, _, _ := b.VerifyTag(rig.Must[*signing.RequestTag](t)(signing.DecodeRequestTag(content)))
 	record.Content = content
 	b.now = good.Time.Add(-time.Hour)
-	if _, err := b.signerOf(good); !errors.Is(err, cluster.ErrTagTooEarly) {
+	if _, err := b.signerOf(good); !errors.Is(err, claimcheck.ErrTagTooEarly) {
 		t.Errorf("a tag from the future: %v", err)
 	}
 	// The signer's clock may differ from the node's.
 	for after, old := range map[time.Duration]bool{-4 * time.Minute: false, cluster.RunRequestAge: false, cluster.RunRequestAge + time.Minute: true} {
 		b.now = good.Time.Add(after)
-		if _, err := b.signerOf(good); errors.Is(err, cluster.ErrTagTooOld) != old || !old && err != nil {
+		if _, err := b.signerOf(good); errors.Is(err, claimcheck.ErrTagTooOld) != old || !old && err != nil {
 			t.Errorf("after %s: %v", after, err)
 		}
 		if err := b.VerifyRequest(&record); err != nil {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -32,9 +34,9 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 	return true
 }
 
-// skippedVolumes returns the new entries of cluster.View.Skipped. They come from the revisions that the claim supersedes,
+// skippedVolumes returns the new entries of verified.View.Skipped. They come from the revisions that the claim supersedes,
 // including those that ran before it, because the commits may arrive in several claims.
-func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming) (skipped []cluster.SkippedVolume) {
+func (e *Evaluation) skippedVolumes(src signing.Source, change claimcheck.Renaming) (skipped []verified.SkippedVolume) {
 	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.Verdict.Passed)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -56,7 +58,7 @@ func (e *Evaluation) skippedVolumes(src signing.Source, change cluster.Renaming)
 			}
 		}
 		for _, volume := range slices.Sorted(maps.Keys(engines)) {
-			skipped = append(skipped, cluster.SkippedVolume{Deployment: name, Volume: volume, DockerName: engines[volume]})
+			skipped = append(skipped, verified.SkippedVolume{Deployment: name, Volume: volume, DockerName: engines[volume]})
 		}
 	}
 	return skipped

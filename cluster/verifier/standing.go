@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -74,13 +74,13 @@ func recomputeStandings(units map[string]UnitRecord, trust *signing.Trust, at si
 	return judged
 }
 
-// outdated converts p.Standing to its form in cluster.View. It returns nil if the revision
+// outdated converts p.Standing to its form in verified.View. It returns nil if the revision
 // satisfies the trust policy.
-func (p *Pin) outdated() *cluster.Outdated {
+func (p *Pin) outdated() *verified.Outdated {
 	if p.Standing == nil {
 		return nil
 	}
-	return &cluster.Outdated{Suspect: p.Standing.Suspect, Reason: p.Standing.Reason}
+	return &verified.Outdated{Suspect: p.Standing.Suspect, Reason: p.Standing.Reason}
 }
 
 // rollbackBlocker returns the reason why a rollback to the revision p is forbidden, or "" if the

@@ -16,6 +16,8 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -27,7 +29,7 @@ var (
 	ErrNoTrust = errors.New("this node has no trust store: create a cluster with `jaco bootstrap init`, or join one with a new token")
 	// ErrCorrupt is returned if the trust store does not match its checksum or cannot be parsed. A
 	// damaged store is never replaced automatically.
-	ErrCorrupt = errors.New("the trust store is damaged: " + cluster.DamageAdvice)
+	ErrCorrupt = errors.New("the trust store is damaged: " + diskstore.DamageAdvice)
 	// ErrNewerStore is returned for a trust store that this version cannot read.
 	ErrNewerStore = errors.New("the trust store was written by a newer jacod: upgrade jacod on this node")
 )
@@ -87,21 +89,21 @@ type Record struct {
 	Units map[string]UnitRecord `json:"units,omitempty"`
 	// Prune lists the volumes that may be deleted because signed commits removed them, oldest
 	// first. Checkpoints omit the list, so a joining node does not delete these volumes.
-	Prune []cluster.PrunedVolume `json:"prune,omitempty"`
+	Prune []verified.PrunedVolume `json:"prune,omitempty"`
 	// GiveUps lists the volume copies that root signers have discarded with Give-Up trailers,
 	// oldest first.
-	GiveUps []cluster.GiveUp `json:"give_ups,omitempty"`
+	GiveUps []verified.GiveUp `json:"give_ups,omitempty"`
 	// GiveUpProblems lists the most recent Give-Up trailers that had no effect.
-	GiveUpProblems []cluster.GiveUpProblem `json:"give_up_problems,omitempty"`
-	// Holders is cluster.View.Holders.
+	GiveUpProblems []verified.GiveUpProblem `json:"give_up_problems,omitempty"`
+	// Holders is verified.View.Holders.
 	Holders map[string]string `json:"holders,omitempty"`
-	// Released is cluster.View.Released.
+	// Released is verified.View.Released.
 	Released []desired.Released `json:"released,omitempty"`
-	// Skipped is cluster.View.Skipped.
-	Skipped []cluster.SkippedVolume `json:"skipped,omitempty"`
+	// Skipped is verified.View.Skipped.
+	Skipped []verified.SkippedVolume `json:"skipped,omitempty"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
 	// renamed.
-	LeftVolumes []cluster.LeftVolume `json:"left_volumes,omitempty"`
+	LeftVolumes []verified.LeftVolume `json:"left_volumes,omitempty"`
 	// Pending lists the changes that await approval, for status output.
 	Pending []signing.Pending `json:"pending,omitempty"`
 	// Refusal explains why the last claim was refused, for status output. It may be nil.
@@ -162,7 +164,7 @@ type UnitRecord struct {
 }
 
 // maxEarlier limits the length of UnitRecord.Earlier.
-const maxEarlier = cluster.MaxRevisions - 2
+const maxEarlier = verified.MaxRevisions - 2
 
 // next returns a copy of u in which the given revision is active, and the older revisions are
 // shifted back.
@@ -193,10 +195,10 @@ type Pin struct {
 	// to check the approval against a later trust policy (see signing.Unit).
 	At      time.Time        `json:"at,omitzero"`
 	Grounds []signing.Ground `json:"grounds,omitempty"`
-	// RequestedAt is cluster.Accepted.RequestedAt.
-	RequestedAt time.Time         `json:"requested_at,omitzero"`
-	PathDates   cluster.PathDates `json:"path_dates,omitempty"`
-	// RestoreLimits is cluster.Accepted.RestoreLimits.
+	// RequestedAt is verified.Accepted.RequestedAt.
+	RequestedAt time.Time          `json:"requested_at,omitzero"`
+	PathDates   verified.PathDates `json:"path_dates,omitempty"`
+	// RestoreLimits is verified.Accepted.RestoreLimits.
 	RestoreLimits map[string]time.Time `json:"restore_limits,omitempty"`
 	// Promotion is set if the revision was approved under a verified_in rule.
 	Promotion *signing.Promotion `json:"promotion,omitempty"`
@@ -226,7 +228,7 @@ type InvalidPin struct {
 	// Policy is the digest of the trust policy under which the revision was refused for good. It is empty
 	// if another claim may solve the problem, as with most conflicts, and before signing.RulesChanges.
 	Policy string `json:"policy,omitempty"`
-	// Lapsed is cluster.Unstarted.Lapsed.
+	// Lapsed is verified.Unstarted.Lapsed.
 	Lapsed bool `json:"lapsed,omitempty"`
 }
 
@@ -365,7 +367,7 @@ func versionOf(header []byte) int {
 // withAdvice appends advice for the operator to a disk error. It returns the error unchanged if no
 // advice applies.
 func withAdvice(directory string, err error) error {
-	if advice := cluster.DiskAdvice(directory, err); advice != "" {
+	if advice := diskstore.DiskAdvice(directory, err); advice != "" {
 		return fmt.Errorf("%w: %s", err, advice)
 	}
 	return err

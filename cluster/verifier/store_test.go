@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -26,7 +27,7 @@ func sampleRecord() *Record {
 	noon := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	approval := signing.Approval{Signer: "alice", Key: "SHA256:abc", Commit: signing.Hash{3}}
 	pin := &Pin{Revision: signing.Hash{4}, Tree: signing.Hash{5}, Folder: "shop", Environment: "prod", Claim: 6, Index: 60, TrustVersion: 2, Signers: []signing.Approval{approval},
-		RequestedAt: noon, PathDates: cluster.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
+		RequestedAt: noon, PathDates: verified.PathDates{"/srv/shop": noon}, RestoreLimits: map[string]time.Time{"jaco_shop_copy.latest": noon},
 		At: noon, Grounds: []signing.Ground{{Paths: []string{"deployments/shop/compose.yaml"}, Signers: []string{"alice"}, Approvals: []signing.Approval{approval}, At: noon}},
 		Promotion: &signing.Promotion{Revision: signing.Hash{4}},
 		Standing:  &Standing{Outdated: true, Suspect: true, Reason: "laptop lost"}, HostGateway: true, Privileges: []string{"bind:/srv/**"}, HostRoots: map[string]string{"/srv/shop": "/srv"}}
@@ -48,7 +49,7 @@ func sampleRecord() *Record {
 		Rules:        signing.RulesSections,
 		ClusterKeys:  signing.KeyGenerations{CA: 2, Secret: 3},
 		KeyRequests:  cluster.KeyRequests{CA: 1, Secret: 2},
-		Owners:       map[string]OwnerRecord{"bob": {TokenOwner: cluster.TokenOwner{Removed: true}, Keys: []string{"SHA256:bob"}}},
+		Owners:       map[string]OwnerRecord{"bob": {TokenOwner: verified.TokenOwner{Removed: true}, Keys: []string{"SHA256:bob"}}},
 		Time:         noon,
 		Advanced:     noon,
 		MaxAge:       72 * time.Hour,
@@ -58,13 +59,13 @@ func sampleRecord() *Record {
 		Units: map[string]UnitRecord{"shop": {
 			Active: pin, Previous: pin, Earlier: []*Pin{pin}, Invalid: &InvalidPin{Revision: signing.Hash{8}, Tree: signing.Hash{9}, Reason: "compose.yaml:3"},
 		}},
-		Prune:          []cluster.PrunedVolume{{Deployment: "old", Volume: "data", DockerName: "jaco_old_data", Revision: signing.Hash{18}}},
-		GiveUps:        []cluster.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
-		GiveUpProblems: []cluster.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
-		Skipped:        []cluster.SkippedVolume{{Deployment: "between", Volume: "data", DockerName: "jaco_shop_data"}},
+		Prune:          []verified.PrunedVolume{{Deployment: "old", Volume: "data", DockerName: "jaco_old_data", Revision: signing.Hash{18}}},
+		GiveUps:        []verified.GiveUp{{Node: "n3", Volume: "jaco_shop_data", Commit: signing.Hash{22}, ClaimIndex: 60}},
+		GiveUpProblems: []verified.GiveUpProblem{{Commit: signing.Hash{23}, Reason: "malformed", At: noon}},
+		Skipped:        []verified.SkippedVolume{{Deployment: "between", Volume: "data", DockerName: "jaco_shop_data"}},
 		Released:       []desired.Released{{Kind: "domain", Name: "example.com", Owner: "old", Environment: "qa", At: noon}},
 		Holders:        map[string]string{"jaco_old_data": "new"},
-		LeftVolumes:    []cluster.LeftVolume{{Deployment: "new", Volume: "data", From: "old", DockerName: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
+		LeftVolumes:    []verified.LeftVolume{{Deployment: "new", Volume: "data", From: "old", DockerName: "jaco_old_data", Commit: signing.Hash{24}, Uncertain: true, BeganEmpty: true}},
 		Pending:        []signing.Pending{{Unit: "blog", Revision: signing.Hash{10}, Need: 1, Eligible: []string{"bob"}}},
 		Refusal:        &signing.Refusal{Commit: signing.Hash{11}, Reason: signing.ReasonUnsigned, Detail: "no signature"},
 		Heard:          &Heard{Index: 81, At: time.Date(2026, 11, 23, 12, 5, 0, 0, time.UTC)},

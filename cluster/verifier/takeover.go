@@ -5,12 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// reviewOf returns a unit's entry in cluster.TakeOver.Reviews.
+// reviewOf returns a unit's entry in claimcheck.TakeOver.Reviews.
 func (e *Evaluation) reviewOf(name string) signing.ChangeReview {
 	record, review := e.Units[name], e.Verdict.Reviews[name]
 	switch {
@@ -18,7 +19,7 @@ func (e *Evaluation) reviewOf(name string) signing.ChangeReview {
 	// leader claims the superseded revision first; see Halfway.
 	case !e.startsFromRunning(name):
 		return signing.ChangeReview{}
-	case record.Active != nil || cluster.IsOnBranch(e.Verdict.Position.Units[review.Renamed]): // not a rename
+	case record.Active != nil || claimcheck.IsOnBranch(e.Verdict.Position.Units[review.Renamed]): // not a rename
 		return signing.ChangeReview{Signers: review.Signers}
 	}
 	return review
@@ -49,8 +50,8 @@ func restoreLimits(d *desired.Deployment, record *Record, options signing.Option
 }
 
 // viewHolders sets View.CurrentHolders and View.Withheld.
-func viewHolders(view *cluster.View, record *Record, trust *signing.Trust) {
-	terms := cluster.TakeOver{Trust: trust, Position: record.Position, Rules: record.Rules, Before: map[string]*desired.Deployment{}}
+func viewHolders(view *verified.View, record *Record, trust *signing.Trust) {
+	terms := claimcheck.TakeOver{Trust: trust, Position: record.Position, Rules: record.Rules, Before: map[string]*desired.Deployment{}}
 	anyTakeOver := len(record.Holders) > 0
 	for name, a := range view.Deployments {
 		if a.Desired != nil {
@@ -76,8 +77,8 @@ func (e *Evaluation) lastBeforeRemoval(name string) signing.Hash {
 
 // takeOverTerms returns the inputs for checking the new revisions against the deployments in before, which are the
 // running revisions of the record.
-func (e *Evaluation) takeOverTerms(src signing.Source, record *Record, before map[string]*desired.Deployment, now time.Time) cluster.TakeOver {
-	terms := cluster.TakeOver{
+func (e *Evaluation) takeOverTerms(src signing.Source, record *Record, before map[string]*desired.Deployment, now time.Time) claimcheck.TakeOver {
+	terms := claimcheck.TakeOver{
 		Trust: e.Trust, Position: e.Verdict.Position, Before: before, Now: now, Rules: e.Rules,
 		Source: src, Running: map[string]signing.Hash{}, Unstarted: e.unstarted, Reviews: map[string]signing.ChangeReview{},
 	}
@@ -92,7 +93,7 @@ func (e *Evaluation) takeOverTerms(src signing.Source, record *Record, before ma
 
 // refuseTakeOvers marks a newly compiled deployment as invalid, in the map "results", if it takes
 // over another deployment's volume without permission.
-func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms cluster.TakeOver) {
+func (e *Evaluation) refuseTakeOvers(results map[string]*compiled, terms claimcheck.TakeOver) {
 	for name, result := range results {
 		if result.deployment == nil || result.invalid != nil {
 			continue

@@ -3,13 +3,13 @@ package verifier
 import (
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
 // OwnerRecord tracks whether the tokens of a current or former signer are valid.
 type OwnerRecord struct {
-	cluster.TokenOwner
+	verified.TokenOwner
 	// Keys holds the fingerprints of the signer's current and former keys, except compromised keys.
 	// Former keys are kept because trust.yaml can still revoke them as compromised.
 	Keys []string `json:"keys,omitempty"`
@@ -20,15 +20,15 @@ type OwnerRecord struct {
 func nextOwners(before map[string]OwnerRecord, trust *signing.Trust, index uint64) map[string]OwnerRecord {
 	after := make(map[string]OwnerRecord, len(before))
 	for name := range before {
-		after[name] = OwnerRecord{TokenOwner: cluster.TokenOwner{Removed: true}}
+		after[name] = OwnerRecord{TokenOwner: verified.TokenOwner{Removed: true}}
 	}
 	for _, signer := range trust.Signers {
 		owner := before[signer.Name]
 		switch {
 		case owner.Removed:
-			owner.TokenOwner = cluster.TokenOwner{RevokedThrough: index}
+			owner.TokenOwner = verified.TokenOwner{RevokedThrough: index}
 		case slices.ContainsFunc(owner.Keys, trust.Compromised):
-			owner.TokenOwner = cluster.TokenOwner{RevokedThrough: index, Compromised: true}
+			owner.TokenOwner = verified.TokenOwner{RevokedThrough: index, Compromised: true}
 		}
 		keys := slices.Clone(owner.Keys)
 		for _, key := range signer.Keys {
@@ -70,12 +70,12 @@ func (v *Verifier) ownersAfter(record *Record, e *Evaluation, index uint64) map[
 }
 
 // viewOwners returns View.TokenOwners for a record.
-func (v *Verifier) viewOwners(record *Record) map[string]cluster.TokenOwner {
+func (v *Verifier) viewOwners(record *Record) map[string]verified.TokenOwner {
 	owners := v.owners(record)
 	if owners == nil {
 		return nil
 	}
-	view := make(map[string]cluster.TokenOwner, len(owners))
+	view := make(map[string]verified.TokenOwner, len(owners))
 	for name, owner := range owners {
 		view[name] = owner.TokenOwner
 	}

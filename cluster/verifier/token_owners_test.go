@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -38,7 +39,7 @@ func (b *bench) issueToken(owner string) string {
 // RevokeToken entry, so the result comes from the node's own trust only.
 func (b *bench) wantToken(id, reason string) {
 	b.t.Helper()
-	got := cluster.EffectiveToken(b.state.Read(), b.View(), id).RevokeReason
+	got := verified.EffectiveToken(b.state.Read(), b.View(), id).RevokeReason
 	if (got == "") != (reason == "") || !strings.Contains(got, reason) {
 		b.t.Errorf("token %s has the revocation reason %q, want %q", id, got, reason)
 	}

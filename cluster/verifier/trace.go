@@ -7,14 +7,16 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Trace returns the result of cluster.Trace, with the facts that this node can prove: the signers of
+// Trace returns the result of proof.Trace, with the facts that this node can prove: the signers of
 // the replica's revision, and for a one-off command also the command and the signers of its tags.
-func (v *Verifier) Trace(ctx context.Context, id string) (*cluster.TraceReport, error) {
+func (v *Verifier) Trace(ctx context.Context, id string) (*proof.TraceReport, error) {
 	snapshot := v.config.State.Read().Fetching(ctx)
-	report, err := cluster.Trace(snapshot, v.View(), id)
+	report, err := proof.Trace(snapshot, v.View(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +41,9 @@ func (v *Verifier) Trace(ctx context.Context, id string) (*cluster.TraceReport, 
 
 // traceCommand verifies the tags of a one-off command. It uses the time and the trust policy of the
 // command's assignment, so the result does not change when a tag expires or a signer is removed.
-func (v *Verifier) traceCommand(ctx context.Context, snapshot *cluster.Snapshot, report *cluster.TraceReport) (*cluster.TraceCommand, error) {
-	command := &cluster.TraceCommand{Tags: []cluster.TraceTag{}}
-	record, err := cluster.FindCommand(snapshot, report.Replica)
+func (v *Verifier) traceCommand(ctx context.Context, snapshot *cluster.Snapshot, report *proof.TraceReport) (*proof.TraceCommand, error) {
+	command := &proof.TraceCommand{Tags: []proof.TraceTag{}}
+	record, err := proof.FindCommand(snapshot, report.Replica)
 	if errors.Is(err, cluster.ErrNotFound) && !cluster.IsSegmentError(err) {
 		command.Problem = "the audit log has no tag that requests the command"
 		return command, nil
@@ -100,8 +102,8 @@ func (v *Verifier) findPosition(ctx context.Context, check *commandCheck) error 
 // commandCheck verifies the tags of a past one-off command.
 type commandCheck struct {
 	objects  *cluster.Evidence
-	record   *cluster.CommandRecord
-	report   *cluster.TraceReport
+	record   *proof.CommandRecord
+	report   *proof.TraceReport
 	position signing.Position // has the policy and the deployment as of the command's assignment
 	trust    *signing.Trust   // the policy at position
 	tree     signing.Hash     // the content of the replica's revision
@@ -109,22 +111,22 @@ type commandCheck struct {
 
 // verifyTags returns the request and one valid approval per further signer, or an error if they lack
 // signers.
-func (c *commandCheck) verifyTags() ([]cluster.TraceTag, error) {
+func (c *commandCheck) verifyTags() ([]proof.TraceTag, error) {
 	q := &c.record.Request
 	if q.Deployment != c.report.Deployment || cluster.ExecService(q.Service) != c.report.Service || q.Revision != c.report.Revision {
 		return nil, fmt.Errorf("tag %s does not request a command in this service and revision", q.Tag)
 	}
-	check := cluster.RequestCheck{
+	check := claimcheck.RequestCheck{
 		Objects: c.objects, Position: c.position, Trust: c.trust, Time: c.record.Time, Slack: cluster.ClockTolerance,
 		Revision: func(unit string, _ signing.Hash) signing.Unit {
 			return signing.Unit{Tree: c.tree, Environment: c.position.Units[unit].Environment}
 		},
 	}
 	_, counted, err := verifyCommand(check.VerifyRecord, q, c.record.Approvals)
-	var tags []cluster.TraceTag
+	var tags []proof.TraceTag
 	for _, r := range counted {
-		if !slices.ContainsFunc(tags, func(t cluster.TraceTag) bool { return t.Signer == r.Signer }) {
-			tags = append(tags, cluster.TraceTag{Tag: r.Tag, Signer: r.Signer})
+		if !slices.ContainsFunc(tags, func(t proof.TraceTag) bool { return t.Signer == r.Signer }) {
+			tags = append(tags, proof.TraceTag{Tag: r.Tag, Signer: r.Signer})
 		}
 	}
 	return tags, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -59,17 +60,17 @@ func TestTraceCommand(t *testing.T) {
 		t.Fatalf("the policy has version %d", version)
 	}
 	for _, tt := range tests {
-		report := rig.Must[*cluster.TraceReport](t)(b.Trace(t.Context(), tt.replica))
-		want := []cluster.Fact{{Name: "command", Value: tt.recorded, Source: cluster.FactReported}}
+		report := rig.Must[*proof.TraceReport](t)(b.Trace(t.Context(), tt.replica))
+		want := []proof.Fact{{Name: "command", Value: tt.recorded, Source: proof.FactReported}}
 		if tt.problem == "" {
-			want = []cluster.Fact{
-				{Name: "command", Value: "seed", Source: cluster.FactSigned},
-				{Name: "command_signer", Value: "alice in exec/shop/web/valid", Source: cluster.FactSigned},
-				{Name: "command_signer", Value: "bob in exec/shop/web/valid+2", Source: cluster.FactSigned},
-				{Name: "command_policy_version", Value: "2", Source: cluster.FactSigned},
+			want = []proof.Fact{
+				{Name: "command", Value: "seed", Source: proof.FactSigned},
+				{Name: "command_signer", Value: "alice in exec/shop/web/valid", Source: proof.FactSigned},
+				{Name: "command_signer", Value: "bob in exec/shop/web/valid+2", Source: proof.FactSigned},
+				{Name: "command_policy_version", Value: "2", Source: proof.FactSigned},
 			}
 		}
-		got := slices.DeleteFunc(report.Facts, func(f cluster.Fact) bool { return !strings.HasPrefix(f.Name, "command") || f.Name == "command_problem" })
+		got := slices.DeleteFunc(report.Facts, func(f proof.Fact) bool { return !strings.HasPrefix(f.Name, "command") || f.Name == "command_problem" })
 		if !slices.Equal(got, want) || !strings.Contains(report.Command.Problem, tt.problem) || len(report.Signers) != 1 {
 			t.Errorf("%s: facts %v, command %+v, signers %v; want facts %v", tt.name, got, report.Command, report.Signers, want)
 		}

@@ -11,7 +11,9 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -99,7 +101,7 @@ type Verifier struct {
 
 	mu          sync.Mutex // guards the fields below
 	record      *Record
-	view        *cluster.View
+	view        *verified.View
 	compiled    map[contentKey]*compiled
 	problem     error
 	lagging     bool // the cluster state seems to be catching up; a contact with the leader may disprove that
@@ -183,7 +185,7 @@ func (v *Verifier) RaiseFormat(format uint32) error { return v.store.Raise(int(f
 
 // View returns the desired state that this node has accepted. It is nil until Run has compiled the
 // first view. On a node that has joined, it is also nil until the state has matched the checkpoint.
-func (v *Verifier) View() *cluster.View {
+func (v *Verifier) View() *verified.View {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.view
@@ -280,7 +282,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		err := v.stepIfWritable(ctx)
 		var retry <-chan time.Time
 		switch {
-		case cluster.IsDiskFault(err):
+		case diskstore.IsDiskFault(err):
 			retry = time.After(retryDelay)
 		case err == nil && len(v.untimely) > 0:
 			retry = time.After(reconsiderInterval)

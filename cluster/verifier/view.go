@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -14,9 +14,9 @@ import (
 // view.
 func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error {
 	known := make(map[contentKey]*compiled, 2*len(record.Units))
-	view := &cluster.View{
+	view := &verified.View{
 		Claim: record.Claim, ClaimIndex: record.Accepted.Index, Commit: record.Position.Commit, Signers: record.Signers, Anchor: record.Anchor,
-		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: make(map[string]*cluster.Accepted, len(record.Units)),
+		TrustVersion: record.TrustVersion, Advanced: record.Advanced, MaxAge: record.MaxAge, Deployments: make(map[string]*verified.Accepted, len(record.Units)),
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
 		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders, Skipped: record.Skipped,
@@ -54,8 +54,8 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 			last.Previous, last = previous, previous
 		}
 		if unit.Invalid != nil {
-			accepted.Invalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
-			accepted.Unstarted = cluster.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
+			accepted.Invalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason, Final: unit.Invalid.Policy != ""}
+			accepted.Unstarted = verified.Unstarted{Approvals: approvalsSince(unit.Active, record.Position.Units[name]), Lapsed: unit.Invalid.Lapsed}
 			if key := unitKey(name, record.Position.Units[name]); known[key] == nil {
 				known[key] = v.cache(fresh)(key) // nil unless the revision compiled
 			}
@@ -77,27 +77,27 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 // viewBlocked marks each blocked unit as invalid in the view. A unit is blocked if its folder, or
 // cluster.yaml, has a problem that no signature can fix. The unit's running revision stays in the
 // view.
-func viewBlocked(view *cluster.View, units map[string]signing.Unit) {
+func viewBlocked(view *verified.View, units map[string]signing.Unit) {
 	for name, unit := range units {
 		if unit.Blocked == nil {
 			continue
 		}
-		invalid := &cluster.Invalid{Revision: unit.Blocked.Since, Reason: unit.Blocked.Message(name)}
+		invalid := &verified.Invalid{Revision: unit.Blocked.Since, Reason: unit.Blocked.Message(name)}
 		if name == signing.ClusterUnit {
 			view.ClusterInvalid = invalid
 			continue
 		}
 		if view.Deployments[name] == nil {
-			view.Deployments[name] = &cluster.Accepted{Name: name}
+			view.Deployments[name] = &verified.Accepted{Name: name}
 		}
 		view.Deployments[name].Invalid = invalid
 	}
 }
 
-// viewPin converts a stored revision to a cluster.Accepted. For a nil pin, the result has no
+// viewPin converts a stored revision to a verified.Accepted. For a nil pin, the result has no
 // desired state.
-func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*compiled) (*cluster.Accepted, error) {
-	accepted := &cluster.Accepted{Name: name}
+func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*compiled) (*verified.Accepted, error) {
+	accepted := &verified.Accepted{Name: name}
 	if pin == nil {
 		return accepted, nil
 	}
@@ -106,7 +106,7 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 		return nil, err
 	}
 	if result.invalid != nil { // the revision compiled when it was accepted, but this jacod version rejects it
-		accepted.Invalid = &cluster.Invalid{Revision: pin.Revision, Reason: result.invalid.Error()}
+		accepted.Invalid = &verified.Invalid{Revision: pin.Revision, Reason: result.invalid.Error()}
 		return accepted, nil
 	}
 	accepted.Revision, accepted.Claim, accepted.ClaimIndex = pin.Revision, pin.Claim, pin.Index
@@ -118,9 +118,9 @@ func (v *Verifier) viewPin(name string, pin *Pin, fresh, known map[contentKey]*c
 	return accepted, nil
 }
 
-func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known map[contentKey]*compiled) error {
+func (v *Verifier) viewCluster(view *verified.View, unit UnitRecord, fresh, known map[contentKey]*compiled) error {
 	if unit.Invalid != nil {
-		view.ClusterInvalid = &cluster.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason}
+		view.ClusterInvalid = &verified.Invalid{Revision: unit.Invalid.Revision, Reason: unit.Invalid.Reason}
 	}
 	if unit.Active == nil {
 		return nil
@@ -130,7 +130,7 @@ func (v *Verifier) viewCluster(view *cluster.View, unit UnitRecord, fresh, known
 		return err
 	}
 	if result.invalid != nil {
-		view.ClusterInvalid = &cluster.Invalid{Revision: unit.Active.Revision, Reason: result.invalid.Error()}
+		view.ClusterInvalid = &verified.Invalid{Revision: unit.Active.Revision, Reason: result.invalid.Error()}
 		return nil
 	}
 	view.Cluster = *result.cluster

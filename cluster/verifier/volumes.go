@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -16,7 +18,7 @@ import (
 // updateVolumes updates the record's volume lists for an accepted claim. It compares the old and
 // new revisions, so it must be called before record.Units is replaced.
 func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Claim, at time.Time) {
-	renaming := cluster.Renaming{
+	renaming := claimcheck.Renaming{
 		Before: e.From.Units, After: e.Verdict.Position.Units, Commit: claim.Commit, Environments: e.Verdict.Position.Environments,
 		Rules: e.Rules, Distance: func(removed, added string) int { return e.distance(v.config.Objects, removed, added) },
 		Old: func(name string) *desired.Deployment { return v.cache(nil).deployment(name, record.Units[name].Active) },
@@ -33,7 +35,7 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 				continue
 			}
 			if d := renaming.Old(name); d != nil {
-				record.Holders, replaced = cluster.NextHolders(record.Holders, d), append(replaced, d)
+				record.Holders, replaced = verified.NextHolders(record.Holders, d), append(replaced, d)
 			}
 		}
 		for name, unit := range e.Units {
@@ -57,7 +59,7 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 	}
 }
 
-// distance implements cluster.Renaming.Distance, for values up to 2. It follows first parents, and stops
+// distance implements claimcheck.Renaming.Distance, for values up to 2. It follows first parents, and stops
 // at a commit that it cannot read.
 func (e *Evaluation) distance(src signing.Source, removed, added string) int {
 	has := func(files fs.FS, name string, u signing.Unit) bool {
@@ -92,8 +94,8 @@ const maxGiveUps = 1000
 func (r *Record) addGiveUps(verdict *signing.Verdict, index uint64, at time.Time) {
 	given := slices.Clone(r.GiveUps)
 	for _, g := range verdict.GiveUps {
-		given = slices.DeleteFunc(given, func(old cluster.GiveUp) bool { return old.Node == g.Node && old.Volume == g.Volume })
-		given = append(given, cluster.GiveUp{Node: g.Node, Volume: g.Volume, Commit: g.Commit, ClaimIndex: index})
+		given = slices.DeleteFunc(given, func(old verified.GiveUp) bool { return old.Node == g.Node && old.Volume == g.Volume })
+		given = append(given, verified.GiveUp{Node: g.Node, Volume: g.Volume, Commit: g.Commit, ClaimIndex: index})
 	}
 	r.GiveUps = given[max(0, len(given)-maxGiveUps):]
 	if len(verdict.GiveUps)+len(verdict.GiveUpProblems) == 0 {
@@ -101,13 +103,13 @@ func (r *Record) addGiveUps(verdict *signing.Verdict, index uint64, at time.Time
 	}
 	r.GiveUpProblems = nil // new trailers supersede the problems of earlier trailers
 	for _, p := range verdict.GiveUpProblems {
-		r.GiveUpProblems = append(r.GiveUpProblems, cluster.GiveUpProblem{Commit: p.Commit, Reason: p.Reason, At: at})
+		r.GiveUpProblems = append(r.GiveUpProblems, verified.GiveUpProblem{Commit: p.Commit, Reason: p.Reason, At: at})
 	}
 }
 
 // blockRollbacksAfterTakeOver forbids a rollback if the older revision declares a volume that now
 // belongs to another deployment. After such a rollback, two deployments would write to the volume.
-func blockRollbacksAfterTakeOver(view *cluster.View) {
+func blockRollbacksAfterTakeOver(view *verified.View) {
 	holders := map[string]string{} // by Docker volume name; View.LostTo needs signing.RulesChanges
 	for name, a := range view.Deployments {
 		if a.Desired == nil {
@@ -142,7 +144,7 @@ const maxPrunable = 1000
 // volume with x-jaco-prune that a deployment's old revision declares and no new revision uses. It
 // drops volumes that are declared again. Renaming a deployment's folder does not add its volumes to
 // the list.
-func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renaming) []cluster.PrunedVolume {
+func (v *Verifier) prunable(record Record, e *Evaluation, renaming claimcheck.Renaming) []verified.PrunedVolume {
 	var replaced []string // an unchanged deployment still uses all its volumes
 	for name, unit := range record.Units {
 		if unit.Active != e.Units[name].Active {
@@ -156,7 +158,7 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 	}
 	slices.Sort(replaced)
 	held := map[string]bool{} // Docker volume names that the new active revisions use
-	var given []cluster.PrunedVolume
+	var given []verified.PrunedVolume
 	for name, unit := range e.Units {
 		if d := v.cache(e.compiled).deployment(name, unit.Active); d != nil {
 			for _, volume := range d.Volumes {
@@ -171,16 +173,16 @@ func (v *Verifier) prunable(record Record, e *Evaluation, renaming cluster.Renam
 			if !volume.Prune || volume.External || held[engine] || renaming.Keeps(record.LeftVolumes, name, volume.Name) {
 				continue
 			}
-			given = append(given, cluster.PrunedVolume{Deployment: name, Volume: volume.Name, DockerName: engine, Revision: renaming.Commit})
+			given = append(given, verified.PrunedVolume{Deployment: name, Volume: volume.Name, DockerName: engine, Revision: renaming.Commit})
 			// The volume was taken over from another deployment. Copies from before the takeover
 			// carry that deployment's labels, so list the volume under its old name too.
 			if deployment, old, found := strings.Cut(volume.From, "/"); found {
-				given = append(given, cluster.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
+				given = append(given, verified.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
 			}
 		}
 	}
-	kept := slices.DeleteFunc(slices.Clone(record.Prune), func(p cluster.PrunedVolume) bool {
-		again := slices.ContainsFunc(given, func(g cluster.PrunedVolume) bool { return g.DockerName == p.DockerName })
+	kept := slices.DeleteFunc(slices.Clone(record.Prune), func(p verified.PrunedVolume) bool {
+		again := slices.ContainsFunc(given, func(g verified.PrunedVolume) bool { return g.DockerName == p.DockerName })
 		return held[p.DockerName] || again
 	})
 	kept = append(kept, given...)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -248,7 +248,7 @@ func TestGiveUps(t *testing.T) {
 	index := b.View().ClaimIndex
 	second := b.commitMessage(b.alice, "Again\n\nGive-Up: n3/jaco_old_data")
 	b.claim(second, nil)
-	want := []cluster.GiveUp{
+	want := []verified.GiveUp{
 		{Node: "n3", Volume: "jaco_keep_data", Commit: first, ClaimIndex: index, Date: b.now},
 		{Node: "n3", Volume: "jaco_old_data", Commit: second, ClaimIndex: b.View().ClaimIndex, Date: b.now},
 	}

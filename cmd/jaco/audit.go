@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
@@ -179,7 +180,7 @@ func newAuditTrace(global *globalFlags, flags *auditFlags) *cobra.Command {
 				t := newTable(cmd.OutOrStdout(), "FACT", "VALUE", "SOURCE")
 				for _, fact := range report.Facts {
 					source := cell{string(fact.Source), yellow}
-					if fact.Source == cluster.FactSigned {
+					if fact.Source == proof.FactSigned {
 						source.colour = green
 					}
 					t.add(textCell(fact.Name), textCell(fact.Value), source)

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -71,7 +71,7 @@ func (c *clone) git(ctx context.Context, arguments ...string) (string, error) {
 // compare checks that the clone contains the commits and tags that an audit log reports as
 // accepted. It returns the mismatches. A tag that is merely missing from the clone yields a warning
 // instead.
-func (c *clone) compare(ctx context.Context, report *cluster.BundleReport, claims *claimList) (mismatches, warnings []string, err error) {
+func (c *clone) compare(ctx context.Context, report *proof.BundleReport, claims *claimList) (mismatches, warnings []string, err error) {
 	onBranch := func(what string, id signing.Hash) {
 		if c.branchCommits[id.String()] {
 			return
@@ -117,7 +117,7 @@ func (c *clone) compare(ctx context.Context, report *cluster.BundleReport, claim
 
 // verifyClone implements "audit verify --repo". It compares a verified report with the clone in
 // dir, adds warnings to the report, and returns an error for any mismatch.
-func verifyClone(ctx context.Context, report *cluster.BundleReport, claims *claimList, dir string) error {
+func verifyClone(ctx context.Context, report *proof.BundleReport, claims *claimList, dir string) error {
 	c, err := readClone(ctx, dir, report.Branch)
 	if err != nil {
 		return err

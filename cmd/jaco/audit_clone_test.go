@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -15,7 +15,7 @@ import (
 func TestVerifyClone(t *testing.T) {
 	signed := newSignedCluster(t)
 	ctx, repo := t.Context(), signed.repo
-	report := rig.Must[*cluster.BundleReport](t)(cluster.VerifyBundle(bytes.NewReader(signed.bundle), cluster.BundleOptions{Anchor: &signed.anchor}))
+	report := rig.Must[*proof.BundleReport](t)(proof.VerifyBundle(bytes.NewReader(signed.bundle), proof.BundleOptions{Anchor: &signed.anchor}))
 	verify := func(want string) []string {
 		t.Helper()
 		copied := *report
@@ -33,7 +33,7 @@ func TestVerifyClone(t *testing.T) {
 
 	// A tag that a claim relies on is first present, then deleted, then moved.
 	id := rig.Must[string](t)(repo.Tag(ctx, "approve/shop/1", "HEAD", rig.CommitOptions{Message: "approve"}))
-	report.Claims[0].Tags = []cluster.BundleTag{{ID: rig.Must[signing.Hash](t)(signing.ParseHash(id)), Name: "approve/shop/1"}}
+	report.Claims[0].Tags = []proof.BundleTag{{ID: rig.Must[signing.Hash](t)(signing.ParseHash(id)), Name: "approve/shop/1"}}
 	verify("")
 	rig.Must[string](t)(repo.Git(ctx, "tag", "-d", "approve/shop/1"))
 	if warnings := verify(""); len(warnings) != 1 || !strings.Contains(warnings[0], "approve/shop/1") {
@@ -55,7 +55,7 @@ func TestVerifyClone(t *testing.T) {
 }
 
 func TestVerifyCloneRejectsInvalidClone(t *testing.T) {
-	report := &cluster.BundleReport{Branch: "main"}
+	report := &proof.BundleReport{Branch: "main"}
 	err := verifyClone(t.Context(), report, listOf(t), t.TempDir())
 	var failed *exitCodeError
 	if err == nil || errors.As(err, &failed) || !strings.Contains(err.Error(), "not a git repository") {

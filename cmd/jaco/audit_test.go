@@ -10,14 +10,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/spool"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-func listOf(t *testing.T, claims ...cluster.BundleClaim) *claimList {
+func listOf(t *testing.T, claims ...proof.BundleClaim) *claimList {
 	t.Helper()
-	list, err := spool.NewList[cluster.BundleClaim]()
+	list, err := spool.NewList[proof.BundleClaim]()
 	check(t, err)
 	t.Cleanup(func() { check(t, list.Close()) })
 	for _, claim := range claims {
@@ -30,9 +30,9 @@ func listOf(t *testing.T, claims ...cluster.BundleClaim) *claimList {
 // the reason.
 func TestBundleReportShowsRefusedClaims(t *testing.T) {
 	var out strings.Builder
-	err := showBundleReport(&out, &cluster.BundleReport{RootChecked: true}, listOf(t,
-		cluster.BundleClaim{Number: 1, Index: 4, Commits: 2, Signers: []string{"alice"}},
-		cluster.BundleClaim{Number: 2, Index: 9, Refused: "unsigned: it carries no signature"},
+	err := showBundleReport(&out, &proof.BundleReport{RootChecked: true}, listOf(t,
+		proof.BundleClaim{Number: 1, Index: 4, Commits: 2, Signers: []string{"alice"}},
+		proof.BundleClaim{Number: 2, Index: 9, Refused: "unsigned: it carries no signature"},
 	), "table")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestBundleReportShowsRefusedClaims(t *testing.T) {
 
 func TestBundleReportListsRequests(t *testing.T) {
 	var out strings.Builder
-	check(t, showBundleReport(&out, &cluster.BundleReport{Requests: []cluster.BundleRequest{
+	check(t, showBundleReport(&out, &proof.BundleReport{Requests: []proof.BundleRequest{
 		{Entry: 7, Tag: "exec/shop/web/1", Signer: "alice", Command: "seed", Verified: true, PolicyVersion: 2},
 		{Entry: 9, Tag: "run/shop/bill/1", Signer: "alice", Problem: "no signature found"},
 	}}, listOf(t), "table"))
@@ -61,10 +61,10 @@ func TestBundleReportListsRequests(t *testing.T) {
 // with the output of the same report encoded at once.
 func TestStreamedReportEqualsWholeReport(t *testing.T) {
 	awkward := "a\nclaims: []\n  \"claims\": []\n\n"
-	claims := []cluster.BundleClaim{
-		{Number: 1, Time: noon, Commit: signing.Hash{1}, Signers: []string{"alice", "bob"}, Tags: []cluster.BundleTag{{ID: signing.Hash{2}, Name: "approve/shop/1"}}},
-		{Number: 2, Tags: []cluster.BundleTag{}, Refused: awkward},
-		{Number: 3, Tags: []cluster.BundleTag{}, Reanchored: true, Reapproved: []string{"shop"}, Promotions: []signing.UnitPromotion{{
+	claims := []proof.BundleClaim{
+		{Number: 1, Time: noon, Commit: signing.Hash{1}, Signers: []string{"alice", "bob"}, Tags: []proof.BundleTag{{ID: signing.Hash{2}, Name: "approve/shop/1"}}},
+		{Number: 2, Tags: []proof.BundleTag{}, Refused: awkward},
+		{Number: 3, Tags: []proof.BundleTag{}, Reanchored: true, Reapproved: []string{"shop"}, Promotions: []signing.UnitPromotion{{
 			Unit: "shop", Promotion: signing.Promotion{
 				Receipts:  []signing.CountedReceipt{{By: signing.Approval{Signer: "ci", Commit: signing.Hash{3}}, From: noon}},
 				Overrides: []signing.Override{{Reason: strings.Repeat("a long reason ", 20)}},
@@ -73,7 +73,7 @@ func TestStreamedReportEqualsWholeReport(t *testing.T) {
 	}
 	for _, format := range []string{"json", "yaml"} {
 		for count := range len(claims) + 1 {
-			report := &cluster.BundleReport{Name: awkward, Claims: claims[:0], Warnings: []string{awkward}}
+			report := &proof.BundleReport{Name: awkward, Claims: claims[:0], Warnings: []string{awkward}}
 			var got, want strings.Builder
 			check(t, showBundleReport(&got, report, listOf(t, claims[:count]...), format))
 			report.Claims = claims[:count]
@@ -94,14 +94,14 @@ func TestVerifyStreamEnds(t *testing.T) {
 		}
 		return err
 	}
-	_, err := verifyStream(t.Context(), cluster.BundleOptions{}, endless)
-	if _, failed := errors.AsType[*cluster.VerificationError](err); !failed {
+	_, err := verifyStream(t.Context(), proof.BundleOptions{}, endless)
+	if _, failed := errors.AsType[*proof.VerificationError](err); !failed {
 		t.Errorf("an invalid bundle: %v", err)
 	}
 
 	lost := fmt.Errorf("connection lost: %w", io.ErrUnexpectedEOF)
 	for _, sent := range []int{0, len(bundle) / 2, len(bundle)} {
-		_, err = verifyStream(t.Context(), cluster.BundleOptions{}, func(_ context.Context, w io.Writer) error {
+		_, err = verifyStream(t.Context(), proof.BundleOptions{}, func(_ context.Context, w io.Writer) error {
 			_, err := w.Write(bundle[:sent])
 			return errors.Join(err, lost)
 		})
@@ -111,7 +111,7 @@ func TestVerifyStreamEnds(t *testing.T) {
 	}
 
 	ctx, interrupt := context.WithCancel(t.Context())
-	_, err = verifyStream(ctx, cluster.BundleOptions{}, func(ctx context.Context, w io.Writer) error {
+	_, err = verifyStream(ctx, proof.BundleOptions{}, func(ctx context.Context, w io.Writer) error {
 		interrupt()
 		return endless(ctx, w)
 	})

@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/spool"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// claimList holds the claims of a cluster.BundleReport, which may not fit in memory.
-type claimList = spool.List[cluster.BundleClaim]
+// claimList holds the claims of a proof.BundleReport, which may not fit in memory.
+type claimList = spool.List[proof.BundleClaim]
 
 func newAuditVerify(global *globalFlags, flags *auditFlags) *cobra.Command {
 	var file, anchor, repo string
@@ -49,7 +49,7 @@ directory as the bundle has.`,
 				}
 				options.Reanchors = append(options.Reanchors, *named.Anchor)
 			}
-			claims, err := spool.NewList[cluster.BundleClaim]()
+			claims, err := spool.NewList[proof.BundleClaim]()
 			if err != nil {
 				return err
 			}
@@ -73,8 +73,8 @@ directory as the bundle has.`,
 }
 
 // verifyOptions returns the options for verifying a bundle against anchor, which may be empty.
-func verifyOptions(anchor string) (cluster.BundleOptions, error) {
-	options := cluster.BundleOptions{}
+func verifyOptions(anchor string) (proof.BundleOptions, error) {
+	options := proof.BundleOptions{}
 	if anchor == "" {
 		return options, nil
 	}
@@ -88,8 +88,8 @@ func verifyOptions(anchor string) (cluster.BundleOptions, error) {
 
 // verifyLog verifies the bundle in file, or a node's log if file is "". It appends the result of
 // each claim to claims.
-func verifyLog(ctx context.Context, global *globalFlags, file string, options cluster.BundleOptions, claims *claimList) (report *cluster.BundleReport, err error) {
-	options.EachClaim = func(claim cluster.BundleClaim) error { return errors.Join(ctx.Err(), claims.Append(claim)) }
+func verifyLog(ctx context.Context, global *globalFlags, file string, options proof.BundleOptions, claims *claimList) (report *proof.BundleReport, err error) {
+	options.EachClaim = func(claim proof.BundleClaim) error { return errors.Join(ctx.Err(), claims.Append(claim)) }
 	if options.CAHash, err = parseHash(global.caHash); err != nil {
 		return nil, err
 	}
@@ -98,13 +98,13 @@ func verifyLog(ctx context.Context, global *globalFlags, file string, options cl
 	} else {
 		report, err = verifyNode(ctx, global, options)
 	}
-	if _, failed := errors.AsType[*cluster.VerificationError](err); failed {
+	if _, failed := errors.AsType[*proof.VerificationError](err); failed {
 		return nil, &exitCodeError{exitVerification, fmt.Errorf("verification failed: %w", err)}
 	}
 	return report, err
 }
 
-func verifyFile(ctx context.Context, file string, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
+func verifyFile(ctx context.Context, file string, options proof.BundleOptions) (report *proof.BundleReport, err error) {
 	bundle, err := os.Open(file)
 	if err != nil {
 		return nil, fmt.Errorf("open bundle: %w", err)
@@ -124,7 +124,7 @@ func verifyFile(ctx context.Context, file string, options cluster.BundleOptions)
 // For the local node, options.Anchor defaults to the anchor commit in that node's trust store. A
 // remote node's anchor is not used, because a node that supplies both the log and the anchor proves
 // nothing.
-func verifyNode(ctx context.Context, global *globalFlags, options cluster.BundleOptions) (report *cluster.BundleReport, err error) {
+func verifyNode(ctx context.Context, global *globalFlags, options proof.BundleOptions) (report *proof.BundleReport, err error) {
 	if global.isLocal() { // --ca-hash then pins only the log's CA, because the socket has no certificate
 		local := *global
 		local.caHash, global = "", &local
@@ -152,7 +152,7 @@ func verifyNode(ctx context.Context, global *globalFlags, options cluster.Bundle
 var errExportFailed = errors.New("the export failed")
 
 // verifyStream verifies the bundle that export writes.
-func verifyStream(ctx context.Context, options cluster.BundleOptions, export func(context.Context, io.Writer) error) (*cluster.BundleReport, error) {
+func verifyStream(ctx context.Context, options proof.BundleOptions, export func(context.Context, io.Writer) error) (*proof.BundleReport, error) {
 	exportCtx, cancel := context.WithCancel(ctx)
 	reader, writer := io.Pipe()
 	context.AfterFunc(exportCtx, func() { reader.Close() })
@@ -164,7 +164,7 @@ func verifyStream(ctx context.Context, options cluster.BundleOptions, export fun
 		}
 		writer.Close()
 	})
-	report, err := cluster.VerifyBundle(reader, options)
+	report, err := proof.VerifyBundle(reader, options)
 	cancel()
 	exporting.Wait()
 	switch {

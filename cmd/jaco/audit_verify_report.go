@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 )
 
 // showBundleReport prints a report whose claims are in a separate list. It holds one claim in
 // memory at a time.
-func showBundleReport(out io.Writer, report *cluster.BundleReport, claims *claimList, output string) error {
+func showBundleReport(out io.Writer, report *proof.BundleReport, claims *claimList, output string) error {
 	buffered := bufio.NewWriter(out)
 	if output == "json" || output == "yaml" {
 		return errors.Join(encodeBundleReport(buffered, report, claims, output), buffered.Flush())
@@ -51,7 +51,7 @@ func showBundleReport(out io.Writer, report *cluster.BundleReport, claims *claim
 }
 
 // requestLine describes the result for one request tag.
-func requestLine(r *cluster.BundleRequest) string {
+func requestLine(r *proof.BundleRequest) string {
 	if !r.Verified {
 		return fmt.Sprintf("entry %d: tag %s is NOT verified: %s", r.Entry, r.Tag, r.Problem)
 	}
@@ -62,7 +62,7 @@ func requestLine(r *cluster.BundleRequest) string {
 	return line
 }
 
-func printBundleSummary(out io.Writer, report *cluster.BundleReport, claims int) {
+func printBundleSummary(out io.Writer, report *proof.BundleReport, claims int) {
 	verdict := "verified"
 	if !report.RootChecked {
 		verdict = "consistent, but the anchor was not checked (use --anchor)"
@@ -80,7 +80,7 @@ func printBundleSummary(out io.Writer, report *cluster.BundleReport, claims int)
 	}
 }
 
-func claimRow(c cluster.BundleClaim) []cell {
+func claimRow(c proof.BundleClaim) []cell {
 	signed := textCell(strings.Join(c.Signers, ", "))
 	if len(c.Reapproved) > 0 {
 		signed = textCell(strings.TrimSpace(strings.Join(c.Signers, ", ") + " (reapproved: " + strings.Join(c.Reapproved, ", ") + ")"))
@@ -108,7 +108,7 @@ var claimsLayouts = map[string]claimsLayout{
 
 // encodeBundleReport writes the same text as encodeOutput would for the report with its claims. The
 // caller must check out for write errors.
-func encodeBundleReport(out *bufio.Writer, report *cluster.BundleReport, claims *claimList, format string) error {
+func encodeBundleReport(out *bufio.Writer, report *proof.BundleReport, claims *claimList, format string) error {
 	if claims.Len() == 0 {
 		_, err := encodeOutput(out, format, report)
 		return err
@@ -125,10 +125,10 @@ func encodeBundleReport(out *bufio.Writer, report *cluster.BundleReport, claims 
 			return err
 		}
 		if claim.Tags == nil { // the list does not keep empty slices
-			claim.Tags = []cluster.BundleTag{}
+			claim.Tags = []proof.BundleTag{}
 		}
 		text.Reset()
-		if _, err := encodeOutput(&text, format, map[string][]cluster.BundleClaim{"claims": {claim}}); err != nil {
+		if _, err := encodeOutput(&text, format, map[string][]proof.BundleClaim{"claims": {claim}}); err != nil {
 			return err
 		}
 		_, item, _ := strings.Cut("\n"+text.String(), layout.open)

@@ -14,8 +14,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -183,7 +185,7 @@ func (m *fakeMember) Refresh(ctx context.Context, revision string) (string, bool
 }
 
 // CommitsSince implements rpc.Member.
-func (m *fakeMember) CommitsSince(string, string) []cluster.BranchCommit { return nil }
+func (m *fakeMember) CommitsSince(string, string) []verified.BranchCommit { return nil }
 
 // MoveRepository implements rpc.Member.
 func (m *fakeMember) MoveRepository(_ context.Context, _ string, request *rpc.MoveRequest) ([]string, error) {
@@ -220,15 +222,15 @@ func (m *fakeMember) Reanchor(_ context.Context, operator string, commit signing
 }
 
 // Trace implements rpc.Member.
-func (m *fakeMember) Trace(_ context.Context, id string) (*cluster.TraceReport, error) {
+func (m *fakeMember) Trace(_ context.Context, id string) (*proof.TraceReport, error) {
 	if id != "c0ffee" {
 		return nil, fmt.Errorf("no container or replica %s: %w", id, rpc.ErrNotFound)
 	}
-	return &cluster.TraceReport{
+	return &proof.TraceReport{
 		Container: "c0ffee", Replica: "r1", Node: "node-1", Deployment: "shop", Service: "api", Slot: 1, CreatedAt: noon,
-		Facts: []cluster.Fact{
-			{Name: "container", Value: "c0ffee", Source: cluster.FactReported},
-			{Name: "signers", Value: "alice SHA256:abc", Source: cluster.FactSigned},
+		Facts: []proof.Fact{
+			{Name: "container", Value: "c0ffee", Source: proof.FactReported},
+			{Name: "signers", Value: "alice SHA256:abc", Source: proof.FactSigned},
 		},
 	}, nil
 }

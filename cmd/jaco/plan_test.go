@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/scheduler/preview"
@@ -41,13 +42,13 @@ func planFor(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	if in.Units, err = signing.UnitsOfTree(accepted, accepted.Root); err != nil {
 		return nil, err
 	}
-	view := &cluster.View{Claim: 1, Deployments: map[string]*cluster.Accepted{}}
+	view := &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}
 	for name, unit := range in.Units {
 		d, err := desired.Compile(signing.NewTreeFS(accepted, unit.Tree), name, "deployments/"+name)
 		if err != nil {
 			return nil, err
 		}
-		view.Deployments[name] = &cluster.Accepted{Name: name, Revision: accepted.Root, Claim: 1, Desired: d}
+		view.Deployments[name] = &verified.Accepted{Name: name, Revision: accepted.Root, Claim: 1, Desired: d}
 	}
 	in.State = &scheduler.Input{ClusterID: "0123456789abcdef", Now: noon, View: view, Nodes: []cluster.Node{
 		{Name: "node-1", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},

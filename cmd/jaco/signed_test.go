@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
@@ -37,7 +38,7 @@ rules:
 // bundleSigner signs bundles in the same way as jacod.
 type bundleSigner struct{ *identity.Identity }
 
-// Sign implements cluster.BundleSigner.
+// Sign implements proof.BundleSigner.
 func (s bundleSigner) Sign(digest [32]byte) (signature, certPEM []byte, err error) {
 	return s.Identity.Sign(digest[:])
 }
@@ -83,7 +84,7 @@ func newSignedCluster(t *testing.T) *signedCluster {
 	digest := rig.Must[[32]byte](t)(cluster.ContentDigest(objects, verdict.Position))
 	apply(&cluster.AdvanceRevision{Claim: cluster.Claim{Number: 1, From: anchor, Commit: tip, Digest: digest}})
 	var bundle bytes.Buffer
-	check(t, cluster.WriteBundle(&bundle, state.Read(), bundleSigner{node}))
+	check(t, proof.WriteBundle(&bundle, state.Read(), bundleSigner{node}))
 	return &signedCluster{anchor: anchor, bundle: bundle.Bytes(), repo: repo}
 }
 

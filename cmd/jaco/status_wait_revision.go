@@ -5,26 +5,26 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // awaitedRevision tracks the commit of "status DEPLOYMENT --wait --revision". Once the cluster has
 // accepted that commit, the wait no longer depends on the branch head.
 type awaitedRevision struct {
 	client interface {
-		CommitsSince(ctx context.Context, revision, deployment string) ([]cluster.BranchCommit, error)
+		CommitsSince(ctx context.Context, revision, deployment string) ([]verified.BranchCommit, error)
 	}
 	revision string
 	// commits holds the revision and its accepted descendants, oldest first. It is empty until the
 	// revision is accepted, and for a revision that was merged from a side branch.
-	commits  []cluster.BranchCommit
+	commits  []verified.BranchCommit
 	accepted string // the accepted commit when commits was read
 }
 
 // index returns the position of a commit in a.commits, or -1.
 func (a *awaitedRevision) index(id string) int {
-	return slices.IndexFunc(a.commits, func(c cluster.BranchCommit) bool { return c.ID == id })
+	return slices.IndexFunc(a.commits, func(c verified.BranchCommit) bool { return c.ID == id })
 }
 
 // check decides whether the wait is over. The result "accepted" is false if the status does not

@@ -11,13 +11,14 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 // acceptedCommits is a fake client whose CommitsSince returns fixed values.
-type acceptedCommits []cluster.BranchCommit
+type acceptedCommits []verified.BranchCommit
 
-func (c acceptedCommits) CommitsSince(context.Context, string, string) ([]cluster.BranchCommit, error) {
+func (c acceptedCommits) CommitsSince(context.Context, string, string) ([]verified.BranchCommit, error) {
 	return c, nil
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -148,7 +148,7 @@ func (f *fleet) check(name, refused string, p *preview.Plan) {
 }
 
 // checkView compares revisions, problems and volumes.
-func (f *fleet) checkView(name string, old *cluster.View, p *preview.Plan) {
+func (f *fleet) checkView(name string, old *verified.View, p *preview.Plan) {
 	f.t.Helper()
 	view := f.verifier.View()
 	for deployment, a := range view.Deployments {
@@ -172,7 +172,7 @@ func (f *fleet) checkView(name string, old *cluster.View, p *preview.Plan) {
 		}
 	}
 	for _, v := range p.Volumes {
-		prunable := slices.ContainsFunc(view.Prune, func(g cluster.PrunedVolume) bool { return g.DockerName == v.Engine })
+		prunable := slices.ContainsFunc(view.Prune, func(g verified.PrunedVolume) bool { return g.DockerName == v.Engine })
 		if prunable != (v.Action == preview.VolumePrune) {
 			f.t.Errorf("%s: volume %s may be removed: %t, but the plan has %s", name, v.Engine, prunable, v.Action)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -13,14 +14,14 @@ import (
 
 // TestBeforeUpdate checks that a plan mentions the backup and follows the rollout past it.
 func TestBeforeUpdate(t *testing.T) {
-	revision := func(n byte, previous *cluster.Accepted) (*cluster.View, *cluster.Accepted) {
+	revision := func(n byte, previous *verified.Accepted) (*verified.View, *verified.Accepted) {
 		db := desired.Service{Name: "db", Mode: desired.Replicated, Replicas: 1, SpecHash: string('0' + n), Restart: desired.Restart{Condition: desired.RestartAny}}
 		db.Container.Isolation.Network = desired.NoNetwork
 		db.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: "data", Target: "/data"}}
-		a := &cluster.Accepted{Name: "shop", Revision: signing.Hash{n}, Claim: uint64(n), Previous: previous, Desired: &desired.Deployment{
+		a := &verified.Accepted{Name: "shop", Revision: signing.Hash{n}, Claim: uint64(n), Previous: previous, Desired: &desired.Deployment{
 			Name: "shop", Services: []desired.Service{db}, Volumes: []desired.Volume{{Name: "data", Backup: &desired.VolumeBackup{BeforeUpdate: true}}},
 		}}
-		return &cluster.View{Claim: a.Claim, Deployments: map[string]*cluster.Accepted{"shop": a}}, a
+		return &verified.View{Claim: a.Claim, Deployments: map[string]*verified.Accepted{"shop": a}}, a
 	}
 	first, running := revision(1, nil)
 	second, _ := revision(2, running)

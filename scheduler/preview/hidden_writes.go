@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 )
@@ -43,7 +44,7 @@ func liveCopies(in scheduler.Input) map[string]cluster.Volume {
 // hiddenWrites adds the volume copies that services stop using to the plan, by comparing the copies
 // in use before and after the change. The map settled holds the copies that are in use once the
 // changes that are already accepted have taken effect.
-func (p *planner) hiddenWrites(view *cluster.View, settled map[string]cluster.Volume, w *simulation) {
+func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.Volume, w *simulation) {
 	end := w.input(view)
 	before, after := maps.Clone(settled), liveCopies(end)
 	// A rollout that has to wait leaves an old replica on its volume copy. That is temporary, so
@@ -142,7 +143,7 @@ func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.
 
 // declaresEngine reports whether a deployment in the view declares a volume with the given Docker
 // volume name.
-func declaresEngine(view *cluster.View, engine string) bool {
+func declaresEngine(view *verified.View, engine string) bool {
 	for _, a := range view.Deployments {
 		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return a.Desired.EngineVolume(v.Name) == engine }) {
 			return true
@@ -188,7 +189,7 @@ func (p *planner) existing(v *cluster.Volume) *cluster.Volume {
 
 // divergence returns the time up to which the next copy is known to contain the writes of the old
 // copy, or nil.
-func (p *planner) divergence(view *cluster.View, old, next *cluster.Volume) *time.Time {
+func (p *planner) divergence(view *verified.View, old, next *cluster.Volume) *time.Time {
 	if next == nil {
 		return nil
 	}
@@ -264,7 +265,7 @@ func (p *planner) heldRevisions(w *simulation) {
 }
 
 // forgottenRevisions warns of each changed deployment whose last converged revision is too old for the view next.
-func forgottenRevisions(now scheduler.Input, next *cluster.View) (warnings []string) {
+func forgottenRevisions(now scheduler.Input, next *verified.View) (warnings []string) {
 	for _, s := range now.Deployments {
 		a := next.Deployments[s.Name]
 		if a == nil || a.Claim != next.Claim || s.Converged.IsZero() || a.Find(s.Converged) != nil {
@@ -272,7 +273,7 @@ func forgottenRevisions(now scheduler.Input, next *cluster.View) (warnings []str
 		}
 		warnings = append(warnings, fmt.Sprintf("%s last converged at revision %s, which is more than %d revisions before this change. "+
 			"JACO can no longer roll back to that revision, restart its replicas, or back up volumes that only it declares",
-			s.Name, s.Converged.Short(), cluster.MaxRevisions-1))
+			s.Name, s.Converged.Short(), verified.MaxRevisions-1))
 	}
 	return warnings
 }

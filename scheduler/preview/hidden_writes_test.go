@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -23,7 +24,7 @@ import (
 type history struct {
 	t       *testing.T
 	tree    *Tree
-	view    *cluster.View
+	view    *verified.View
 	world   *simulation
 	backups []cluster.BackupEntry // of shop/data, newest first
 }
@@ -38,7 +39,7 @@ func newHistory(t *testing.T, file string) *history {
 		in.Nodes = append(in.Nodes, cluster.Node{Name: name, State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30})
 		in.Inventories = append(in.Inventories, cluster.Inventory{Node: name})
 	}
-	h := &history{t: t, view: &cluster.View{Deployments: map[string]*cluster.Accepted{}}, world: newSimulation(in)}
+	h := &history{t: t, view: &verified.View{Deployments: map[string]*verified.Accepted{}}, world: newSimulation(in)}
 	h.apply(file)
 	return h
 }
@@ -53,9 +54,9 @@ func (h *history) apply(file string) {
 	}
 	h.world.index++
 	h.view.Claim++
-	h.view.Deployments["shop"] = &cluster.Accepted{
+	h.view.Deployments["shop"] = &verified.Accepted{
 		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d,
-		Previous: h.view.Deployments["shop"].Newest(cluster.MaxRevisions - 1),
+		Previous: h.view.Deployments["shop"].Newest(verified.MaxRevisions - 1),
 	}
 	if !h.world.run(h.t.Context(), h.view) {
 		h.t.Fatal("the scheduler did not finish")
@@ -414,10 +415,10 @@ func TestHeldRevisionsOutlastTheRunningRevision(t *testing.T) {
 	renamed := func(n int) string {
 		return fmt.Sprintf("services: {db: {image: \"db:%d\", volumes: [\"pg:/data\"]}}\nvolumes: {pg: {}}\n", n)
 	}
-	for n := 1; n <= cluster.MaxRevisions+1; n++ {
+	for n := 1; n <= verified.MaxRevisions+1; n++ {
 		p := h.push(renamed(n))
 		all := strings.Join(p.Warnings, "\n")
-		if strings.Contains(all, "can no longer roll back") != (n >= cluster.MaxRevisions) || !strings.Contains(all, "x-jaco-from: shop/data") {
+		if strings.Contains(all, "can no longer roll back") != (n >= verified.MaxRevisions) || !strings.Contains(all, "x-jaco-from: shop/data") {
 			t.Errorf("commit %d: the warnings are:\n%s", n, all)
 		}
 		if slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.Action != VolumeUse || len(v.Data) > 0 }) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 )
@@ -36,7 +37,7 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 		}
 	}
 	for _, h := range data {
-		removed := func(v *cluster.View) bool { return v.Cluster.Nodes[h.Node].Availability == desired.NodeRemoved }
+		removed := func(v *verified.View) bool { return v.Cluster.Nodes[h.Node].Availability == desired.NodeRemoved }
 		if removed(after.View) && !removed(before.View) {
 			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine", h.Path, h.Node)] = true
 		}
@@ -52,7 +53,7 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 
 // idleMounts returns the future mounts of the services that have no running replica, such as scheduled
 // jobs, and for which the change names a new node.
-func idleMounts(before *cluster.View, after scheduler.Input) []status.PathMount {
+func idleMounts(before *verified.View, after scheduler.Input) []status.PathMount {
 	var mounts []status.PathMount
 	for name, a := range after.View.Deployments {
 		if a.Desired == nil || a.Claim <= before.Claim {
@@ -106,7 +107,7 @@ func leftNode(m status.PathMount, old []status.PathMount, data []cluster.HostPat
 
 // uncheckedPaths returns a warning for each path of a new revision that no service has written to yet.
 // The nodes check such a path only after the push, so the simulation cannot know its node.
-func uncheckedPaths(a *cluster.Accepted, before scheduler.Input, settings *desired.Cluster) []string {
+func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desired.Cluster) []string {
 	if a.Desired == nil || a.Claim <= before.View.Claim || before.Format < cluster.FormatChanges {
 		return nil
 	}
@@ -126,7 +127,7 @@ func uncheckedPaths(a *cluster.Accepted, before scheduler.Input, settings *desir
 
 // replacedMounts returns a warning for each mount of a new revision that hides the data in a host path, and for each
 // host path that hides other data. The parameter data lists the host paths that services have written to.
-func replacedMounts(a *cluster.Accepted, before scheduler.Input, after *cluster.View, data []cluster.HostPath) (warnings []string) {
+func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verified.View, data []cluster.HostPath) (warnings []string) {
 	if a.Desired == nil || a.Claim <= before.View.Claim {
 		return nil
 	}

@@ -3,7 +3,7 @@ package preview
 import (
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -20,6 +20,6 @@ func (p *planner) warnLimits() {
 	for _, d := range p.next {
 		total, warnings = total.Add(d.Size), append(warnings, d.NearLimits...)
 	}
-	warnings = append(warnings, total.NearLimits(cluster.MaxFleetSize(p.verifyOptions().Rules))...)
+	warnings = append(warnings, total.NearLimits(verified.MaxFleetSize(p.verifyOptions().Rules))...)
 	p.plan.Warnings = append(p.plan.Warnings, warnings.Messages()...)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -105,9 +107,9 @@ type planner struct {
 	refused      map[string]string              // the problems of each refused unit
 	settings     *desired.Cluster               // the new cluster.yaml; nil if unchanged or invalid
 	committed    desired.Cluster                // the unchanged cluster.yaml, in an offline plan
-	renaming     cluster.Renaming
-	left         []cluster.LeftVolume // volumes left behind by renamed deployments, after the change
-	unchecked    map[string][]string  // the nodes that could not be searched, by Docker volume name
+	renaming     claimcheck.Renaming
+	left         []verified.LeftVolume // volumes left behind by renamed deployments, after the change
+	unchecked    map[string][]string   // the nodes that could not be searched, by Docker volume name
 
 	neverApproved     map[string]bool          // units that no set of signatures can approve
 	clusterValues     []desired.EncryptedValue // the encrypted values of a changed cluster.yaml
@@ -181,7 +183,7 @@ func (p *planner) checkMassDeletion() error {
 	}
 	verdict, options := &signing.Verdict{Position: p.positionAfter()}, p.verifyOptions()
 	options.Branch = p.Branch
-	guard, err := cluster.PruneGuard(p.source, p.position(), verdict, options)
+	guard, err := claimcheck.PruneGuard(p.source, p.position(), verdict, options)
 	if err != nil || guard == nil {
 		p.warnOfWaitingRemovals(verdict.Pending)
 		return err
@@ -393,8 +395,8 @@ func (p *planner) readCluster(blob signing.Hash) error {
 		p.settings = nil
 		return nil
 	}
-	if p.State != nil && cluster.RemovesAll(settings, p.State.Nodes) {
-		p.refuseIfInvalid(signing.ClusterUnit, desired.Problems{{File: p.clusterFile(), Field: "nodes", Message: "refused: " + cluster.LastNodeAdvice}})
+	if p.State != nil && verified.RemovesAll(settings, p.State.Nodes) {
+		p.refuseIfInvalid(signing.ClusterUnit, desired.Problems{{File: p.clusterFile(), Field: "nodes", Message: "refused: " + verified.LastNodeAdvice}})
 		p.settings = nil
 		return nil
 	}
@@ -485,7 +487,7 @@ func (p *planner) checkConflicts() {
 		terms.Released = p.State.View.Released
 	}
 	if rules >= signing.RulesFleetSize {
-		terms.MaxSize = cluster.MaxFleetSize(rules)
+		terms.MaxSize = verified.MaxFleetSize(rules)
 	}
 	refused := takeOvers.Conflicts(stays, p.next, terms)
 	for _, name := range slices.Sorted(maps.Keys(refused)) {
@@ -604,13 +606,13 @@ func (w *simulation) reasons() map[cluster.ServiceKey]string {
 }
 
 // nextView returns the view that nodes would have once the change is signed and accepted.
-func (p *planner) nextView() *cluster.View {
+func (p *planner) nextView() *verified.View {
 	next := *p.State.View
 	next.Claim++
 	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do
 	next.Deployments = maps.Clone(next.Deployments)
 	if next.Deployments == nil {
-		next.Deployments = map[string]*cluster.Accepted{}
+		next.Deployments = map[string]*verified.Accepted{}
 	}
 	for name := range next.Deployments {
 		if p.removed(name) {
@@ -618,11 +620,11 @@ func (p *planner) nextView() *cluster.View {
 		}
 	}
 	for name, d := range p.next {
-		a := &cluster.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
+		a := &verified.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
 		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
-		a.PathDates = cluster.NewPathDates(d, p.Now, p.State.View.PathDates)
+		a.PathDates = verified.NewPathDates(d, p.Now, p.State.View.PathDates)
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {
-			a.Previous = old.Newest(cluster.MaxRevisions - 1)
+			a.Previous = old.Newest(verified.MaxRevisions - 1)
 			a.Previous.Invalid = nil
 		}
 		next.Deployments[name] = a

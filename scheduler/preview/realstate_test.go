@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -30,7 +31,7 @@ type realCluster struct {
 	t       *testing.T
 	state   *cluster.State
 	now     time.Time
-	view    *cluster.View
+	view    *verified.View
 	tree    *Tree
 	restore restoreOutcome
 	// attempts counts failed restores, and stops counts stopped replicas.
@@ -48,7 +49,7 @@ func newRealCluster(t *testing.T, file string) *realCluster {
 	}
 	c := &realCluster{
 		t: t, state: state, now: time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC),
-		view: &cluster.View{Deployments: map[string]*cluster.Accepted{}, Cluster: *settings},
+		view: &verified.View{Deployments: map[string]*verified.Accepted{}, Cluster: *settings},
 	}
 	c.apply(&cluster.InitCluster{
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}},
@@ -100,7 +101,7 @@ func (c *realCluster) push(file string) *Plan {
 		}
 	}
 	c.claim()
-	c.tree, c.view.Deployments["shop"] = tree, &cluster.Accepted{
+	c.tree, c.view.Deployments["shop"] = tree, &verified.Accepted{
 		Name: "shop", Revision: signing.Hash{byte(c.view.Claim)}, Claim: c.view.Claim, ClaimIndex: c.view.ClaimIndex, Desired: d, Previous: c.view.Deployments["shop"],
 	}
 	c.settle()
@@ -110,7 +111,7 @@ func (c *realCluster) push(file string) *Plan {
 func (c *realCluster) giveUp(engine string) {
 	c.t.Helper()
 	c.claim()
-	c.view.GiveUps = append(c.view.GiveUps, cluster.GiveUp{Node: "n1", Volume: engine, Commit: signing.Hash{0xfe}, ClaimIndex: c.view.ClaimIndex})
+	c.view.GiveUps = append(c.view.GiveUps, verified.GiveUp{Node: "n1", Volume: engine, Commit: signing.Hash{0xfe}, ClaimIndex: c.view.ClaimIndex})
 	c.settle()
 }
 

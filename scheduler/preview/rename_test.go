@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler/preview"
 	"github.com/jaco-sh/jaco/signing"
@@ -395,7 +396,7 @@ func TestRestoreAdviceInAnEnvironment(t *testing.T) {
 		return f.verifier.View().DeclaredVolume(cluster.DataName{Deployment: deployment, Volume: "data"})
 	}
 	production, at := volume("wiki"), f.now.Add(-time.Hour).Truncate(time.Second)
-	witness := cluster.NewWitness(f.state.Read(), f.verifier.View(), f.now)
+	witness := verified.NewWitness(f.state.Read(), f.verifier.View(), f.now)
 	witness.Records = []cluster.Backup{{Deployment: "wiki--staging", Volume: "data", Target: "nas", Entries: []cluster.BackupEntry{{At: at}}}}
 	witness.Records[0].Listing.At = f.now.Add(time.Second)
 	advice := witness.RestoreAdvice("wiki--staging", "data").Text

@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // chooseBackup returns the record of the backups that x-jaco-restore selects from, and the backup
 // that it would select now.
-func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired.Volume) (cluster.Backup, cluster.BackupEntry, error) {
-	record := view.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
+func (p *planner) chooseBackup(view *verified.View, deployment string, v *desired.Volume) (cluster.Backup, cluster.BackupEntry, error) {
+	record := view.BackupsOf(p.State.Backups, verified.RestoreSource(deployment, v))
 	if record.Deployment == "" { // the change may also give the volume another Docker name
-		record = p.State.View.BackupsOf(p.State.Backups, cluster.RestoreSource(deployment, v))
+		record = p.State.View.BackupsOf(p.State.Backups, verified.RestoreSource(deployment, v))
 	}
 	entries := slices.DeleteFunc(slices.Clone(record.Listed()), func(e cluster.BackupEntry) bool {
 		return !p.State.View.Deployments[deployment].MayRestore(v.Engine, e.At)
@@ -28,7 +29,7 @@ func (p *planner) chooseBackup(view *cluster.View, deployment string, v *desired
 
 // restores adds a warning for each volume that the change creates from a backup. That includes a
 // restore line from an earlier commit whose restore has not succeeded yet.
-func (p *planner) restores(view *cluster.View) {
+func (p *planner) restores(view *verified.View) {
 	w := p.State.Witness(view)
 	for name, d := range p.next {
 		for i := range d.Volumes {
@@ -47,14 +48,14 @@ func (p *planner) restores(view *cluster.View) {
 }
 
 // isUnlisted reports whether a recovered cluster has yet to list the backups from which a volume is restored.
-func isUnlisted(w *cluster.Witness, deployment string, v *desired.Volume) bool {
+func isUnlisted(w *verified.Witness, deployment string, v *desired.Volume) bool {
 	return w.Cluster.Recovered && v.Restore.Volume == "" && w.IsLost(deployment, v) && w.RestoreAdvice(deployment, v.Name).Unknown
 }
 
 // describeRestore names the backup that a volume is restored from, and the expected downtime.
-func (p *planner) describeRestore(view *cluster.View, deployment string, v *desired.Volume) string {
+func (p *planner) describeRestore(view *verified.View, deployment string, v *desired.Volume) string {
 	name := deployment + "/" + v.Name
-	if source := cluster.RestoreSource(deployment, v); source.Deployment != deployment {
+	if source := verified.RestoreSource(deployment, v); source.Deployment != deployment {
 		name += ", which gets a copy of the data of " + source.String() + ","
 	}
 	record, chosen, err := p.chooseBackup(view, deployment, v)
@@ -87,7 +88,7 @@ func (p *planner) describeRestore(view *cluster.View, deployment string, v *desi
 }
 
 // declaredIn returns a volume of a deployment's newest revision in a view, or nil.
-func declaredIn(view *cluster.View, deployment, name string) *desired.Volume {
+func declaredIn(view *verified.View, deployment, name string) *desired.Volume {
 	a := view.Deployments[deployment]
 	if a == nil || a.Desired == nil {
 		return nil

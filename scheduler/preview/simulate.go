@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -57,7 +58,7 @@ func newSimulation(in scheduler.Input) *simulation {
 
 // run runs the scheduler until it has nothing left to do within the horizon. It returns false if
 // ctx is done or maxRounds is reached first.
-func (w *simulation) run(ctx context.Context, view *cluster.View) bool {
+func (w *simulation) run(ctx context.Context, view *verified.View) bool {
 	end := w.now.Add(horizon)
 	for range maxRounds {
 		if ctx.Err() != nil {
@@ -81,7 +82,7 @@ func (w *simulation) run(ctx context.Context, view *cluster.View) bool {
 	return false
 }
 
-func (w *simulation) input(view *cluster.View) scheduler.Input {
+func (w *simulation) input(view *verified.View) scheduler.Input {
 	in := scheduler.Input{ClusterID: w.clusterID, Now: w.now, Index: w.index, View: view, Nodes: w.nodes, MassLossUntil: w.pause, Preview: true}
 	for _, r := range w.replicas {
 		in.Replicas = append(in.Replicas, r)
@@ -138,7 +139,7 @@ func (w *simulation) apply(p *cluster.ApplyPlan) {
 
 // runAgents simulates the agents: it advances each replica on a Ready node by one step. It reports
 // whether anything changed.
-func (w *simulation) runAgents(view *cluster.View) bool {
+func (w *simulation) runAgents(view *verified.View) bool {
 	busy := w.records.advanceCopies(w.index + 1)
 	if busy {
 		w.index++
@@ -172,12 +173,12 @@ func (w *simulation) runAgents(view *cluster.View) bool {
 }
 
 // openPorts returns the port state of a working replica, which listens on all its routed ports.
-func openPorts(view *cluster.View, r cluster.Replica) cluster.PortState {
+func openPorts(view *verified.View, r cluster.Replica) cluster.PortState {
 	return cluster.PortState{Reported: true, Open: cluster.NewPortSet(view.Deployments[r.Deployment].RoutedPorts(r.Service)...)}
 }
 
 // livePhase returns the phase of a working replica, which depends on whether it has a healthcheck.
-func (w *simulation) livePhase(view *cluster.View, r cluster.Replica) cluster.Phase {
+func (w *simulation) livePhase(view *verified.View, r cluster.Replica) cluster.Phase {
 	s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	if cluster.HasHealthcheck(s) {
 		return cluster.Healthy
@@ -191,7 +192,7 @@ type slot struct {
 	number int
 }
 
-func isJob(view *cluster.View, r cluster.Replica) bool {
+func isJob(view *verified.View, r cluster.Replica) bool {
 	s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	return s != nil && s.Job
 }

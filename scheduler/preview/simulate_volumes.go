@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -78,7 +79,7 @@ func (v *volumeRecords) advanceCopies(index uint64) bool {
 }
 
 // createPlanned creates the planned volumes of a replica that is starting.
-func (v *volumeRecords) createPlanned(r cluster.Replica, view *cluster.View, index uint64) {
+func (v *volumeRecords) createPlanned(r cluster.Replica, view *verified.View, index uint64) {
 	for _, engine := range view.EngineVolumes(&r) {
 		key := cluster.VolumeKey(r.Node, engine)
 		if record, known := v.volumes[key]; known && record.State == cluster.VolumePlanned {

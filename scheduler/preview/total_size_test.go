@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -25,7 +25,7 @@ func TestTotalSizeUnderOldRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		state := &scheduler.Input{View: &cluster.View{Rules: rules}}
+		state := &scheduler.Input{View: &verified.View{Rules: rules}}
 		p := &planner{Input: Input{Tree: tree, Trust: trust, Environments: environments, State: state}, source: layers{tree}}
 		return p.checkTotalSize() != nil
 	}

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // upgrades warns about the nodes whose version of jacod the change alters.
-func (p *planner) upgrades(next *cluster.View) {
+func (p *planner) upgrades(next *verified.View) {
 	wanted := next.Cluster.Upgrade
 	if wanted == nil || wanted.Equal(p.State.View.Cluster.Upgrade) {
 		return

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 )
@@ -23,10 +24,10 @@ func TestUpgrades(t *testing.T) {
 		"another version": {&desired.Upgrade{Version: "v1.6.0"}, []string{"jacod will change from v1.4.0 to v1.6.0 on n2", "jacod will change from v1.5.0 to v1.6.0 on n1, n3"}},
 	} {
 		p := &planner{plan: &Plan{}, Input: Input{State: &scheduler.Input{
-			View:  &cluster.View{Cluster: desired.Cluster{Upgrade: running}},
+			View:  &verified.View{Cluster: desired.Cluster{Upgrade: running}},
 			Nodes: []cluster.Node{{Name: "n3", Version: "v1.5.0"}, {Name: "n2", Version: "v1.4.0"}, {Name: "n1", Version: "v1.5.0"}, {Name: "n4", Version: "v1.4.0"}},
 		}}}
-		p.upgrades(&cluster.View{Cluster: desired.Cluster{Upgrade: test.wanted, Nodes: map[string]desired.NodeSettings{"n4": {Availability: desired.NodeRemoved}}}})
+		p.upgrades(&verified.View{Cluster: desired.Cluster{Upgrade: test.wanted, Nodes: map[string]desired.NodeSettings{"n4": {Availability: desired.NodeRemoved}}}})
 		for i := range test.want {
 			test.want[i] += ", one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts"
 		}

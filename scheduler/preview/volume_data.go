@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -55,7 +56,7 @@ func copiesOf(volumes []status.Volume, qualifies func(*status.Volume) bool) []Vo
 
 // addVolumeData adds the existing copies to each volume in the plan. It also adds two kinds of
 // volumes: unnamed volumes that the change orphans, and volumes whose node the change removes.
-func (p *planner) addVolumeData(next *cluster.View) {
+func (p *planner) addVolumeData(next *verified.View) {
 	now := p.volumesNow()
 	for i := range p.plan.Volumes {
 		v := &p.plan.Volumes[i]
@@ -86,7 +87,7 @@ func (p *planner) addVolumeData(next *cluster.View) {
 }
 
 // removesNode reports whether cluster.yaml removes a node.
-func removesNode(view *cluster.View, node string) bool {
+func removesNode(view *verified.View, node string) bool {
 	return view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
 
@@ -101,10 +102,10 @@ func volumeStatuses(in scheduler.Input) []status.Volume {
 
 // orphans reports, by cluster.VolumeKey, whether each volume copy is an orphan that no deployment
 // declares. Only the newest revision of each deployment in the view is considered.
-func (p *planner) orphans(view *cluster.View) map[string]bool {
-	newest := &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+func (p *planner) orphans(view *verified.View) map[string]bool {
+	newest := &verified.View{Deployments: map[string]*verified.Accepted{}}
 	for name, a := range view.Deployments {
-		newest.Deployments[name] = &cluster.Accepted{Name: name, Desired: a.Desired}
+		newest.Deployments[name] = &verified.Accepted{Name: name, Desired: a.Desired}
 	}
 	out := map[string]bool{}
 	for _, v := range status.Volumes(status.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatVolumes}) {
@@ -115,7 +116,7 @@ func (p *planner) orphans(view *cluster.View) map[string]bool {
 
 // emptyVolumes warns about each volume that starts empty although the user may have meant existing
 // data. That data is either a copy of the volume on another node, or an orphan with the same name.
-func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]cluster.Volume) {
+func (p *planner) emptyVolumes(next *verified.View, before, after map[string]cluster.Volume) {
 	now, unwanted := p.volumesNow(), p.orphans(next)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		v := after[key]
@@ -146,7 +147,7 @@ func (p *planner) emptyVolumes(next *cluster.View, before, after map[string]clus
 // the most recently used copy of each deployment. If there are none, it searches the deployments
 // that were removed earlier. From those it returns the most recently used copy with the same
 // service name and mount path.
-func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted map[string]bool) []cluster.Volume {
+func (p *planner) likelySources(next *verified.View, v *cluster.Volume, unwanted map[string]bool) []cluster.Volume {
 	continued := map[string]bool{} // desired.BaseVolume names that another deployment has taken over
 	for name, a := range next.Deployments {
 		if a.Desired == nil || name == v.Deployment {
@@ -159,7 +160,7 @@ func (p *planner) likelySources(next *cluster.View, v *cluster.Volume, unwanted 
 	_, own := signing.SplitUnitName(p.Environments, v.Deployment)
 	candidates := slices.DeleteFunc(slices.Clone(p.State.Volumes), func(o cluster.Volume) bool {
 		_, environment := signing.SplitUnitName(p.Environments, o.Deployment)
-		renamed := slices.ContainsFunc(p.left, func(l cluster.LeftVolume) bool { return l.From == o.Deployment && l.Deployment != v.Deployment })
+		renamed := slices.ContainsFunc(p.left, func(l verified.LeftVolume) bool { return l.From == o.Deployment && l.Deployment != v.Deployment })
 		return environment != own || renamed || !p.isMember(o.Node) || o.Name != v.Name || o.State != cluster.VolumePresent || !o.GivenUp.IsZero() ||
 			!unwanted[cluster.VolumeKey(o.Node, o.DockerName)] || continued[desired.BaseVolume(o.DockerName)]
 	})
@@ -192,7 +193,7 @@ func matches(a, b string) bool { return a == b || a == "" || b == "" }
 
 // explicitlyEmpty reports whether the compose file explicitly starts a volume empty or from a
 // backup.
-func explicitlyEmpty(view *cluster.View, v *cluster.Volume) bool {
+func explicitlyEmpty(view *verified.View, v *cluster.Volume) bool {
 	a := view.Deployments[v.Deployment]
 	return a != nil && a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(d desired.Volume) bool {
 		return d.Name == v.Name && (d.From == desired.FromNothing || d.Restores())
@@ -238,7 +239,7 @@ func (p *planner) separateData(name string, before, after *desired.Deployment) {
 		if before != nil {
 			was = before.Service(s.Name)
 		}
-		if text := cluster.SeparateData(after, s); text != "" && cluster.SeparateData(before, was) == "" {
+		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
 			p.plan.Warnings = append(p.plan.Warnings, name+"/"+s.Name+": "+text)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -15,10 +17,10 @@ import (
 // checkTakeOvers checks the new revisions that take over a volume of another deployment. It adds
 // the required approvals to the plan, or refuses the revision if the approvals cannot be obtained.
 // It returns the terms that it applied.
-func (p *planner) checkTakeOvers() cluster.TakeOver {
-	terms := cluster.TakeOver{
+func (p *planner) checkTakeOvers() claimcheck.TakeOver {
+	terms := claimcheck.TakeOver{
 		Trust: p.policy, Before: p.old, Now: p.Now, Position: p.after, Rules: p.verifyOptions().Rules,
-		Source: p.source, Running: map[string]signing.Hash{}, Unstarted: map[string]cluster.Unstarted{},
+		Source: p.source, Running: map[string]signing.Hash{}, Unstarted: map[string]verified.Unstarted{},
 	}
 	for name := range p.old {
 		terms.Running[name] = p.Units[name].Tree
@@ -48,7 +50,7 @@ func (p *planner) checkTakeOvers() cluster.TakeOver {
 
 // checkTakeOver returns why taking over one volume of another deployment would be refused, or "". If the approvals of
 // certain signers would allow it, they are added to the plan.
-func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.Need) string {
+func (p *planner) checkTakeOver(terms claimcheck.TakeOver, name string, n desired.Need) string {
 	if !slices.Contains(p.changed[name].Paths, n.File) {
 		return terms.Missing(name, p.Units[name], n)
 	}
@@ -70,7 +72,7 @@ func (p *planner) checkTakeOver(terms cluster.TakeOver, name string, n desired.N
 }
 
 // consent returns the approvals that would allow a takeover by a folder with weaker rules, or nil.
-func (p *planner) consent(terms cluster.TakeOver, name string, n desired.Need) *signing.Requirement {
+func (p *planner) consent(terms claimcheck.TakeOver, name string, n desired.Need) *signing.Requirement {
 	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil && p.State.View.Deployments[name].Invalid != nil {
 		return nil
 	}
@@ -147,7 +149,7 @@ func (p *planner) leftVolumes() {
 	for name, u := range p.changed {
 		after[name] = signing.Unit{Tree: u.Tree}
 	}
-	p.renaming = cluster.Renaming{
+	p.renaming = claimcheck.Renaming{
 		Before: p.Units, After: after, Commit: p.Tree.Root, Environments: p.Environments, Rules: p.verifyOptions().Rules,
 		Old: func(name string) *desired.Deployment { return p.old[name] },
 		New: func(name string) *desired.Deployment {
@@ -158,7 +160,7 @@ func (p *planner) leftVolumes() {
 		},
 	}
 	p.left = p.renaming.Left(p.knownLeft())
-	view := &cluster.View{Environments: p.Environments, Deployments: map[string]*cluster.Accepted{}}
+	view := &verified.View{Environments: p.Environments, Deployments: map[string]*verified.Accepted{}}
 	for _, l := range p.left {
 		if d := p.next[l.Deployment]; !slices.Contains(p.knownLeft(), l) && d != nil && !p.holdsData(d.EngineVolume(l.Volume)) {
 			if p.State != nil {
@@ -168,14 +170,14 @@ func (p *planner) leftVolumes() {
 					continue // the simulation shows whether the service waits
 				}
 			}
-			view.Deployments[l.Deployment] = &cluster.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
+			view.Deployments[l.Deployment] = &verified.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
 			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice(view))
 		}
 	}
 }
 
 // knownLeft returns the volumes that earlier renames have left behind.
-func (p *planner) knownLeft() []cluster.LeftVolume {
+func (p *planner) knownLeft() []verified.LeftVolume {
 	if p.State == nil || p.State.View == nil {
 		return nil
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -25,7 +25,7 @@ func TestSquashWarningNamesTheBase(t *testing.T) {
 
 func TestWarningOfEarlierChange(t *testing.T) {
 	waits := signing.Hash{1}
-	view := &cluster.View{Pending: []signing.Pending{{Unit: "shop", Paths: []string{"deployments/shop/.env"}, Reason: "signed by erin"}}}
+	view := &verified.View{Pending: []signing.Pending{{Unit: "shop", Paths: []string{"deployments/shop/.env"}, Reason: "signed by erin"}}}
 	for tree, want := range map[signing.Hash]bool{waits: false, {2}: true} {
 		p := &planner{plan: &Plan{}, Input: Input{
 			Trust: &signing.Trust{}, Units: map[string]signing.Unit{"shop": {Waits: waits}}, State: &scheduler.Input{View: view},

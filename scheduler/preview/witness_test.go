@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // backedUpDatabase returns a compose file whose volume has x-jaco-backup, and more settings.
@@ -124,7 +125,7 @@ func TestGiveUpFromBeforeRecoveryIsIgnored(t *testing.T) {
 		applies bool
 	}{{signed, false}, {c.now, true}} {
 		c.claim()
-		c.view.GiveUps = []cluster.GiveUp{{Node: "n1", Volume: shopData, Commit: [20]byte{1}, ClaimIndex: c.view.ClaimIndex, Date: step.date}}
+		c.view.GiveUps = []verified.GiveUp{{Node: "n1", Volume: shopData, Commit: [20]byte{1}, ClaimIndex: c.view.ClaimIndex, Date: step.date}}
 		c.settle()
 		if v := c.volume(shopData); (v.GivenUp != "") != step.applies {
 			t.Errorf("after a Give-Up of %s: %+v", step.date, v)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 )
 
 // requests is the number of run request tags in a fleet.
@@ -26,7 +27,7 @@ var requestDate = simStart.Add(cluster.ClockTolerance + 20*time.Second)
 func (p *player) refusedForDate(i int) bool {
 	for _, m := range p.machines {
 		if n := m.node.Load(); n != nil {
-			if st := n.Status(); st != nil && strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+cluster.ErrTagTooEarly.Error()) {
+			if st := n.Status(); st != nil && strings.Contains(strings.Join(st.Cluster.Warnings, "\n"), requestName(i)+" was refused: "+claimcheck.ErrTagTooEarly.Error()) {
 				return true
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/desired"
@@ -311,7 +311,7 @@ func (p *player) prove() {
 			p.fail("export a bundle from %s: %v", m.name, err)
 			continue
 		}
-		report, err := cluster.VerifyBundle(&bundle, cluster.BundleOptions{Anchor: &anchor})
+		report, err := proof.VerifyBundle(&bundle, proof.BundleOptions{Anchor: &anchor})
 		if err != nil {
 			p.fail("verify the bundle from %s: %v", m.name, err)
 		} else if got := report.Accepted.String(); got != p.fleet.steps[p.at].commit {
@@ -323,7 +323,7 @@ func (p *player) prove() {
 }
 
 // acceptedClaims counts the claims that were not refused. A leader retires evidence only after it has accepted a claim.
-func acceptedClaims(claims []cluster.BundleClaim) (n int) {
+func acceptedClaims(claims []proof.BundleClaim) (n int) {
 	for _, c := range claims {
 		if c.Refused == "" {
 			n++

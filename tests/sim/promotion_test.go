@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -105,7 +105,7 @@ func wantPromotionInBundle(t *testing.T, m *machine) {
 		t.Error("the audit log has no event for the promotion")
 	}
 	var promotions []signing.UnitPromotion
-	for _, claim := range rig.Must[*cluster.BundleReport](t)(cluster.VerifyBundle(&bundle, cluster.BundleOptions{})).Claims {
+	for _, claim := range rig.Must[*proof.BundleReport](t)(proof.VerifyBundle(&bundle, proof.BundleOptions{})).Claims {
 		promotions = append(promotions, claim.Promotions...)
 	}
 	if len(promotions) != 1 || promotions[0].Unit != "shop" || promotions[0].Receipts[0].Node != "n3" {

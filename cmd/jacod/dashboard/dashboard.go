@@ -20,6 +20,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -46,7 +47,7 @@ type Source interface {
 type History interface {
 	// Revisions returns one page of a deployment's revisions. The result is never nil.
 	Revisions(ctx context.Context, query history.Query) *history.Page
-	TraceRevision(ctx context.Context, revision string, nodes []status.Node) (*cluster.RevisionTrace, error)
+	TraceRevision(ctx context.Context, revision string, nodes []status.Node) (*proof.RevisionTrace, error)
 	ProveEntry(ctx context.Context, number uint64) (*cluster.EntryProof, error)
 	// Usage returns a deployment's resource usage over the last day.
 	//

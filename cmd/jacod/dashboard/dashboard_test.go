@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -32,7 +33,7 @@ type source struct {
 	auditFilter cluster.AuditFilter
 	// Results of the History methods.
 	revisions []history.Revision
-	trace     cluster.RevisionTrace
+	trace     proof.RevisionTrace
 	proof     cluster.EntryProof
 	usage     status.Usage
 	lines     []LogLine
@@ -80,7 +81,7 @@ func (s *source) Revisions(_ context.Context, q history.Query) *history.Page {
 func (s *source) ProveEntry(context.Context, uint64) (*cluster.EntryProof, error) {
 	return &s.proof, nil
 }
-func (s *source) TraceRevision(_ context.Context, revision string, _ []status.Node) (*cluster.RevisionTrace, error) {
+func (s *source) TraceRevision(_ context.Context, revision string, _ []status.Node) (*proof.RevisionTrace, error) {
 	if revision != s.trace.Revision.String() {
 		return nil, cluster.ErrNotFound
 	}
@@ -126,10 +127,10 @@ func example(t testing.TB) *source {
 		{Commit: commit, CommitText: cluster.CommitText{Subject: "Give the shop more room"}, At: at, Outcome: history.Deployed, Signers: signed, Difference: history.Difference{Compared: true, Services: changes}},
 		{Commit: signing.Hash{0xa1}, CommitText: cluster.CommitText{Subject: "Open the shop"}, At: at.Add(-time.Hour), Signers: signed[:1], Oldest: true, NoReturn: "a floor lies between"},
 	}
-	s.trace = cluster.RevisionTrace{
-		Revision: commit, Subject: "Give the shop more room", Author: "Alice", AuthoredAt: at.Add(-time.Minute), Claim: cluster.TraceClaim{Number: 7, Commit: commit, Time: at, Entry: 40},
-		Nodes: []cluster.NodeVerdict{{Node: "node-1", Verdict: cluster.VerdictAccepted}, {Node: "node-2", Verdict: cluster.VerdictRefused, Reason: "the digest is another"}},
-		Deployments: []cluster.DeploymentTrace{
+	s.trace = proof.RevisionTrace{
+		Revision: commit, Subject: "Give the shop more room", Author: "Alice", AuthoredAt: at.Add(-time.Minute), Claim: proof.TraceClaim{Number: 7, Commit: commit, Time: at, Entry: 40},
+		Nodes: []proof.NodeVerdict{{Node: "node-1", Verdict: proof.VerdictAccepted}, {Node: "node-2", Verdict: proof.VerdictRefused, Reason: "the digest is another"}},
+		Deployments: []proof.DeploymentTrace{
 			{Name: "shop", Signers: signed, WaitedAt: at, PlannedAt: at.Add(5 * time.Minute), Replicas: 2, ConvergedAt: at.Add(6 * time.Minute)},
 			{Name: "blog", Pending: &signing.Pending{Unit: "blog", Have: []string{"alice"}, Need: 2, Eligible: []string{"bob"}, Command: "git tag -s approve/blog", Reason: "one is missing"}},
 		},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -140,7 +141,7 @@ func TestRevisionsShowOutcomeAndChanges(t *testing.T) {
 	if n := strings.Count(page, `class="failed"`); n != 1 {
 		t.Errorf("%d revisions look failed, want 1", n)
 	}
-	s.trace.Body, s.trace.Deployments = "It is faster.", []cluster.DeploymentTrace{{Name: "shop"}}
+	s.trace.Body, s.trace.Deployments = "It is faster.", []proof.DeploymentTrace{{Name: "shop"}}
 	wantInPage(t, pageAt(serve(t, s), "/revisions/"+newest), "Rolled back in shop api exited with code 3", "api 24 → 25", "It is faster.", link, "shop failed", "!not converged yet")
 	s.status.Sync.Repo = "/srv/fleet.git"
 	for _, path := range []string{shopPage, "/revisions/" + newest} {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/proof"
 )
 
 // revisionPage is the data of revision.html.
 type revisionPage struct {
-	*cluster.RevisionTrace
+	*proof.RevisionTrace
 	Forge *forgeLink // nil if the repository is not on a forge
 	// Revisions holds the commit's outcome and changes, by deployment.
 	Revisions map[string]*history.Revision

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -37,14 +38,14 @@ func (d *Dashboard) functions() template.FuncMap {
 func tone(state string) string {
 	switch state {
 	case string(status.HealthHealthy), string(status.AxisSynced), string(cluster.Running), string(cluster.Complete), string(cluster.NodeReady),
-		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(cluster.VerdictAccepted), "ready":
+		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(proof.VerdictAccepted), "ready":
 		return "good"
 	case string(status.HealthProgressing), string(status.AxisOutOfSync), string(cluster.Assigned), string(cluster.Preparing), string(cluster.Starting),
 		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued), string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
-		string(cluster.SyncFetching), string(cluster.VerdictPending), status.CertificatePending, "":
+		string(cluster.SyncFetching), string(proof.VerdictPending), status.CertificatePending, "":
 		return "busy"
 	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect), string(status.BackupUnproved), status.CertificateExpiring,
-		string(cluster.Lost), string(cluster.VerdictUnknown):
+		string(cluster.Lost), string(proof.VerdictUnknown):
 		return "warn"
 	}
 	return "bad"

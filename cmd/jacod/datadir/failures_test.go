@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 )
 
 func TestReserveSize(t *testing.T) {
@@ -29,7 +29,7 @@ func TestEmptyMembershipNamesRemedy(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, membershipFile)
 	check(t, os.WriteFile(path, nil, 0o600))
-	if _, err := LoadMembership(dir); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), cluster.DamageAdvice) {
+	if _, err := LoadMembership(dir); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), diskstore.DamageAdvice) {
 		t.Errorf("the error should name the file and the remedy: %v", err)
 	}
 }

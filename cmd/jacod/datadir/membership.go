@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
@@ -78,7 +78,7 @@ func LoadMembership(dataDir string) (Membership, error) {
 		return m, fmt.Errorf("read %s: %w", filepath.Join(dataDir, membershipFile), err)
 	}
 	if err := json.Unmarshal(data, &m); err != nil {
-		return m, fmt.Errorf("%s is damaged: %w: %s", filepath.Join(dataDir, membershipFile), err, cluster.DamageAdvice)
+		return m, fmt.Errorf("%s is damaged: %w: %s", filepath.Join(dataDir, membershipFile), err, diskstore.DamageAdvice)
 	}
 	return m, nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -171,7 +172,7 @@ func TestUnsignedCommitsStayOutOfTheLog(t *testing.T) {
 	f.tag("alice", "approve/shop/1", unsigned, "Approve")
 	f.push()
 	f.wantImage("shop", "web:2")
-	rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
+	rig.Must[*proof.BundleReport](t)(f.verifyAudit())
 }
 
 // TestMistakeInTrustFileStopsNothing forgets to raise the version while it removes bob. The node
@@ -198,12 +199,12 @@ func TestMistakeInTrustFileStopsNothing(t *testing.T) {
 	f.wantImage("blog", "web:2")
 	f.wantImage("shop", "web:1")
 	rig.Must[[]byte](t)(f.member().verifier.Checkpoint(f.member().state.Read()))
-	rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
+	rig.Must[*proof.BundleReport](t)(f.verifyAudit())
 
 	f.commit("root", withoutBob(2))
 	if s := f.push().Sync; f.member().verifier.View().TrustVersion != 2 || len(s.Pending) != 1 {
 		t.Errorf("sync: %+v", s)
 	}
 	f.wantImage("shop", "web:1")
-	rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
+	rig.Must[*proof.BundleReport](t)(f.verifyAudit())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -36,7 +37,7 @@ func (a *archiver) askVoter(ctx context.Context, r *repositories, request rpc.Ba
 	if err != nil {
 		return err
 	}
-	request.Series, request.Identity, request.SharedOnly = cluster.BackupSeries{Target: r.target.Name, Name: r.name}, info.Identity, len(r.own) > 0
+	request.Series, request.Identity, request.SharedOnly = verified.BackupSeries{Target: r.target.Name, Name: r.name}, info.Identity, len(r.own) > 0
 	if info.Identity == "" || request.SharedOnly && info.Shared == "" {
 		return archive.ErrNoRepository
 	}
@@ -100,7 +101,7 @@ func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backup
 // serve runs another node's backup request on a voter. The caller has checked that the node may
 // access the volume. serve checks that each requested ID is a backup of that volume, and is covered
 // by the grant.
-func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant cluster.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
+func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant verified.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
 	if !a.Isolated() {
 		return fmt.Errorf("%w: this voter has not applied log format %d yet", cluster.ErrConflict, cluster.FormatRevocation)
 	}

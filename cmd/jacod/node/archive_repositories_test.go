@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -55,7 +56,7 @@ func (f *archiveFixture) worker(runs string) *archiver {
 	config := f.ArchiveConfig
 	config.Directory, config.Secrets = f.t.TempDir(), fixtureSecrets{f, runs}
 	config.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
-		return f.serve(ctx, f.target, cluster.BackupGrant{}, request, w)
+		return f.serve(ctx, f.target, verified.BackupGrant{}, request, w)
 	}
 	return buildArchiver(config)
 }
@@ -163,12 +164,12 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 	if err := worker.Restore(t.Context(), f.target, id.String(), agent.Destination{Directory: t.TempDir()}); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("restore the state as a backup of shop: error %v, want ErrNotFound", err)
 	}
-	request := &rpc.BackupRequest{Action: rpc.BackupReadFiles, Series: cluster.BackupSeries{Target: "nas", Name: archivedVolume}, IDs: []string{secret.ID}}
-	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+	request := &rpc.BackupRequest{Action: rpc.BackupReadFiles, Series: verified.BackupSeries{Target: "nas", Name: archivedVolume}, IDs: []string{secret.ID}}
+	if err := f.serve(t.Context(), f.target, verified.BackupGrant{}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("read the state in a request for shop: error %v, want ErrNotFound", err)
 	}
 	request.Series.Name = state
-	if err := f.serve(t.Context(), f.target, cluster.BackupGrant{DockerName: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+	if err := f.serve(t.Context(), f.target, verified.BackupGrant{DockerName: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("read a backup of another engine volume: error %v, want ErrNotFound", err)
 	}
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{id.String()}))
@@ -204,7 +205,7 @@ func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	worker := f.worker("shop")
 	saved := f.saveFile(worker, archivedVolume, "new")
 	worker.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
-		return f.serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, cluster.BackupGrant{}, request, w)
+		return f.serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, verified.BackupGrant{}, request, w)
 	}
 	listed, err := worker.List(t.Context(), f.target, archivedVolume)
 	if len(listed) != 1 || listed[0].ID != saved.ID || !errors.Is(err, agent.ErrListIncomplete) || !errors.Is(err, agent.ErrTargetUnavailable) {

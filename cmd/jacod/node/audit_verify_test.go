@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -39,7 +40,7 @@ func TestReportCannotHideOverride(t *testing.T) {
 	f.push()
 	f.wantImage("shop", "web:1@"+testDigest("2"))
 	overrides := func() (n int) {
-		for _, claim := range rig.Must[*cluster.BundleReport](t)(f.verifyAudit()).Claims {
+		for _, claim := range rig.Must[*proof.BundleReport](t)(f.verifyAudit()).Claims {
 			for _, p := range claim.Promotions {
 				n += len(p.Overrides)
 			}
@@ -70,7 +71,7 @@ func TestReportCannotFailAuditVerify(t *testing.T) {
 		f.push()
 		claims = append(claims, f.newestClaim())
 	}
-	rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
+	rig.Must[*proof.BundleReport](t)(f.verifyAudit())
 	f.reportWrongTime(claims[0])
 	if _, err := f.verifyAudit(); err != nil {
 		t.Errorf("audit verify rejects the honest history: %v", err)
@@ -101,7 +102,7 @@ func TestAuditVerifyChecksRequests(t *testing.T) {
 	f.push()
 	forge(func(*cluster.TagRequest) {})
 
-	report := rig.Must[*cluster.BundleReport](t)(f.verifyAudit())
+	report := rig.Must[*proof.BundleReport](t)(f.verifyAudit())
 	want := []string{"", "", "", "malformed", "does not match its tag", "alice may not sign"}
 	if len(report.Requests) != len(want) {
 		t.Fatalf("requests %+v", report.Requests)

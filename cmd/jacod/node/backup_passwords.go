@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // backupPasswords returns the default passwords of backup targets, newest first. The list includes
@@ -35,7 +36,7 @@ var errSecretRotationDue = errors.New("backups of the cluster state are paused u
 // checkNoSecretRotationDue returns errSecretRotationDue between the commit that requests a new
 // cluster secret and the creation of that secret.
 func (m *member) checkNoSecretRotationDue(s *cluster.Snapshot) error {
-	if cluster.SecretRotationDue(s, m.verifier.View()) {
+	if verified.SecretRotationDue(s, m.verifier.View()) {
 		return errSecretRotationDue
 	}
 	return nil

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -22,7 +22,7 @@ var errBackupSecretReused = errors.New("this secret is also used in the backup s
 
 // guardedBackupSecrets returns the encrypted credentials and passwords of the backup targets. It
 // returns nil unless the view forbids their use in other sections of cluster.yaml.
-func guardedBackupSecrets(view *cluster.View) (credentials, passwords []string) {
+func guardedBackupSecrets(view *verified.View) (credentials, passwords []string) {
 	if view == nil || !view.GuardBackupSecrets || view.Cluster.Backup == nil {
 		return nil, nil
 	}
@@ -44,7 +44,7 @@ func guardedBackupSecrets(view *cluster.View) (credentials, passwords []string) 
 // A backup target's credential in its original ciphertext is decrypted, because a voter cannot know
 // what the requesting node will use it for. The requesting node checks the use with
 // checkNotBackupCredential.
-func decryptGuarded(key *identity.UnitKey, view *cluster.View, encrypted string) ([]byte, error) {
+func decryptGuarded(key *identity.UnitKey, view *verified.View, encrypted string) ([]byte, error) {
 	plaintext, err := decryptWith(key, encrypted)
 	credentials, passwords := guardedBackupSecrets(view)
 	if err != nil || slices.Contains(credentials, encrypted) {
@@ -60,7 +60,7 @@ func decryptGuarded(key *identity.UnitKey, view *cluster.View, encrypted string)
 
 // checkNotBackupCredential returns an error if an encrypted value is the guarded credential of a
 // backup target. Call it before decrypting a value for any purpose other than backups.
-func checkNotBackupCredential(view *cluster.View, encrypted string) error {
+func checkNotBackupCredential(view *verified.View, encrypted string) error {
 	if credentials, _ := guardedBackupSecrets(view); slices.Contains(credentials, encrypted) {
 		return errBackupSecretReused
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -16,7 +16,7 @@ func TestBackupSecretsStayInTheirSection(t *testing.T) {
 	key := rig.Must[*identity.UnitKey](t)(identity.DeriveUnitKey(bytes.Repeat([]byte{1}, identity.UnitSecretBytes), identity.ClusterUnit))
 	encrypt := func(secret string) string { return rig.Must[string](t)(stage.Encrypt(key.Recipient(), []byte(secret))) }
 	target := desired.BackupTarget{Password: encrypt("password"), PreviousPasswords: []string{encrypt("previous")}, S3: &desired.S3Target{SecretKey: encrypt("credential")}}
-	view := &cluster.View{Cluster: desired.Cluster{Backup: &desired.Backup{Targets: []desired.BackupTarget{target}}}}
+	view := &verified.View{Cluster: desired.Cluster{Backup: &desired.Backup{Targets: []desired.BackupTarget{target}}}}
 	useAsRegistryPassword := func(encrypted string) error {
 		_, err := decryptGuarded(key, view, encrypted)
 		return errors.Join(checkNotBackupCredential(view, encrypted), err)

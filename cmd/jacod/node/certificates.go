@@ -5,8 +5,8 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 )
 
@@ -37,7 +37,7 @@ func (m *member) ingressKeys() map[string]string {
 }
 
 // isIngress reports whether the view makes the named node an ingress node.
-func isIngress(view *cluster.View, name string) bool {
+func isIngress(view *verified.View, name string) bool {
 	return view != nil && view.Cluster.IngressNode(name)
 }
 

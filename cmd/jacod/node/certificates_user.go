@@ -9,9 +9,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/jaco-sh/jaco/agent"
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -73,6 +73,6 @@ func (m *member) decryptRouteSecret(ctx context.Context, deployment string, secr
 
 // runningView returns the view from which the edge's routes are built. After a rollback, its secrets
 // differ from the secrets of the accepted revision.
-func (m *member) runningView() *cluster.View {
-	return cluster.RunningView(m.state.Read(), m.verifier.View())
+func (m *member) runningView() *verified.View {
+	return verified.RunningView(m.state.Read(), m.verifier.View())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -31,18 +32,18 @@ type clusterSecrets struct {
 
 	mu           sync.Mutex        // guards the fields below
 	values       map[string][]byte // plaintext by ciphertext
-	repositories map[cluster.BackupRepository][]string
+	repositories map[verified.BackupRepository][]string
 	targetKeys   backupTargetKeys // on voters only
 }
 
 func newClusterSecrets(m *member) *clusterSecrets {
-	return &clusterSecrets{member: m, values: map[string][]byte{}, repositories: map[cluster.BackupRepository][]string{}}
+	return &clusterSecrets{member: m, values: map[string][]byte{}, repositories: map[verified.BackupRepository][]string{}}
 }
 
 // grantsOf returns the secrets and backups that a node may access, according to this node's own
 // view and state.
-func (m *member) grantsOf(node string) cluster.SecretGrants {
-	return cluster.GrantsOf(m.state.Read(), m.verifier.View(), node)
+func (m *member) grantsOf(node string) verified.SecretGrants {
+	return verified.GrantsOf(m.state.Read(), m.verifier.View(), node)
 }
 
 // isolatesSecrets reports whether non-voters get only the secrets that they need. Before log format
@@ -64,14 +65,14 @@ func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {
 
 // prune drops the cached secrets that this non-voter no longer needs. It returns the secrets and
 // backups that the node may still access.
-func (s *clusterSecrets) prune() cluster.SecretGrants {
+func (s *clusterSecrets) prune() verified.SecretGrants {
 	s.member.units.prune()
 	s.targetKeys.clear()
 	grants := s.member.grantsOf(s.member.info.Node)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.values, func(encrypted string, _ []byte) bool { return !grants.Values[encrypted] })
-	maps.DeleteFunc(s.repositories, func(r cluster.BackupRepository, _ []string) bool { return !grants.Repositories[r] })
+	maps.DeleteFunc(s.repositories, func(r verified.BackupRepository, _ []string) bool { return !grants.Repositories[r] })
 	return grants
 }
 
@@ -183,7 +184,7 @@ func (s *clusterSecrets) RepositoryPasswords(ctx context.Context, t *desired.Bac
 	if !errors.Is(err, errVotersOnly) {
 		return nil, err
 	}
-	repository := cluster.BackupRepository{Target: t.Name, Deployment: deployment}
+	repository := verified.BackupRepository{Target: t.Name, Deployment: deployment}
 	if !s.prune().Repositories[repository] {
 		return nil, errVotersOnly
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -113,7 +114,7 @@ func pushToRelease(t *testing.T, n *testNode, dir string) (head string) {
 
 // checkUpgradedHistory checks that a new export continues the release's bundle, and that the node can
 // still trace the release's replicas.
-func checkUpgradedHistory(t *testing.T, n *testNode, dir string, released *cluster.BundleReport, head string) {
+func checkUpgradedHistory(t *testing.T, n *testNode, dir string, released *proof.BundleReport, head string) {
 	t.Helper()
 	var bundle bytes.Buffer
 	check(t, n.client.Export(t.Context(), &bundle))
@@ -130,7 +131,7 @@ func checkUpgradedHistory(t *testing.T, n *testNode, dir string, released *clust
 	}
 	var old status.Status
 	readJSON(t, filepath.Join(dir, "status.json"), &old)
-	proofs := map[string]cluster.ProofSource{"store": cluster.ProofTrustStore, "web": cluster.ProofAnchor}
+	proofs := map[string]proof.ProofSource{"store": proof.ProofTrustStore, "web": proof.ProofAnchor}
 	for _, d := range old.Deployments {
 		trace, err := n.client.Trace(t.Context(), d.Services[0].Replicas[0].ID)
 		check(t, err)

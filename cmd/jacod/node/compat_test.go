@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
@@ -191,13 +192,13 @@ func checkBundle(t *testing.T, dir string) {
 }
 
 // verifyBundle verifies a bundle against the anchor of an unpacked archive.
-func verifyBundle(t *testing.T, dir string, bundle io.Reader) *cluster.BundleReport {
+func verifyBundle(t *testing.T, dir string, bundle io.Reader) *proof.BundleReport {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "anchor"))
 	check(t, err)
 	anchor, err := signing.ParseHash(strings.TrimSpace(string(text)))
 	check(t, err)
-	report, err := cluster.VerifyBundle(bundle, cluster.BundleOptions{Anchor: &anchor})
+	report, err := proof.VerifyBundle(bundle, proof.BundleOptions{Anchor: &anchor})
 	if err != nil {
 		t.Fatalf("the bundle does not verify any more: %v", err)
 	}

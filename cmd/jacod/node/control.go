@@ -7,8 +7,10 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -95,20 +97,20 @@ func (a *controlService) Refresh(ctx context.Context, revision string) (string, 
 }
 
 // CommitsSince implements rpc.Member.
-func (a *controlService) CommitsSince(revision, deployment string) []cluster.BranchCommit {
+func (a *controlService) CommitsSince(revision, deployment string) []verified.BranchCommit {
 	view := a.member.verifier.View() // read first, so that the state has the view's commits
-	return cluster.CommitsSince(a.member.state.Read(), view, revision, deployment)
+	return verified.CommitsSince(a.member.state.Read(), view, revision, deployment)
 }
 
 // Trace implements rpc.Member. It returns the replica's history from the raft log. If the verifier
 // can prove that signatures approve the replica's spec, the report also names the signers.
-func (a *controlService) Trace(ctx context.Context, id string) (*cluster.TraceReport, error) {
+func (a *controlService) Trace(ctx context.Context, id string) (*proof.TraceReport, error) {
 	return a.member.verifier.Trace(ctx, id)
 }
 
 // Export implements rpc.Member.
 func (a *controlService) Export(ctx context.Context, w io.Writer) error {
-	return cluster.WriteBundle(w, a.member.state.Read().Fetching(ctx), bundleSigner{a.member})
+	return proof.WriteBundle(w, a.member.state.Read().Fetching(ctx), bundleSigner{a.member})
 }
 
 // bundleSigner signs the head of a bundle with the node's key.
@@ -116,7 +118,7 @@ type bundleSigner struct {
 	member *member
 }
 
-// Sign implements cluster.BundleSigner.
+// Sign implements proof.BundleSigner.
 func (s bundleSigner) Sign(digest [32]byte) (signature, certPEM []byte, err error) {
 	return s.member.identity.Sign(digest[:])
 }

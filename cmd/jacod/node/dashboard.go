@@ -9,6 +9,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/history"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
@@ -46,17 +47,17 @@ func (r dashboardSource) Revisions(ctx context.Context, query history.Query) *hi
 }
 
 // TraceRevision implements dashboard.History.
-func (r dashboardSource) TraceRevision(ctx context.Context, revision string, nodes []status.Node) (*cluster.RevisionTrace, error) {
+func (r dashboardSource) TraceRevision(ctx context.Context, revision string, nodes []status.Node) (*proof.RevisionTrace, error) {
 	m := r.member.Load()
 	id, err := signing.ParseHash(revision)
 	if m == nil || err != nil {
 		return nil, cluster.ErrNotFound
 	}
-	commits := make([]cluster.NodeCommit, len(nodes))
+	commits := make([]proof.NodeCommit, len(nodes))
 	for i := range nodes {
-		commits[i] = cluster.NodeCommit{Name: nodes[i].Name, Accepted: nodes[i].Accepted}
+		commits[i] = proof.NodeCommit{Name: nodes[i].Name, Accepted: nodes[i].Accepted}
 	}
-	return cluster.TraceRevision(m.state.Read().Fetching(ctx), m.verifier.View(), commits, id)
+	return proof.TraceRevision(m.state.Read().Fetching(ctx), m.verifier.View(), commits, id)
 }
 
 // ProveEntry implements dashboard.History.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -59,7 +60,7 @@ func (t *term) recordDrained(ctx context.Context) error {
 }
 
 // drainedNodes returns the sorted names of the nodes that the accepted cluster.yaml drains.
-func drainedNodes(view *cluster.View) []string {
+func drainedNodes(view *verified.View) []string {
 	if view == nil {
 		return nil
 	}

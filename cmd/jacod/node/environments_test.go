@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -58,11 +58,11 @@ func TestInitEnvironments(t *testing.T) {
 
 	var bundle bytes.Buffer
 	check(t, n.client.Export(t.Context(), &bundle))
-	report, err := cluster.VerifyBundle(bytes.NewReader(bundle.Bytes()), cluster.BundleOptions{Environments: pinned})
+	report, err := proof.VerifyBundle(bytes.NewReader(bundle.Bytes()), proof.BundleOptions{Environments: pinned})
 	if err != nil || report.Accepted.String() != commit || !slices.Equal(report.Environments, pinned) {
 		t.Errorf("report %+v, error %v", report, err)
 	}
-	if _, err := cluster.VerifyBundle(&bundle, cluster.BundleOptions{Environments: []string{"staging"}}); err == nil || !strings.Contains(err.Error(), "expected [staging]") {
+	if _, err := proof.VerifyBundle(&bundle, proof.BundleOptions{Environments: []string{"staging"}}); err == nil || !strings.Contains(err.Error(), "expected [staging]") {
 		t.Errorf("a bundle with other environments: %v", err)
 	}
 	n.stop(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/desired"
@@ -167,12 +168,12 @@ func (f *signedFleet) receipt(digest string) string {
 }
 
 // verifyAudit exports the audit log and verifies it.
-func (f *signedFleet) verifyAudit() (*cluster.BundleReport, error) {
+func (f *signedFleet) verifyAudit() (*proof.BundleReport, error) {
 	f.t.Helper()
 	var bundle bytes.Buffer
 	check(f.t, f.node.client.Export(f.t.Context(), &bundle))
 	anchor := rig.Must[signing.Hash](f.t)(signing.ParseHash(f.anchor))
-	return cluster.VerifyBundle(&bundle, cluster.BundleOptions{Anchor: &anchor})
+	return proof.VerifyBundle(&bundle, proof.BundleOptions{Anchor: &anchor})
 }
 
 func webCompose(image string, lines ...string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -56,7 +57,7 @@ func (g *grantService) Decrypt(ctx context.Context, node, encrypted string) ([]b
 }
 
 // RepositoryPasswords implements rpc.PeerGrants.
-func (g *grantService) RepositoryPasswords(ctx context.Context, node string, of cluster.BackupRepository) ([]string, error) {
+func (g *grantService) RepositoryPasswords(ctx context.Context, node string, of verified.BackupRepository) ([]string, error) {
 	if !g.member.grantsOf(node).Repositories[of] {
 		return nil, g.forbidden(node, fmt.Sprintf("the backup passwords of deployment %q at target %q", of.Deployment, of.Target))
 	}
@@ -78,12 +79,12 @@ func (g *grantService) target(name string) (*desired.BackupTarget, error) {
 
 // AccessBackups implements rpc.PeerGrants.
 func (g *grantService) AccessBackups(ctx context.Context, node string, request *rpc.BackupRequest, w io.Writer) error {
-	need, slots := cluster.BackupManage, g.slow
+	need, slots := verified.BackupManage, g.slow
 	switch request.Action {
 	case rpc.BackupList:
-		need, slots = cluster.BackupRead, g.quick
+		need, slots = verified.BackupRead, g.quick
 	case rpc.BackupReadFiles, rpc.BackupReadStream:
-		need = cluster.BackupRead
+		need = verified.BackupRead
 	case rpc.BackupSetVerification:
 		slots = g.quick
 	case rpc.BackupRemove:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -255,7 +256,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 	}
 	if m.reserve.check() && !hb.DiskFull {
 		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
-			"almost no space left on device, so the node takes no new replicas: "+cluster.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
+			"almost no space left on device, so the node takes no new replicas: "+diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
 	}
 	if problem := m.feed.Problem(); problem != "" {
 		if hb.Reason != "" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -28,12 +29,12 @@ func (t *term) rotateKeys(ctx context.Context, voters []string) (bool, error) {
 }
 
 // keyCommand returns the next step of a key rotation, or nil if there is none now.
-func (t *term) keyCommand(s *cluster.Snapshot, view *cluster.View, voters []string) (cluster.Command, error) {
+func (t *term) keyCommand(s *cluster.Snapshot, view *verified.View, voters []string) (cluster.Command, error) {
 	m, meta := t.member, s.Meta()
 	if meta == nil || view == nil {
 		return nil, nil
 	}
-	if plan := cluster.PlanKeys(s, view); plan.Ready() {
+	if plan := verified.PlanKeys(s, view); plan.Ready() {
 		return m.identity.KeyCommand(s, plan, identity.SealKeys(s, voters), m.clock(), rand.Reader)
 	}
 	secret := meta.Keys.Secret

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // previewFleet runs shop in production, and the named deployments in staging.
@@ -53,7 +53,7 @@ func (f *signedFleet) wantStaging(st *status.Status, running, waiting string) {
 		f.t.Fatalf("%v run and %v wait, want [%s] and [%s]: %+v", runs, waits, running, waiting, st.Sync)
 	}
 	view := f.member().verifier.View()
-	if slices.ContainsFunc(view.Prune, func(v cluster.PrunedVolume) bool { return f.accepted(v.Deployment) != nil }) {
+	if slices.ContainsFunc(view.Prune, func(v verified.PrunedVolume) bool { return f.accepted(v.Deployment) != nil }) {
 		f.t.Errorf("the volume of a running deployment may be deleted: %+v", view.Prune)
 	}
 	if report, err := f.verifyAudit(); err != nil || report.Accepted != view.Commit {

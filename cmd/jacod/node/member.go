@@ -21,9 +21,11 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/backfill"
 	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
@@ -48,8 +50,8 @@ type member struct {
 	instance uint32 // see liveness.Heartbeat.Instance
 
 	identity  *identity.Identity
-	objects   *cluster.DiskObjects
-	segments  *cluster.DiskSegments
+	objects   *diskstore.DiskObjects
+	segments  *diskstore.DiskSegments
 	backfill  *backfill.Keeper
 	state     *cluster.State
 	guard     *stateGuard // shields the agent, edge and scheduler from a bad cluster state
@@ -153,10 +155,10 @@ func (m *member) open(port net.Listener) (err error) {
 	if m.identity, err = datadir.Identity(m.config.DataDir, m.clock).Load(); err != nil {
 		return err
 	}
-	if m.objects, err = cluster.OpenObjects(dir(datadir.ObjectsFile)); err != nil {
+	if m.objects, err = diskstore.OpenObjects(dir(datadir.ObjectsFile)); err != nil {
 		return err
 	}
-	if m.segments, err = cluster.OpenSegments(dir(datadir.AuditDirectory)); err != nil {
+	if m.segments, err = diskstore.OpenSegments(dir(datadir.AuditDirectory)); err != nil {
 		return err
 	}
 	m.state = cluster.NewState(m.objects, m.segments)
@@ -282,7 +284,7 @@ func (m *member) Run(ctx context.Context) error {
 func (t *term) schedule(ctx context.Context) error {
 	m, config := t.member, scheduler.DefaultConfig()
 	config.Clock, config.MassLossUntil, config.Images, config.Pressure, config.Silences, config.ReportsChanged = m.clock, t.massLossUntil, t.images.all, t.pressure, t.silences, t.images.changed
-	config.OthersAgree = func(view *cluster.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
+	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
 	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
 	if err != nil {
 		return err

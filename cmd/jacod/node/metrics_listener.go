@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
 )
 
@@ -40,7 +41,7 @@ func (m *member) serveMetrics(ctx context.Context) error {
 				access, _ := m.feed.Metrics()
 				return access
 			},
-			State: func() (*cluster.Snapshot, *cluster.View) {
+			State: func() (*cluster.Snapshot, *verified.View) {
 				snapshot := m.state.Read()
 				if m.guard.problem(snapshot) != nil {
 					return snapshot, nil

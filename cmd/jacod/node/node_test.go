@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
@@ -246,7 +247,7 @@ func (n *testNode) verify(t *testing.T, anchor string) {
 	}
 	var bundle bytes.Buffer
 	check(t, n.client.Export(t.Context(), &bundle))
-	report, err := cluster.VerifyBundle(&bundle, cluster.BundleOptions{})
+	report, err := proof.VerifyBundle(&bundle, proof.BundleOptions{})
 	check(t, err)
 	if report.Anchor.String() != anchor || len(report.Signatures) != 1 {
 		t.Errorf("unexpected bundle: %+v", report)

@@ -8,6 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // The leader runs the checks in this file before it appends a node's command to the log. The state
@@ -59,7 +60,7 @@ func (m *member) permit(node string, command cluster.Command) error {
 			return permitBackup(snapshot, view, node, c.DockerName, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
 		}
 	case *cluster.ReportBackupList:
-		if !cluster.MayListBackups(snapshot, view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
+		if !verified.MayListBackups(snapshot, view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
 			return fmt.Errorf("%w: node %s may not report the backups of %s", rpc.ErrForbidden, node, c.Name)
 		}
 	case *cluster.ReportBackupResult:
@@ -118,14 +119,14 @@ func (m *member) permitEvents(node string, events []cluster.Event) error {
 	return nil
 }
 
-func permitBackup(snapshot *cluster.Snapshot, view *cluster.View, node, engine string, name cluster.DataName) error {
-	if !cluster.HoldsVolume(snapshot, view, node, engine, name) {
+func permitBackup(snapshot *cluster.Snapshot, view *verified.View, node, engine string, name cluster.DataName) error {
+	if !verified.HoldsVolume(snapshot, view, node, engine, name) {
 		return fmt.Errorf("%w: node %s reports a backup of %s, but does not hold the live copy of that volume", rpc.ErrForbidden, node, name)
 	}
 	return nil
 }
 
-func permitIngress(view *cluster.View, node string) error {
+func permitIngress(view *verified.View, node string) error {
 	if !isIngress(view, node) {
 		return fmt.Errorf("%w: node %s is not an ingress node in the leader's accepted cluster.yaml", rpc.ErrForbidden, node)
 	}
@@ -136,7 +137,7 @@ func permitIngress(view *cluster.View, node string) error {
 // bounds each list of recipients, because the size limit of the certificate storage counts only
 // ciphertext. Encryption adds about 100 bytes per real recipient, so a longer list cannot be
 // genuine.
-func permitCertificates(view *cluster.View, c *cluster.WriteCertificates) error {
+func permitCertificates(view *verified.View, c *cluster.WriteCertificates) error {
 	const minBytesPerRecipient = 64
 	for i := range c.Put {
 		if v := &c.Put[i]; len(v.Recipients)*minBytesPerRecipient > len(v.Ciphertext) {

@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
@@ -172,7 +173,7 @@ func TestRetiredSecretLeavesTheCache(t *testing.T) {
 	key := func() *identity.UnitKey { return rig.Must[*identity.UnitKey](t)(m.units.key(t.Context(), "shop")) }
 	old := key().Recipient()
 
-	plan := cluster.KeyPlan{Action: cluster.KeyActionNewSecret, Generation: 2}
+	plan := verified.KeyPlan{Action: verified.KeyActionNewSecret, Generation: 2}
 	s.apply(rig.Must[cluster.Command](t)(m.identity.KeyCommand(s.state.Read(), plan, voters, time.Now(), rand.Reader)))
 	current := key().Recipient()
 	if current == old || !key().Accepts(old) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/desired/sops"
 	"github.com/jaco-sh/jaco/signing"
@@ -35,7 +36,7 @@ func (f *staleFinder) reset(generation uint32, derive func(unit string) (*identi
 
 // find lists the stale files of the accepted revisions, and the deployments that depend on stale
 // files of an earlier revision.
-func (f *staleFinder) find(s *cluster.Snapshot, view *cluster.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
+func (f *staleFinder) find(s *cluster.Snapshot, view *verified.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
 	var items []encryptedItem
 	for _, value := range values {
 		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: signing.ClusterFilePath(f.environment), field: value.Field, data: value.Armored})
@@ -69,7 +70,7 @@ func (f *staleFinder) find(s *cluster.Snapshot, view *cluster.View, values []des
 
 // filesStillNeeded returns the encrypted files that a deployment needs in order to restart its
 // current replicas or to roll back automatically.
-func filesStillNeeded(s *cluster.Snapshot, view *cluster.View, a *cluster.Accepted) []desired.EncryptedFile {
+func filesStillNeeded(s *cluster.Snapshot, view *verified.View, a *verified.Accepted) []desired.EncryptedFile {
 	var files []desired.EncryptedFile
 	for _, r := range s.ReplicasOf(a.Name) {
 		if spec, _ := view.Spec(r.Deployment, r.Service, r.SpecHash); spec != nil && !r.Phase.Final() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -27,17 +28,17 @@ func TestStaleFinder(t *testing.T) {
 		return key.Recipient(), key.Earlier()[0].Recipient()
 	}
 	const path = "deployments/shop/token.sops.json"
-	revision := func(number byte, spec, recipient string, previous *cluster.Accepted) *cluster.Accepted {
+	revision := func(number byte, spec, recipient string, previous *verified.Accepted) *verified.Accepted {
 		secret := desired.Secret{File: desired.EncryptedFile{Path: path, Data: stage.SecretFile(t, recipient, map[string]string{"token": "value"})}}
 		web := desired.Service{Name: "web", SpecHash: strings.Repeat(spec, 64), Container: desired.Container{Secrets: []desired.Secret{secret, secret}}}
-		return &cluster.Accepted{Name: "shop", Revision: signing.Hash{number}, Previous: previous, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{web}}}
+		return &verified.Accepted{Name: "shop", Revision: signing.Hash{number}, Previous: previous, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{web}}}
 	}
 	s := newSealedState(t) // it has a replica of revision 1
 	var finder staleFinder
 	finder.reset(2, derive)
-	want := func(when string, a *cluster.Accepted, clusterFile string, want cluster.StaleSecrets) {
+	want := func(when string, a *verified.Accepted, clusterFile string, want cluster.StaleSecrets) {
 		t.Helper()
-		view := &cluster.View{Deployments: map[string]*cluster.Accepted{"shop": a}}
+		view := &verified.View{Deployments: map[string]*verified.Accepted{"shop": a}}
 		got, err := finder.find(s.state.Read(), view, desired.EncryptedValues([]byte(clusterFile)))
 		check(t, err)
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -56,7 +57,7 @@ func TestStaleFinder(t *testing.T) {
 	}})
 
 	second, waiting := revision(2, "b", current, first), cluster.StaleSecrets{Deployments: []string{"shop"}}
-	converge := func(a *cluster.Accepted) {
+	converge := func(a *verified.Accepted) {
 		s.apply(&cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", Converged: a.Revision}}})
 	}
 	want("while an old replica runs", second, "", waiting)

@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
@@ -267,7 +268,7 @@ func checkState(directory string, about savedState, clock func() time.Time) erro
 	if err != nil {
 		return err
 	}
-	store, err := cluster.OpenSegments(filepath.Join(directory, datadir.AuditDirectory))
+	store, err := diskstore.OpenSegments(filepath.Join(directory, datadir.AuditDirectory))
 	if err != nil {
 		return err
 	}

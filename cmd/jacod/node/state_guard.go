@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // errStateOlder is returned for a state whose index is lower than one that this node has already
@@ -96,7 +97,7 @@ type guardedViews struct{ *stateGuard }
 var _ agent.Views = guardedViews{}
 
 // View implements agent.Views and scheduler.Views.
-func (s guardedViews) View() *cluster.View {
+func (s guardedViews) View() *verified.View {
 	if s.problem(s.state.Read()) != nil {
 		return nil
 	}

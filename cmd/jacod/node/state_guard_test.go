@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/signing"
@@ -76,8 +77,8 @@ func (stubAgentDeps) Replicas() ([]string, error)                            { r
 // emptyViews provides a view without deployments.
 type emptyViews struct{}
 
-func (emptyViews) View() *cluster.View {
-	return &cluster.View{Deployments: map[string]*cluster.Accepted{}}
+func (emptyViews) View() *verified.View {
+	return &verified.View{Deployments: map[string]*verified.Accepted{}}
 }
 func (emptyViews) Changed() <-chan struct{} { return nil }
 

@@ -12,7 +12,9 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -89,7 +91,7 @@ func wasHandled(snapshot *cluster.Snapshot, tag *signing.RequestTag, ref gitsync
 func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.TagRequest, error) {
 	q, tagged, err := m.verifier.VerifyTag(tag)
 	switch {
-	case errors.Is(err, cluster.ErrTagTooEarly):
+	case errors.Is(err, claimcheck.ErrTagTooEarly):
 		return q, fmt.Errorf("%w, and push a new tag", err)
 	case err != nil:
 		return q, err
@@ -109,7 +111,7 @@ func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot
 	case tag.Approves != "":
 		q.Approves, q.Revision, err = approvedRequest(snapshot, tag, tagged)
 	default:
-		q.Revision, err = cluster.ActionRevision(snapshot, view, &q, tagged)
+		q.Revision, err = verified.ActionRevision(snapshot, view, &q, tagged)
 	}
 	return q, err
 }
@@ -158,7 +160,7 @@ func (m *member) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagReq
 
 // markTooEarly makes the agent check a tag again later if the tag is dated in the future.
 func markTooEarly(err error) error {
-	if errors.Is(err, cluster.ErrTagTooEarly) {
+	if errors.Is(err, claimcheck.ErrTagTooEarly) {
 		return fmt.Errorf("%w: %w", agent.ErrTooEarly, err)
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -119,7 +120,7 @@ func (t *term) soft() map[string]liveness.LastHeartbeat {
 
 // agreement counts the nodes that agree and disagree with this node after it has refused the newest
 // proposed commit.
-func (t *term) agreement(view *cluster.View) liveness.Agreement {
+func (t *term) agreement(view *verified.View) liveness.Agreement {
 	return liveness.AgreementWith(view, t.member.info.Node, t.member.state.Read().Nodes(), t.soft())
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // tokenSyncTimeout is how long a request waits for a lagging node to learn of a new token.
@@ -16,7 +17,7 @@ const tokenSyncTimeout = 3 * time.Second
 // effectiveToken returns the token with the given ID, or nil. The result also reflects revocations
 // that follow from this node's cluster state and accepted trust policy.
 func (m *member) effectiveToken(id string) *cluster.Token {
-	return cluster.EffectiveToken(m.state.Read(), m.verifier.View(), id)
+	return verified.EffectiveToken(m.state.Read(), m.verifier.View(), id)
 }
 
 // knowsOwner reports whether this node has accepted a trust.yaml that lists the token's owner.

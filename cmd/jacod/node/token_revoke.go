@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // RevokeToken implements rpc.TokenIssuer.
@@ -83,7 +84,7 @@ func (t *term) recordRevocations(ctx context.Context) error {
 	m := t.member
 	for {
 		state, view := m.state.Changed(), m.verifier.Changed()
-		for _, command := range cluster.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
+		for _, command := range verified.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
 			if err := m.proposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
 				return fmt.Errorf("record the revocation of token %s: %w", command.ID, err)
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -92,20 +93,20 @@ func (m *member) requestToken(ctx context.Context, request rpc.IssueTokenRequest
 }
 
 // signers returns the signers in this node's accepted trust.yaml.
-func (m *member) signers() map[string]cluster.TokenOwner {
+func (m *member) signers() map[string]verified.TokenOwner {
 	view := m.verifier.View()
 	if view == nil {
 		return nil
 	}
 	signers := maps.Clone(view.TokenOwners)
-	maps.DeleteFunc(signers, func(_ string, owner cluster.TokenOwner) bool { return owner.Removed })
+	maps.DeleteFunc(signers, func(_ string, owner verified.TokenOwner) bool { return owner.Removed })
 	return signers
 }
 
 // defaultOwner picks the owner of a new token. It returns the signer whose name is the operator's
 // login name. Failing that, if exactly one signer is a person, it returns that signer. Otherwise it
 // returns "", because a guess could tie the token to the wrong person.
-func defaultOwner(signers map[string]cluster.TokenOwner, login string) string {
+func defaultOwner(signers map[string]verified.TokenOwner, login string) string {
 	if _, listed := signers[login]; listed {
 		return login
 	}

@@ -12,18 +12,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
 func TestDefaultOwner(t *testing.T) {
-	person, bot := cluster.TokenOwner{Person: true}, cluster.TokenOwner{}
+	person, bot := verified.TokenOwner{Person: true}, verified.TokenOwner{}
 	for _, test := range []struct {
-		signers     map[string]cluster.TokenOwner
+		signers     map[string]verified.TokenOwner
 		login, want string
 	}{
-		{map[string]cluster.TokenOwner{"alice": person, "bob": person}, "bob", "bob"},
-		{map[string]cluster.TokenOwner{"alice": person, "bob": person}, "root", ""},
-		{map[string]cluster.TokenOwner{"alice": person, "images": bot}, "root", "alice"},
+		{map[string]verified.TokenOwner{"alice": person, "bob": person}, "bob", "bob"},
+		{map[string]verified.TokenOwner{"alice": person, "bob": person}, "root", ""},
+		{map[string]verified.TokenOwner{"alice": person, "images": bot}, "root", "alice"},
 		{nil, "", ""},
 	} {
 		if got := defaultOwner(test.signers, test.login); got != test.want {

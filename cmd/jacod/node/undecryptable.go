@@ -5,6 +5,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // undecryptableValues finds the values in cluster.yaml that the cluster cannot decrypt. A git
@@ -12,14 +13,14 @@ import (
 // cached, because every status request needs it. The zero value is ready to use.
 type undecryptableValues struct {
 	mu     sync.Mutex // guards the fields below
-	view   *cluster.View
+	view   *verified.View
 	secret uint64 // the ModifyIndex of the sealed cluster secret
 	found  []string
 }
 
 // fields returns the names of the cluster.yaml fields that cannot be decrypted. It returns nil on a
 // node that is not a voter.
-func (u *undecryptableValues) fields(m *member, s *cluster.Snapshot, view *cluster.View) []string {
+func (u *undecryptableValues) fields(m *member, s *cluster.Snapshot, view *verified.View) []string {
 	item, _ := s.Sealed(cluster.SealedUnitSecret)
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/transfer"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
 
@@ -50,7 +51,7 @@ func (n peerService) Copy(ctx context.Context, node string, of rpc.CopyOf, strea
 // lacks the newest commits, so the refusal would blame a correct request. Both errors may be nil.
 func explainLag(node string, fault, refusal error) error {
 	switch {
-	case refusal == nil || fault == nil || errors.Is(refusal, cluster.ErrTagTooEarly):
+	case refusal == nil || fault == nil || errors.Is(refusal, claimcheck.ErrTagTooEarly):
 		return refusal
 	case errors.Is(fault, syscall.ENOSPC) || errors.Is(fault, syscall.EDQUOT):
 		return fmt.Errorf("node %s is behind the cluster because its disk is full: %w", node, fault)

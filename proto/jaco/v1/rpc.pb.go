@@ -7,12 +7,13 @@
 package jacov1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -934,7 +935,7 @@ func (x *TraceRequest) GetId() string {
 
 type TraceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One cluster.TraceReport as JSON.
+	// One proof.TraceReport as JSON.
 	TraceJson     []byte `protobuf:"bytes,1,opt,name=trace_json,json=traceJson,proto3" json:"trace_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -140,7 +140,7 @@ func (c *agedCluster) trace() usage {
 	const times = 10
 	tracing := measure(c.b, c.first)
 	for range times {
-		var report cluster.TraceReport
+		var report proof.TraceReport
 		c.Check(json.Unmarshal([]byte(c.first.Jaco("audit", "trace", container, "-o", "json")), &report))
 		if len(report.Signers) != 1 || report.Claim.Entry == 0 {
 			c.b.Fatalf("incomplete trace: %+v", report)
@@ -162,7 +162,7 @@ func (c *agedCluster) audit() {
 	_, live := runJaco(c.b, c.first, "audit", "verify")
 	text, offline := runJaco(c.b, c.first, "audit", "verify", "--bundle", bundle, "--anchor", c.Anchor, "-o", "json")
 	live.worst(offline).report(c.b, "verify"+c.suffix)
-	var report cluster.BundleReport
+	var report proof.BundleReport
 	c.Check(json.Unmarshal(text, &report))
 	if len(report.Claims) < c.history.commits || report.Accepted.String() != c.history.head {
 		c.b.Fatalf("verified %d claims up to %s, want %d up to %s", len(report.Claims), report.Accepted, c.history.commits, c.history.head)

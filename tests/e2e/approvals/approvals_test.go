@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -190,7 +191,7 @@ func (p *play) proof() {
 	p.Any().Jaco("audit", "export", "--output", bundle)
 	rig.Must[string](p.T)(p.Repo.Git(p.T.Context(), "fetch", "-q", "origin", "--tags"))
 	out := p.Any().Jaco("audit", "verify", "--bundle", bundle, "--anchor", p.Anchor, "--repo", p.Repo.Dir, "-o", "json")
-	var report cluster.BundleReport
+	var report proof.BundleReport
 	p.Check(json.Unmarshal([]byte(out), &report))
 	tags := 0
 	for _, claim := range report.Claims {

@@ -20,6 +20,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
@@ -123,7 +124,7 @@ backup:
 		_, err := peers.Decrypt(ctx, voter.Name(), encrypted)
 		wantForbidden(name, err)
 	}
-	own := rig.Must[[]string](t)(peers.RepositoryPasswords(ctx, voter.Name(), cluster.BackupRepository{Target: "nas", Deployment: "shop"}))
+	own := rig.Must[[]string](t)(peers.RepositoryPasswords(ctx, voter.Name(), verified.BackupRepository{Target: "nas", Deployment: "shop"}))
 	client := archive.New(rig.Must[string](t)(rig.Bin("jacod")), t.TempDir(), archive.Config{})
 	for _, name := range []cluster.DataName{{Deployment: "shop"}, {Deployment: "bank", Volume: "data"}, {Deployment: cluster.StateBackup, Volume: voter.Name()}} {
 		folder, printed, _ := strings.Cut(strings.TrimSpace(voter.Jaco("bootstrap", "backup", "key", "nas", "--deployment", name.Deployment)), "\t")
@@ -139,9 +140,9 @@ backup:
 		if _, err := client.Snapshots(ctx, archive.Place{Path: nas, Folder: folder, Password: own[0]}, archive.Source{}); !errors.Is(err, archive.ErrPassword) {
 			t.Errorf("open %s with the password of shop: error %v, want ErrPassword", folder, err)
 		}
-		_, err := peers.RepositoryPasswords(ctx, voter.Name(), cluster.BackupRepository{Target: "nas", Deployment: name.Deployment})
+		_, err := peers.RepositoryPasswords(ctx, voter.Name(), verified.BackupRepository{Target: "nas", Deployment: name.Deployment})
 		wantForbidden("the passwords of "+name.Deployment, err)
-		request := &rpc.BackupRequest{Action: rpc.BackupList, Series: cluster.BackupSeries{Target: "nas", Name: name}}
+		request := &rpc.BackupRequest{Action: rpc.BackupList, Series: verified.BackupSeries{Target: "nas", Name: name}}
 		wantForbidden("the backups of "+name.String(), peers.AccessBackups(ctx, voter.Name(), request, io.Discard))
 	}
 
@@ -151,13 +152,13 @@ backup:
 	if got, err := os.ReadFile(dataFile(t, c, "staging")); string(got) != "accounts" {
 		t.Errorf("staging restored %q, error %v", got, err)
 	}
-	_, err = peers.RepositoryPasswords(ctx, voter.Name(), cluster.BackupRepository{Target: "nas", Deployment: "bank"})
+	_, err = peers.RepositoryPasswords(ctx, voter.Name(), verified.BackupRepository{Target: "nas", Deployment: "bank"})
 	wantForbidden("the passwords of bank after the restore", err)
 
 	// After a password change, new backups go to a repository that the old password does not open.
 	c.Deploy(map[string]string{"cluster.yaml": clusterFile(encrypt("the new password"), strconv.Quote(password))})
 	c.Settle(settleTime)
-	changed := rig.Must[[]string](t)(peers.RepositoryPasswords(ctx, voter.Name(), cluster.BackupRepository{Target: "nas", Deployment: "shop"}))
+	changed := rig.Must[[]string](t)(peers.RepositoryPasswords(ctx, voter.Name(), verified.BackupRepository{Target: "nas", Deployment: "shop"}))
 	if changed[0] == own[0] || changed[1] != own[0] {
 		t.Fatal("the passwords of shop are not the new one followed by the old one")
 	}

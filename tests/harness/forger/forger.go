@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
@@ -45,7 +46,7 @@ type Config struct {
 type Forger struct {
 	config   Config
 	identity *identity.Identity
-	objects  *cluster.DiskObjects
+	objects  *diskstore.DiskObjects
 	state    *cluster.State
 	history  *history
 	control  *rpc.Listener
@@ -73,11 +74,11 @@ func Open(config Config) (*Forger, error) {
 		return nil, err
 	}
 	f.saved = saved.Peers
-	audit, err := cluster.OpenSegments(filepath.Join(config.Data, "audit"))
+	audit, err := diskstore.OpenSegments(filepath.Join(config.Data, "audit"))
 	if err != nil {
 		return nil, err
 	}
-	if f.objects, err = cluster.OpenObjects(filepath.Join(config.Data, "objects.db")); err != nil {
+	if f.objects, err = diskstore.OpenObjects(filepath.Join(config.Data, "objects.db")); err != nil {
 		return nil, err
 	}
 	f.state = cluster.NewState(f.objects, audit)

@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 )
@@ -67,9 +68,9 @@ func (w *world) mayWriteTogether(c, other *container, volume string, asked time.
 		if a == nil || a.Desired == nil {
 			continue
 		}
-		use := func(service string) *cluster.VolumeUse {
-			uses := cluster.VolumesOf(a.Desired, a.Desired.Service(service))
-			at := slices.IndexFunc(uses, func(u cluster.VolumeUse) bool { return u.DockerName == volume })
+		use := func(service string) *verified.VolumeUse {
+			uses := verified.VolumesOf(a.Desired, a.Desired.Service(service))
+			at := slices.IndexFunc(uses, func(u verified.VolumeUse) bool { return u.DockerName == volume })
 			if at < 0 {
 				return nil
 			}
@@ -177,7 +178,7 @@ func (w *world) isLeft(r cluster.Replica, volume, data string) bool {
 	if a == nil || a.Desired == nil || r.CreateIndex < a.ClaimIndex {
 		return false
 	}
-	return slices.ContainsFunc(view.LeftVolumes, func(l cluster.LeftVolume) bool {
+	return slices.ContainsFunc(view.LeftVolumes, func(l verified.LeftVolume) bool {
 		return l.Deployment == r.Deployment && a.Desired.EngineVolume(l.Volume) == volume && l.DockerName == data
 	})
 }
@@ -196,7 +197,7 @@ func (w *world) setsOf(r cluster.Replica, volume string) int {
 		}
 		for i := range a.Desired.Services {
 			s := &a.Desired.Services[i]
-			for _, u := range cluster.VolumesOf(a.Desired, s) {
+			for _, u := range verified.VolumesOf(a.Desired, s) {
 				if u.DockerName == volume && !u.Shared {
 					sets = max(sets, s.Replicas)
 				}

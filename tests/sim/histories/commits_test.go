@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -208,7 +208,7 @@ func (w *world) removeNode(dice [3]uint32) {
 func (w *world) giveUp(dice [3]uint32) {
 	if volumes := w.cluster.state.Read().Volumes(); len(volumes) > 0 {
 		v := pick(volumes, dice[0])
-		w.giveUps = append(w.giveUps, cluster.GiveUp{Node: v.Node, Volume: v.DockerName})
+		w.giveUps = append(w.giveUps, verified.GiveUp{Node: v.Node, Volume: v.DockerName})
 		w.commit("gives up "+v.Node+"/"+v.DockerName, func(*tree) {})
 	}
 }

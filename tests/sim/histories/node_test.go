@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -25,7 +26,7 @@ type node struct {
 	member   *formed // nil if the node belongs to no cluster
 	snapshot *cluster.Snapshot
 	changed  chan struct{}
-	view     *cluster.View
+	view     *verified.View
 	viewed   chan struct{}
 	planned  uint32 // log format of the state that its scheduler last read
 
@@ -218,7 +219,7 @@ func (s plannerState) Changed() <-chan struct{} {
 // nodeViews provides the view that a node has accepted.
 type nodeViews struct{ n *node }
 
-func (v nodeViews) View() *cluster.View {
+func (v nodeViews) View() *verified.View {
 	v.n.w.mu.Lock()
 	defer v.n.w.mu.Unlock()
 	return v.n.view

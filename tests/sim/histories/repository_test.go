@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/claimcheck"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -104,19 +106,19 @@ func (f folder) hash() signing.Hash {
 // node. Each new cluster starts with an empty judgement.
 type judgement struct {
 	units   map[string]signing.Unit
-	active  map[string]*cluster.Accepted
-	prune   []cluster.PrunedVolume
-	left    []cluster.LeftVolume
-	giveUps []cluster.GiveUp
-	views   []*cluster.View // by claim number; index 0 is the empty view before the first claim
+	active  map[string]*verified.Accepted
+	prune   []verified.PrunedVolume
+	left    []verified.LeftVolume
+	giveUps []verified.GiveUp
+	views   []*verified.View // by claim number; index 0 is the empty view before the first claim
 }
 
 func newJudgement() *judgement {
-	return &judgement{active: map[string]*cluster.Accepted{}, views: []*cluster.View{{Deployments: map[string]*cluster.Accepted{}}}}
+	return &judgement{active: map[string]*verified.Accepted{}, views: []*verified.View{{Deployments: map[string]*verified.Accepted{}}}}
 }
 
 // accept computes the view after a claim, as cluster/verifier does.
-func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp) *cluster.View {
+func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []verified.GiveUp) *verified.View {
 	units, next := map[string]signing.Unit{}, map[string]*desired.Deployment{}
 	runs, gone := map[string]*desired.Deployment{}, map[string]*desired.Deployment{}
 	for name, f := range t.folders {
@@ -133,11 +135,11 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp
 		}
 	}
 	refused := desired.Conflicts(runs, next, desired.Terms{Gone: gone})
-	before, active := j.active, map[string]*cluster.Accepted{}
+	before, active := j.active, map[string]*verified.Accepted{}
 	for name := range units {
 		active[name] = renewed(before[name], next[name], refused[name], claim, name)
 	}
-	desiredOf := func(of map[string]*cluster.Accepted) func(string) *desired.Deployment {
+	desiredOf := func(of map[string]*verified.Accepted) func(string) *desired.Deployment {
 		return func(name string) *desired.Deployment {
 			if of[name] == nil {
 				return nil
@@ -145,15 +147,15 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp
 			return of[name].Desired
 		}
 	}
-	renaming := cluster.Renaming{Before: j.units, After: units, Commit: claim.Commit, Old: desiredOf(before), New: desiredOf(active)}
+	renaming := claimcheck.Renaming{Before: j.units, After: units, Commit: claim.Commit, Old: desiredOf(before), New: desiredOf(active)}
 	j.prune = j.prunable(renaming, before, active)
 	j.left = renaming.Left(j.left)
 	for _, g := range giveUps {
 		g.Commit, g.ClaimIndex = claim.Commit, claim.Index
-		j.giveUps = append(slices.DeleteFunc(slices.Clone(j.giveUps), func(o cluster.GiveUp) bool { return o.Node == g.Node && o.Volume == g.Volume }), g)
+		j.giveUps = append(slices.DeleteFunc(slices.Clone(j.giveUps), func(o verified.GiveUp) bool { return o.Node == g.Node && o.Volume == g.Volume }), g)
 	}
 	j.units, j.active = units, active
-	view := &cluster.View{
+	view := &verified.View{
 		Claim: claim.Number, ClaimIndex: claim.Index, Commit: claim.Commit, Deployments: active,
 		Prune: j.prune, GiveUps: j.giveUps, Cluster: desired.Cluster{Nodes: map[string]desired.NodeSettings{}},
 	}
@@ -172,19 +174,19 @@ func (j *judgement) accept(claim cluster.Claim, t tree, giveUps []cluster.GiveUp
 
 // renewed returns a deployment's accepted state after a claim. next is nil if the claim does not
 // change the deployment.
-func renewed(old *cluster.Accepted, next *desired.Deployment, refused desired.Problems, claim cluster.Claim, name string) *cluster.Accepted {
-	a := cluster.Accepted{Name: name}
+func renewed(old *verified.Accepted, next *desired.Deployment, refused desired.Problems, claim cluster.Claim, name string) *verified.Accepted {
+	a := verified.Accepted{Name: name}
 	if old != nil {
 		a = *old
 	}
 	switch {
 	case next == nil:
 	case refused != nil:
-		a.Invalid = &cluster.Invalid{Revision: claim.Commit, Reason: refused.Error()}
+		a.Invalid = &verified.Invalid{Revision: claim.Commit, Reason: refused.Error()}
 	default:
 		previous := a
 		previous.Previous, previous.Invalid = nil, nil
-		a = cluster.Accepted{Name: name, Revision: claim.Commit, Claim: claim.Number, ClaimIndex: claim.Index, Desired: next}
+		a = verified.Accepted{Name: name, Revision: claim.Commit, Claim: claim.Number, ClaimIndex: claim.Index, Desired: next}
 		if previous.Desired != nil {
 			a.Previous = &previous
 		}
@@ -197,7 +199,7 @@ func renewed(old *cluster.Accepted, next *desired.Deployment, refused desired.Pr
 }
 
 // prunable returns the volumes that may be removed after a claim.
-func (j *judgement) prunable(renaming cluster.Renaming, before, active map[string]*cluster.Accepted) []cluster.PrunedVolume {
+func (j *judgement) prunable(renaming claimcheck.Renaming, before, active map[string]*verified.Accepted) []verified.PrunedVolume {
 	held := map[string]bool{}
 	for _, a := range active {
 		if a.Desired != nil {
@@ -217,17 +219,17 @@ func (j *judgement) prunable(renaming cluster.Renaming, before, active map[strin
 			if !v.Prune || held[engine] || renaming.Keeps(j.left, name, v.Name) {
 				continue
 			}
-			out = append(out, cluster.PrunedVolume{Deployment: name, Volume: v.Name, DockerName: engine, Revision: renaming.Commit})
+			out = append(out, verified.PrunedVolume{Deployment: name, Volume: v.Name, DockerName: engine, Revision: renaming.Commit})
 			if deployment, old, found := strings.Cut(v.From, "/"); found {
-				out = append(out, cluster.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
+				out = append(out, verified.PrunedVolume{Deployment: deployment, Volume: old, DockerName: engine, Revision: renaming.Commit})
 			}
 		}
 	}
-	return slices.DeleteFunc(out, func(p cluster.PrunedVolume) bool { return held[p.DockerName] })
+	return slices.DeleteFunc(out, func(p verified.PrunedVolume) bool { return held[p.DockerName] })
 }
 
 // handedOn forbids rollbacks to a revision whose volume another deployment has taken over.
-func handedOn(view *cluster.View) {
+func handedOn(view *verified.View) {
 	holders := map[string]string{}
 	for name, a := range view.Deployments {
 		if a.Desired == nil {

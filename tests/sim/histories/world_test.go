@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
@@ -37,7 +38,7 @@ type world struct {
 	head    tree // of the branch
 	past    []tree
 	pushed  bool // the leader has not claimed the head yet
-	giveUps []cluster.GiveUp
+	giveUps []verified.GiveUp
 
 	born, serial int
 	log          []string

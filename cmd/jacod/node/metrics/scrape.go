@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // ScrapeDeps holds the data sources of the metrics listener. All fields are required.
@@ -20,7 +21,7 @@ type ScrapeDeps struct {
 	// Access returns the listener's current configuration, or nil if the listener is disabled.
 	Access func() *edgestate.Metrics
 	// State returns the cluster state and this node's view. The view is nil while it is unavailable.
-	State func() (*cluster.Snapshot, *cluster.View)
+	State func() (*cluster.Snapshot, *verified.View)
 	// Metrics serves this node's own metrics.
 	Metrics http.Handler
 	// Dial connects to a replica on this node.
@@ -39,7 +40,7 @@ type scrapeRequest struct {
 	environment string // the client's environment
 	port        uint16 // the port of every node's listener
 	snapshot    *cluster.Snapshot
-	view        *cluster.View
+	view        *verified.View
 }
 
 // NewScrapeHandler returns the handler of the metrics listener. It serves the node's metrics,

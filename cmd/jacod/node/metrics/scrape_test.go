@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -34,7 +35,7 @@ const (
 // replicas lead to one test server.
 type scrapeFixture struct {
 	*clustertest.Rig
-	view    *cluster.View
+	view    *verified.View
 	handler http.Handler
 	dialed  chan string // the address of each connection to a replica
 	slices  byte        // the number of allocated subnets
@@ -43,7 +44,7 @@ type scrapeFixture struct {
 func newScrapeFixture(t *testing.T, replica http.HandlerFunc) *scrapeFixture {
 	f := &scrapeFixture{
 		Rig: clustertest.NewRig(t), dialed: make(chan string, 16),
-		view: &cluster.View{Environments: []string{"prod", "staging"}, Deployments: map[string]*cluster.Accepted{}},
+		view: &verified.View{Environments: []string{"prod", "staging"}, Deployments: map[string]*verified.Accepted{}},
 	}
 	init := clustertest.Init()
 	init.Meta.Pool = netip.MustParsePrefix("10.32.0.0/12")
@@ -61,7 +62,7 @@ func newScrapeFixture(t *testing.T, replica http.HandlerFunc) *scrapeFixture {
 	}}
 	f.handler = NewScrapeHandler(ScrapeDeps{
 		Node: "node-1", Metrics: testHandler(metricsStatus(), ""), Access: func() *edgestate.Metrics { return access },
-		State: func() (*cluster.Snapshot, *cluster.View) { return f.State.Read(), f.view },
+		State: func() (*cluster.Snapshot, *verified.View) { return f.State.Read(), f.view },
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			f.dialed <- address
 			return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
@@ -82,7 +83,7 @@ func (f *scrapeFixture) run(deployment, node string, phase cluster.Phase, change
 	}
 	d := &desired.Deployment{Name: deployment, Services: []desired.Service{spec}, Networks: []desired.Network{{Name: "default"}}}
 	_, environment, _ := strings.Cut(deployment, "--")
-	f.view.Deployments[deployment] = &cluster.Accepted{Name: deployment, Environment: environment, Desired: d}
+	f.view.Deployments[deployment] = &verified.Accepted{Name: deployment, Environment: environment, Desired: d}
 	f.slices++
 	subnet := netip.AddrFrom4([4]byte{10, 32, map[string]byte{"node-1": 0, "node-2": 16}[node], 16 * f.slices})
 	id, network := cluster.ReplicaID("0123456789abcdef", deployment, "web", 1, 1), d.EngineNetwork("default")

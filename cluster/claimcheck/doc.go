@@ -1,0 +1,6 @@
+// Package claimcheck holds the rules that apply to a commit or tag in addition to its signatures: the
+// guard against mass deletions, the detection of renamed deployments, and the takeover of volumes.
+//
+// The verifier, the plan and the verification of bundles all use these functions, so that they reach
+// the same result.
+package claimcheck

@@ -1,0 +1,223 @@
+package claimcheck
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TakeOver decides whether a deployment may start to use another deployment's data, with x-jaco-from or
+// x-jaco-restore. A takeover is allowed in three cases:
+//   - The folder's rules are at least as strict as the source's rules, so no signer gains access.
+//   - The source's signers approved a diff that adds the line; see Consent.
+//   - A root signer has granted the volume's privilege.
+//
+// For the rules before signing.RulesChanges, see LegacyRequirement.
+type TakeOver struct {
+	Trust *signing.Trust
+	// Before holds the deployments that ran before the change, including those that the change
+	// removes.
+	Before map[string]*desired.Deployment
+	Now    time.Time
+	// Position determines the environment of each deployment.
+	Position signing.Position
+	// Rules is the version of the approval rules.
+	Rules signing.Rules
+	// Holders is set by WithHolders, which must be called before the other methods.
+	Holders map[string]string
+	// Source provides the trees of Position, and those in Running, which holds the trees of Before.
+	Source  signing.Source
+	Running map[string]signing.Hash
+	// Unstarted holds, by deployment, its changes since the revision that runs.
+	Unstarted map[string]verified.Unstarted
+	// Reviews holds, by deployment, the signers of the changes from the revision that runs to the new revision. It has no
+	// entry if an invalid revision lies in between.
+	Reviews map[string]signing.ChangeReview
+
+	// declarers and restorers list the deployments in Before by the volume that they declare or take over, and
+	// by their restore. Each list is sorted.
+	declarers    map[string][]string
+	restorers    map[restoreKey][]string
+	refusals     map[string]map[string]string // the results of refusal, by deployment and source
+	composePaths map[string][]string          // of the deployments in Before
+}
+
+// restoreKey identifies a restore by its Docker volume and the backup that it selects.
+type restoreKey struct {
+	into   string
+	backup desired.BackupSelector
+}
+
+// Missing returns why a deployment may not use the data that a need refers to, or "". It returns "" if the deployment
+// has that data already, so later changes are not checked again. Restoring a different backup counts as a new
+// takeover. Missing implements desired.Options.TakeOver.
+func (t TakeOver) Missing(deployment string, unit signing.Unit, need desired.Need) string {
+	owner, holds := t.ownerOf(deployment, need)
+	if holds {
+		return ""
+	}
+	if refusal := t.leavesEnvironment(deployment, owner, need); refusal != "" || need.Cluster != "" {
+		return refusal
+	}
+	if t.Rules < signing.RulesChanges {
+		return legacyAdvice(t.LegacyRequirement(deployment, unit, need))
+	}
+	refusal := t.weakerRules(deployment, owner, need)
+	if refusal == "" || need.File == "" {
+		return refusal
+	}
+	consent := t.Consent(deployment, need)
+	if consent.Met() {
+		return ""
+	}
+	return refusal + consentAdvice(consent)
+}
+
+// sourcesOf returns the other deployments whose rules protect the data of a need. Besides the owner, that is the last
+// holder. It is also the folder that the volume is named after, unless the owner uses the volume now: a past holder
+// may only have claimed the name.
+func (t TakeOver) sourcesOf(deployment, owner string, need desired.Need) []string {
+	sources := []string{owner, t.holderOf(need)}
+	if !t.holds(owner, strings.TrimPrefix(need.Privilege, "volume:")) {
+		sources = append(sources, need.From)
+	}
+	return slices.DeleteFunc(sources, func(source string) bool { return source == "" || source == deployment })
+}
+
+// leavesEnvironment returns why a takeover could move data to another environment, or "".
+func (t TakeOver) leavesEnvironment(deployment, owner string, need desired.Need) string {
+	switch {
+	case need.Cluster != "" && len(t.Position.Environments) == 0:
+		return ""
+	case need.Cluster != "":
+		return "the backups of cluster " + need.Cluster + " may belong to another environment"
+	}
+	_, environment := t.Position.Locate(deployment)
+	for _, name := range []string{owner, t.holderOf(need)} {
+		if _, other := t.Position.Locate(name); name != "" && other != environment {
+			return "the volume belongs to the environment " + other + ", and no approval moves data between environments"
+		}
+	}
+	return ""
+}
+
+// MayApprove reports whether any of the signers may approve a deployment.
+func (t TakeOver) MayApprove(deployment string, signers []string) bool {
+	folder, environment := t.Position.Locate(deployment)
+	file := "deployments/" + folder + "/compose.yaml"
+	return slices.ContainsFunc(t.Trust.In(environment).AlsoApproves(file, file, signing.Unit{}, t.Now).Eligible, func(name string) bool { return slices.Contains(signers, name) })
+}
+
+// holderOf returns the deployment that has taken over the volume of a need, or "".
+func (t TakeOver) holderOf(need desired.Need) string {
+	return t.Holders[desired.BaseVolume(strings.TrimPrefix(need.Privilege, "volume:"))]
+}
+
+// Owner returns the deployment whose data a need refers to.
+func (t TakeOver) Owner(deployment string, need desired.Need) string {
+	owner, _ := t.ownerOf(deployment, need)
+	return owner
+}
+
+// ownerOf returns the deployment whose data a need refers to, and whether the given deployment already
+// has that data.
+func (t TakeOver) ownerOf(deployment string, need desired.Need) (owner string, holds bool) {
+	switch {
+	case need.Into != "" && t.Rules < signing.RulesChanges:
+		return need.From, t.holds(deployment, need.Into)
+	case need.Into != "":
+		// A renamed deployment continues its restore. Its x-jaco-from is a need of its own.
+		return need.From, len(t.restorers[restoreKey{need.Into, need.Backup}]) > 0
+	}
+	switch names := t.declarers[strings.TrimPrefix(need.Privilege, "volume:")]; {
+	case slices.Contains(names, deployment):
+		return deployment, true
+	case len(names) > 0:
+		return names[len(names)-1], false // the current holder, which may have taken the volume over itself
+	}
+	return cmp.Or(t.holderOf(need), need.From), false
+}
+
+// holds reports whether a deployment in t.Before declares a Docker volume, or takes it over.
+func (t TakeOver) holds(deployment, engine string) bool {
+	return slices.Contains(t.declarers[engine], deployment)
+}
+
+// WithHolders returns t with the last holders of volumes: those of View.Holders, and those in t.Before.
+func (t TakeOver) WithHolders(replaced map[string]string) TakeOver {
+	t.declarers, t.restorers, t.Holders = map[string][]string{}, map[restoreKey][]string{}, nil
+	t.refusals, t.composePaths = map[string]map[string]string{}, map[string][]string{}
+	var running []*desired.Deployment
+	for _, name := range slices.Sorted(maps.Keys(t.Before)) {
+		d := t.Before[name]
+		if d == nil {
+			continue
+		}
+		running = append(running, d)
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			if v.Restores() {
+				key := restoreKey{v.Engine, v.Restore.Selects()}
+				t.restorers[key] = append(t.restorers[key], name)
+			}
+			for _, engine := range []string{v.EngineName(d.Name), v.FromEngine()} {
+				if engine != "" && !v.External {
+					t.declarers[engine] = append(t.declarers[engine], name)
+				}
+			}
+		}
+	}
+	if t.Rules >= signing.RulesChanges {
+		t.Holders = verified.NextHolders(replaced, running...)
+	}
+	return t
+}
+
+// maxHolders limits how many volumes can have been taken over, because the nodes remember each of them for good.
+const maxHolders = 10_000
+
+// CheckHolders returns an error if a deployment takes a volume back that it could not take over. It does so by
+// declaring a volume that is named after it, and that another deployment has taken over since. CheckHolders also
+// enforces maxHolders.
+func (t TakeOver) CheckHolders(d *desired.Deployment, privileges []string) error {
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		engine := desired.BaseVolume(v.EngineName(d.Name))
+		holder, problem := t.Holders[engine], ""
+		switch takesOver := v.FromEngine() != "" && !strings.HasPrefix(v.From, d.Name+"/"); {
+		case holder == d.Name || slices.Contains(privileges, "volume:"+engine):
+		case takesOver && holder == "" && len(t.Holders) >= maxHolders:
+			problem = fmt.Sprintf("%d volumes have been taken over, which is the limit; let a root signer grant the privilege volume:%s", len(t.Holders), engine)
+		case !takesOver && holder != "":
+			if t.Missing(d.Name, signing.Unit{}, desired.Need{Privilege: "volume:" + engine, From: d.Name}) != "" {
+				problem = ReclaimProblem(engine, holder+", which has other signers", "rename the volume")
+			}
+		}
+		if problem != "" {
+			return desired.Problems{{File: d.Path(), Field: "volumes." + v.Name, Message: "refused: " + problem}}
+		}
+	}
+	return nil
+}
+
+// Withheld returns the value of View.Withheld.
+func (t TakeOver) Withheld() map[string]string {
+	withheld := maps.Clone(t.Holders)
+	maps.DeleteFunc(withheld, func(engine, holder string) bool {
+		origin, _, _ := strings.Cut(desired.VolumeFrom(engine), "/")
+		return holder == origin || slices.Contains(t.Trust.UnitPrivileges(t.Position, origin), "volume:"+engine)
+	})
+	return withheld
+}
+
+// ReclaimProblem explains why a deployment must not use a volume that is named after it.
+func ReclaimProblem(engine, holder, remedy string) string {
+	return fmt.Sprintf("%s holds the data of deployment %s; %s, or let a root signer grant the privilege volume:%[1]s", engine, holder, remedy)
+}

@@ -1,0 +1,42 @@
+package proof
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TestBundleWithSizeProof checks that a claim with an oversized file verifies offline, and that the
+// proof is not proposed while a member might be unable to read it.
+func TestBundleWithSizeProof(t *testing.T) {
+	r := newSignedRig(t)
+	files := clustertest.Fleet(t, "shop:3")
+	files["deployments/shop/data"] = strings.Repeat("#", signing.MaxBlobSize+1)
+	tip := r.History.Commit(r.At.Commit, files, "grow", clustertest.Key("alice"))
+	put := &cluster.PutObjects{Objects: r.History.Taken()}
+	for i, o := range put.Objects {
+		if len(o.Data) > signing.MaxBlobSize {
+			proof, err := signing.NewSizeProof(bytes.NewReader(o.Data), int64(len(o.Data)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			put.Objects[i].Object = proof
+		}
+	}
+	if err := r.State.Permits(put); !errors.Is(err, cluster.ErrFormat) {
+		t.Errorf("in format %d: error %v, want ErrFormat", r.State.Read().Format(), err)
+	}
+	r.Must(&cluster.SetFormat{Format: cluster.FormatDelivery})
+	r.Must(put)
+	r.Claim(tip)
+	r.Push("shop:4")
+	report, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
+	if err != nil || report.Accepted != r.At.Commit || len(report.Warnings) > 0 {
+		t.Errorf("error %v, report %+v", err, report)
+	}
+}

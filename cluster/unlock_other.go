@@ -1,8 +1,0 @@
-//go:build !unix
-
-package cluster
-
-import "os"
-
-// unlock does nothing on this platform, where child processes do not inherit open files.
-func unlock(*os.File) {}

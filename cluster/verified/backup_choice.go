@@ -1,0 +1,136 @@
+package verified
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// BackupsOf returns the record of a volume's backups. After the volume was renamed, it returns the
+// record stored under the old name until a backup exists under the new name. It ignores records
+// that describe another volume, and returns an empty record if no record remains.
+func (v *View) BackupsOf(records []cluster.Backup, name cluster.DataName) cluster.Backup {
+	var found cluster.Backup
+	for _, n := range v.BackupNames(records, name.Deployment, name.Volume) {
+		i := slices.IndexFunc(records, func(b cluster.Backup) bool { return b.Deployment == n.Deployment && b.Volume == n.Volume })
+		if i >= 0 && v.trusts(&records[i], name) && (found.Deployment == "" || records[i].Saved.After(found.Saved)) {
+			found = records[i]
+		}
+	}
+	return found
+}
+
+// trusts reports whether a backup record can belong to the volume with the given name. It is always
+// true for a volume that is no longer declared by any deployment.
+func (v *View) trusts(record *cluster.Backup, name cluster.DataName) bool {
+	return v.DeclaredVolume(name) == nil || record.Describes(v.Deployments[name.Deployment].Desired.EngineVolume(name.Volume))
+}
+
+// RestoreSource returns the name of the volume whose backups x-jaco-restore selects from.
+func RestoreSource(deployment string, v *desired.Volume) cluster.DataName {
+	if source, volume, ok := strings.Cut(v.Restore.Volume, "/"); ok {
+		return cluster.DataName{source, volume}
+	}
+	return cluster.DataName{deployment, v.Name}
+}
+
+// ChooseFailover returns the index of the backup from which to restore a volume whose node was
+// lost, or -1. The entries are sorted newest first.
+//
+// It selects the newest backup of this cluster that meets one of these conditions:
+//   - The backup has the same Lineage.Branch (history of writes) as the lost copy.
+//   - The lost copy was itself restored from the backup.
+//   - The backup has no recorded branch, and is not older than notBefore.
+//
+// It skips backups that failed verification, and backups dated more than cluster.BackupClockSlack in the future.
+func ChooseFailover(entries []cluster.BackupEntry, lost *cluster.Volume, notBefore, now time.Time) int {
+	return slices.IndexFunc(entries, func(e cluster.BackupEntry) bool {
+		switch {
+		case e.Cluster != "" || e.Verification == cluster.VerificationFailed || e.At.After(now.Add(cluster.BackupClockSlack)):
+			return false
+		case e.Branch == 0:
+			return !e.At.Before(notBefore)
+		}
+		return e.Branch == lost.Branch || lost.Origin == cluster.OriginBackup && e.At.Equal(lost.AsOf)
+	})
+}
+
+// BackupNames returns the names under which the backups of a volume are stored: the current name
+// first, then the names from before a rename. A former name is omitted if a deployment still
+// declares a volume of that name, because the backups then belong to that volume.
+func (v *View) BackupNames(records []cluster.Backup, deployment, volume string) []cluster.DataName {
+	return v.backupNames(records, deployment, volume, true)
+}
+
+// SignedBackupNames is like BackupNames, but returns only the names that the compose file implies. Any
+// other name may also hold the backups of a different volume.
+func (v *View) SignedBackupNames(deployment, volume string) []cluster.DataName {
+	return v.backupNames(nil, deployment, volume, false)
+}
+
+func (v *View) backupNames(records []cluster.Backup, deployment, volume string, unsigned bool) []cluster.DataName {
+	names := []cluster.DataName{{deployment, volume}}
+	declared := v.DeclaredVolume(names[0])
+	if declared == nil {
+		return names
+	}
+	add := func(name cluster.DataName) {
+		if !slices.Contains(names, name) && v.DeclaredVolume(name) == nil {
+			names = append(names, name)
+		}
+	}
+	base := desired.BaseVolume(v.Deployments[deployment].Desired.EngineVolume(volume))
+	for i := range records {
+		if b := &records[i]; strings.HasPrefix(b.DockerName, base) && desired.BaseVolume(b.DockerName) == base {
+			add(cluster.DataName{b.Deployment, b.Volume})
+			for _, e := range b.Entries {
+				if from, name, renamed := strings.Cut(e.FormerName, "/"); renamed {
+					add(cluster.DataName{from, name})
+				}
+			}
+		}
+	}
+	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
+		add(cluster.DataName{holder, volume})
+	}
+	for _, s := range v.Skipped {
+		if unsigned && desired.BaseVolume(s.DockerName) == base {
+			add(cluster.DataName{s.Deployment, s.Volume})
+		}
+	}
+	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
+		add(cluster.DataName{from, name})
+	}
+	return names
+}
+
+// DeclaredVolume returns a volume of a deployment's current revision, or nil.
+func (v *View) DeclaredVolume(name cluster.DataName) *desired.Volume {
+	if v == nil || v.Deployments[name.Deployment] == nil || v.Deployments[name.Deployment].Desired == nil {
+		return nil
+	}
+	return v.Deployments[name.Deployment].Desired.Volume(name.Volume)
+}
+
+// BackupVolumes returns the volumes to back up when a git tag requests a backup of the deployment.
+// An error explains how to fix the problem.
+func (v *View) BackupVolumes(deployment string) ([]string, error) {
+	a := v.Deployments[deployment]
+	if a == nil || a.Desired == nil {
+		return nil, fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
+	}
+	var names []string
+	for i := range a.Desired.Volumes {
+		if volume := &a.Desired.Volumes[i]; volume.Backup != nil {
+			names = append(names, volume.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("deployment %s has no volume with x-jaco-backup: add it to the compose file, then push a new tag", deployment)
+	}
+	return names, nil
+}

@@ -1,0 +1,233 @@
+package verified
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// BackupHold describes an accepted revision that must not roll out until the backups that
+// before_update requires are done. The scheduler, the agents and status each compute the hold from
+// their own View and the replicated state.
+//
+// A node backs up a volume for a revision only after it has accepted that revision, and the result
+// names the revision. This orders the backup after the commit without comparing clocks.
+type BackupHold struct {
+	Revision signing.Hash
+	// Running is the earlier revision that the deployment runs meanwhile. It is nil if the view
+	// no longer contains that revision.
+	Running *Accepted
+	// Pending lists the volumes that still need their backup. It is never empty.
+	Pending []PendingBackup
+}
+
+// PendingBackup is an unscheduled backup of one volume that has not succeeded yet.
+type PendingBackup struct {
+	Volume string
+	Node   string // the node with the live copy; "" if there is none
+	// Problem is why the backup failed or cannot start; "" while it is queued or running.
+	Problem string
+}
+
+// HoldState is the part of the shared state that BackupHolds reads.
+type HoldState struct {
+	Format   uint32
+	Statuses []cluster.DeploymentStatus
+	Services []cluster.Service
+	Volumes  []cluster.Volume
+	Results  []cluster.BackupResult
+	Nodes    []cluster.Node // optional; only used for PendingBackup.Problem
+}
+
+// Reason explains the hold, and reports whether a backup is failing.
+func (h *BackupHold) Reason(deployment string) (reason string, failing bool) {
+	for _, b := range h.Pending {
+		if b.Problem != "" {
+			return fmt.Sprintf("revision %s waits for a backup of %s/%s, which is failing: %s; the backup is retried, or commit before_update: false to deploy without it",
+				h.Revision.Short(), deployment, b.Volume, b.Problem), true
+		}
+	}
+	b := h.Pending[0]
+	return fmt.Sprintf("revision %s waits for a backup of %s/%s on %s (before_update)", h.Revision.Short(), deployment, b.Volume, b.Node), false
+}
+
+// BackupHolds returns the deployments whose newest revision waits for a backup. Call it on the view
+// as the node accepted it, not on the result of InForce, which has rollbacks applied.
+func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
+	holds := map[string]*BackupHold{}
+	var deployed map[cluster.ServiceKey]string
+	for name, a := range v.Deployments {
+		if a.Desired == nil || a.Previous == nil || a.Previous.Desired == nil || !slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+			continue
+		}
+		if slices.ContainsFunc(s.Statuses, func(d cluster.DeploymentStatus) bool { return d.Name == name && a.RolledBack(d) }) {
+			continue // an automatic rollback never waits
+		}
+		if deployed == nil {
+			deployed = make(map[cluster.ServiceKey]string, len(s.Services))
+			for i := range s.Services {
+				record := &s.Services[i]
+				deployed[cluster.ServiceKey{record.Deployment, record.Name}] = record.Rollout.SpecHash
+			}
+		}
+		if hold := s.backupHold(a, deployed); hold != nil {
+			holds[name] = hold
+		}
+	}
+	return holds
+}
+
+// CanRestart reports whether new replicas of the earlier revision (h.Running) may start during the
+// hold.
+func (h *BackupHold) CanRestart() bool { return h.Running != nil && h.Running.NoReturn == "" }
+
+// WithoutHeld returns a view in which each revision that waits for a backup is replaced by the
+// earlier revision that still runs. A deployment is left unchanged if its hold's CanRestart is
+// false.
+func (v *View) WithoutHeld(holds map[string]*BackupHold) *View {
+	if len(holds) == 0 {
+		return v
+	}
+	out := *v
+	out.Deployments = maps.Clone(v.Deployments)
+	for name, hold := range holds {
+		if hold.CanRestart() {
+			out.Deployments[name] = hold.Running
+		}
+	}
+	return &out
+}
+
+// RunningView returns the desired state that the edge serves: the result of ScheduledView, with the
+// logins of the accepted revisions, and without the routes that other deployments have taken since.
+func RunningView(s *cluster.Snapshot, accepted *View) *View {
+	return ScheduledView(s, accepted).withRoutesOf(accepted)
+}
+
+// ScheduledView returns the desired state that the scheduler acts on. It starts from the accepted
+// view, and replaces each revision that was rolled back or that waits for a before_update backup.
+func ScheduledView(s *cluster.Snapshot, accepted *View) *View {
+	if accepted == nil {
+		return nil
+	}
+	var statuses []cluster.DeploymentStatus // InForce ignores converged deployments, but BackupHolds does not
+	mayHold := accepted.BacksUpBeforeUpdate()
+	for d := range s.AllDeploymentStatuses() {
+		if a := accepted.Deployments[d.Name]; mayHold || a != nil && a.Revision != d.Converged {
+			statuses = append(statuses, *d)
+		}
+	}
+	view := accepted.InForce(statuses)
+	if !mayHold {
+		return view
+	}
+	return view.WithoutHeld(accepted.BackupHolds(HoldState{
+		Format: s.Format(), Statuses: statuses, Services: s.Services(), Volumes: s.Volumes(), Results: s.BackupResults(),
+	}))
+}
+
+// BacksUpBeforeUpdate reports whether any volume has before_update, so that a hold is possible.
+func (v *View) BacksUpBeforeUpdate() bool {
+	for _, a := range v.Deployments {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, backsUpBeforeUpdate) {
+			return true
+		}
+	}
+	return false
+}
+
+func backsUpBeforeUpdate(v desired.Volume) bool { return v.Backup != nil && v.Backup.BeforeUpdate }
+
+// backupHold returns the hold on revision a, or nil. The map deployed holds, for each service, the
+// hash of the spec that the scheduler last started to roll out. A revision whose rollout has
+// started is therefore never held again.
+func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]string) *BackupHold {
+	changed := changedServices(a, deployed)
+	if len(changed) == 0 {
+		return nil
+	}
+	hold := &BackupHold{Revision: a.Revision, Running: s.runningRevision(a, deployed)}
+	for _, v := range a.Desired.Volumes {
+		if !backsUpBeforeUpdate(v) || !slices.ContainsFunc(changed, func(spec *desired.Service) bool { return mayWrite(spec, v.Name) }) {
+			continue
+		}
+		engine := a.Desired.EngineVolume(v.Name)
+		// Consider copies in any state, so that the revision keeps waiting during a failover.
+		if !slices.ContainsFunc(s.Volumes, func(c cluster.Volume) bool { return c.DockerName == engine && c.HasData && c.GivenUp.IsZero() }) {
+			continue // there is no data yet
+		}
+		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {
+			continue // the revision switches to another copy and leaves the current copy untouched
+		}
+		if result := cluster.FindBackupResult(s.Results, cluster.DataName{a.Name, v.Name}, cluster.BackupCause{Revision: a.Revision}); !result.Done() {
+			hold.Pending = append(hold.Pending, s.PendingBackup(v.Name, engine, &result))
+		}
+	}
+	if len(hold.Pending) == 0 {
+		return nil
+	}
+	return hold
+}
+
+// changedServices returns the services of a revision whose rollout has not begun. Jobs with
+// triggers have no rollout.
+func changedServices(a *Accepted, deployed map[cluster.ServiceKey]string) []*desired.Service {
+	var changed []*desired.Service
+	for i := range a.Desired.Services {
+		if spec := &a.Desired.Services[i]; !spec.Triggered() && deployed[cluster.ServiceKey{a.Name, spec.Name}] != spec.SpecHash {
+			changed = append(changed, spec)
+		}
+	}
+	return changed
+}
+
+// mayWrite reports whether rolling out a service can change a volume's data. Every one-shot job
+// counts, because a migration usually reaches its database over the network.
+func mayWrite(spec *desired.Service, volume string) bool {
+	return spec.Job || slices.ContainsFunc(spec.Container.Mounts, func(m desired.Mount) bool { return m.Volume == volume && !m.ReadOnly })
+}
+
+// runningRevision returns the newest predecessor of revision a that the scheduler has rolled out,
+// or nil. If that predecessor was rolled back, it returns the rollback's target.
+func (s *HoldState) runningRevision(a *Accepted, deployed map[cluster.ServiceKey]string) *Accepted {
+	for earlier := a.Previous; earlier != nil && earlier.Desired != nil; earlier = earlier.Previous {
+		view := &View{Deployments: map[string]*Accepted{a.Name: earlier}}
+		inForce := view.InForce(s.Statuses).Deployments[a.Name]
+		if len(changedServices(earlier, deployed)) == 0 || len(changedServices(inForce, deployed)) == 0 {
+			return inForce
+		}
+	}
+	return nil
+}
+
+// VolumeOf returns the revision's declaration of the volume with the given Docker name, or nil.
+func (a *Accepted) VolumeOf(engine string) *desired.Volume {
+	for i := range a.Desired.Volumes {
+		if v := &a.Desired.Volumes[i]; a.Desired.EngineVolume(v.Name) == engine {
+			return v
+		}
+	}
+	return nil
+}
+
+// PendingBackup describes a backup that has not succeeded, given its latest result.
+func (s *HoldState) PendingBackup(volume, engine string, result *cluster.BackupResult) PendingBackup {
+	b := PendingBackup{Volume: volume, Problem: result.Problem}
+	live := cluster.LiveCopy(s.Volumes, engine)
+	if live != nil {
+		b.Node = live.Node
+	}
+	switch {
+	case s.Format < cluster.FormatLineage:
+		b.Problem = "some nodes run a version of jacod without on-demand backups: upgrade every node (jaco status nodes)"
+	case live == nil:
+		b.Problem = "no node has the volume (jaco status volumes)"
+	case slices.ContainsFunc(s.Nodes, func(n cluster.Node) bool { return n.Name == live.Node && n.State == cluster.NodeDown }):
+		b.Problem = fmt.Sprintf("node %s has the volume and is down: bring it back, or restore a backup with x-jaco-restore", live.Node)
+	}
+	return b
+}

@@ -1,0 +1,594 @@
+package verified
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Witness decides from the backups in a target whether a volume may be created, and which backup
+// replaces a lost volume. The target outlives the cluster's state, so it can show that data exists
+// which the state has never recorded. The scheduler, the agent and status all use this type.
+type Witness struct {
+	View    *View // includes rolled-back revisions
+	Records []cluster.Backup
+	Volumes []cluster.Volume
+	// IsMember reports whether a node is in the cluster.
+	IsMember func(node string) bool
+	Cluster  cluster.Era
+	Format   uint32
+	Now      time.Time
+}
+
+// WitnessState is the part of a cluster.Snapshot that a Witness needs.
+type WitnessState interface {
+	Node(name string) (cluster.Node, bool)
+	Backups() []cluster.Backup
+	Volumes() []cluster.Volume
+	Era() cluster.Era
+	Format() uint32
+}
+
+// NewWitness returns the Witness of a snapshot.
+func NewWitness(s WitnessState, view *View, now time.Time) *Witness {
+	isMember := func(name string) bool { _, found := s.Node(name); return found }
+	return &Witness{View: view, Records: s.Backups(), Volumes: s.Volumes(), IsMember: isMember, Cluster: s.Era(), Format: s.Format(), Now: now}
+}
+
+// IsOwn reports whether data that this cluster cannot identify may be its own, or that of a cluster
+// that it replaces. The parameter is the time of the data's last change. Another running cluster that
+// shares the target keeps changing its data.
+func (w *Witness) IsOwn(changed time.Time) bool {
+	return changed.Before(w.Cluster.Since) && (w.Cluster.Recovered || len(w.View.Environments) == 0)
+}
+
+// Applies reports whether the creation of a volume needs a check. It needs none if the cluster has used
+// another copy, because the new copy then belongs to a failover or to one more replica.
+func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
+	engine := v.EngineName(deployment)
+	return w.Format >= cluster.FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
+		!slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
+			return o.DockerName == engine && (o.State == cluster.VolumePresent && o.PinsService() && !o.Found() && w.IsMember(o.Node) || o.FailingOver())
+		})
+}
+
+// Objection returns why a volume must not be created, empty or from its x-jaco-restore line, and what
+// to do instead. It returns "" if the volume may be created. The result is as current as w.Records.
+func (w *Witness) Objection(deployment string, v *desired.Volume) string {
+	if !w.Applies(deployment, v) {
+		return ""
+	}
+	record := w.record(cluster.DataName{deployment, v.Name})
+	if why := w.foreignStart(deployment, v, &record); why != "" {
+		return why
+	}
+	problem, newest, covered := w.unwantedStart(deployment, v, &record)
+	if isLockedAfter(v, &record, covered) {
+		return fmt.Sprintf("volume %s waits, because %s; to continue without that data, add `%s` %s",
+			v.Name, passwordAdvice(&record), ignoreLine(record.Listing.LockedAt), w.View.VolumePlace(deployment, v.Name))
+	}
+	if problem == "" {
+		return w.skippedRename(deployment, v, &record)
+	}
+	remedies := w.recoveries(w.RestoreAdvice(deployment, v.Name), v.EngineName(deployment), 0)
+	if found := cluster.LiveCopy(w.Volumes, v.EngineName(deployment)); found != nil && w.IsMember(found.Node) { // its node has joined since the placement
+		remedies = slices.Insert(remedies, 0, "use the existing copy with "+homeAdvice(found.Node))
+	}
+	if !newest.IsZero() {
+		remedies = append(remedies, "to continue without the newer data, add `"+ignoreLine(newest)+"` instead")
+	}
+	return "volume " + v.Name + " " + problem + "; " + cmp.Or(cluster.JoinReasons(remedies...), "write the time of another backup, or remove the line")
+}
+
+// skippedRename returns an objection if a volume without backups may be the new name of a volume that exists only in
+// its backups. With a copy on a node, the scheduler would wait for x-jaco-from in the same way.
+func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *cluster.Backup) string {
+	if v.From != "" || v.Restore != nil || len(w.ownEntries(record)) > 0 {
+		return ""
+	}
+	candidates := w.formerVolumes(deployment, v)
+	if w.Predates(cluster.DataName{deployment, v.Name}) {
+		candidates = append(candidates, w.View.Skipped...)
+	}
+	for _, l := range w.View.LeftVolumes {
+		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool { return o.DockerName == l.DockerName && o.HasData }) {
+			continue
+		}
+		if old := w.record(cluster.DataName{l.From, l.Volume}); len(w.ownEntries(&old)) > 0 {
+			candidates = append(candidates, SkippedVolume{Deployment: l.From, Volume: l.Volume, DockerName: l.DockerName})
+		}
+	}
+	_, environment := w.View.Locate(deployment)
+	for _, s := range slices.Backward(candidates) {
+		folder, its := w.View.Locate(s.Deployment)
+		own, _ := w.View.Locate(deployment)
+		renamed := s.Volume == v.Name && w.View.Deployments[s.Deployment] == nil && (its == environment || folder == own)
+		if _, taken := w.View.nameOf(s.DockerName); !taken && (renamed || s.Deployment == deployment) {
+			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s, whose data is in its backups; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+				v.Name, cluster.DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.DockerName)), desired.FromNothing)
+		}
+	}
+	return ""
+}
+
+// formerVolumes returns the volumes with backups that earlier revisions mounted in place of v, oldest first. If the
+// rename was held, an earlier revision ran, so v itself has no backups.
+func (w *Witness) formerVolumes(deployment string, v *desired.Volume) (former []SkippedVolume) {
+	newest := w.View.Deployments[deployment]
+	if newest == nil || newest.Desired == nil || v.Engine != "" {
+		return nil
+	}
+	for i := range newest.Desired.Services {
+		s := &newest.Desired.Services[i]
+		uses := VolumesOf(newest.Desired, s)
+		at := slices.IndexFunc(uses, func(u VolumeUse) bool { return u.Name == v.Name })
+		for d := range newest.Previous.Revisions() {
+			for _, old := range VolumesOf(d, d.Service(s.Name)) {
+				if at < 0 || old.Path != uses[at].Path || old.Name == v.Name {
+					continue
+				}
+				if record := w.record(cluster.DataName{deployment, old.Name}); len(w.ownEntries(&record)) > 0 {
+					former = slices.Insert(former, 0, SkippedVolume{Deployment: deployment, Volume: old.Name, DockerName: old.DockerName})
+				}
+			}
+		}
+	}
+	return former
+}
+
+// foreignStart returns an objection if a restore would replace the service's data with the backup of
+// another running cluster that the compose file does not name. That happens if the data has a different
+// name, for example after x-jaco-from was removed.
+func (w *Witness) foreignStart(deployment string, v *desired.Volume, record *cluster.Backup) string {
+	all, base := record.Listed(), desired.BaseVolume(v.EngineName(deployment))
+	if !v.Restores() || v.Restore.Cluster != "" || v.Restore.Volume != "" || len(all) == 0 || len(w.ownEntries(record)) > 0 {
+		return ""
+	}
+	var own *cluster.Volume
+	for i := range w.Volumes {
+		o := &w.Volumes[i]
+		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.PinsService() && desired.BaseVolume(o.DockerName) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
+			own = o
+		}
+	}
+	if own == nil {
+		return ""
+	}
+	return fmt.Sprintf("volume %s would be restored from a backup of cluster %s, although its data is in %s; %s, write `%s` to continue with that data, or add `cluster: %[2]s` to x-jaco-restore",
+		v.Name, all[0].Cluster, own.DockerName, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, own.DockerName))
+}
+
+// unwantedStart returns why the volume's first data would be wrong, or "". The result "newest" is the
+// value of x-jaco-ignore-backups that overrides the problem, or zero. The result "covered" is the time up
+// to which other backups of the volume do not matter.
+func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *cluster.Backup) (problem string, newest, covered time.Time) {
+	entries := w.ownEntries(record)
+	if len(entries) > 0 && entries[0].At.Truncate(time.Second).After(v.IgnoreBackups) {
+		newest = entries[0].At
+	}
+	switch {
+	case !v.Restores() && newest.IsZero():
+		return "", newest, covered
+	case !v.Restores():
+		return "would start empty, although target " + record.Target + " has backups of it", newest, covered
+	case w.wasRestored(record, v.EngineName(deployment)):
+		return "was already restored with its x-jaco-restore line, and JACO uses each line only once", time.Time{}, w.Now
+	case v.Restore.Volume != "" || v.Restore.Cluster != "" && v.Restore.Cluster != w.Cluster.ID:
+		if w.Predates(cluster.DataName{deployment, v.Name}) { // the line may have been used, and the locked repository would show that
+			return "", time.Time{}, covered
+		}
+		return "", time.Time{}, w.Now
+	}
+	all := record.Listed()
+	i, err := cluster.ChooseRestore(all, w.View.RestoreOf(v, w.Cluster.ID), w.Cluster.ID, w.Now)
+	if err != nil {
+		return "", time.Time{}, covered
+	}
+	// A line from before a recovery may have failed or been rolled back in the lost part of the log.
+	asked := w.askedAt(deployment, v)
+	if !newest.IsZero() && asked.Before(w.Cluster.Since) && slices.ContainsFunc(entries, func(e cluster.BackupEntry) bool {
+		return e.At.After(asked) && e.At.After(all[i].At) && !e.Verification.Doubtful()
+	}) {
+		return "has an x-jaco-restore line that is older than its newest backup", newest, all[i].At
+	}
+	return "", time.Time{}, all[i].At
+}
+
+func homeAdvice(node string) string {
+	return "`x-jaco-home: " + node + "` in place of any x-jaco-node or x-jaco-failover"
+}
+
+func ignoreLine(at time.Time) string {
+	return fmt.Sprintf("x-jaco-ignore-backups: %q", at.UTC().Format(backupTimeFormat))
+}
+
+// record returns the backup record of a volume. A listing covers the volume's former names too.
+func (w *Witness) record(name cluster.DataName) cluster.Backup {
+	at := slices.IndexFunc(w.Records, func(b cluster.Backup) bool { return b.Deployment == name.Deployment && b.Volume == name.Volume })
+	if at < 0 || !w.View.trusts(&w.Records[at], name) {
+		return w.View.BackupsOf(w.Records, name)
+	}
+	if own := w.Records[at]; !own.Listing.At.IsZero() {
+		return own
+	}
+	record := w.View.BackupsOf(w.Records, name)
+	record.Listing = w.Records[at].Listing
+	return record
+}
+
+// ownEntries returns this cluster's backups in a record, newest first. If there are none, it returns
+// the backups of the cluster that this cluster may replace.
+func (w *Witness) ownEntries(record *cluster.Backup) []cluster.BackupEntry {
+	all := record.Listed()
+	of := func(id string) []cluster.BackupEntry {
+		return slices.DeleteFunc(slices.Clone(all), func(e cluster.BackupEntry) bool { return e.Cluster != id })
+	}
+	if own := of(""); len(own) > 0 || len(w.View.Environments) > 0 {
+		return own
+	}
+	for _, e := range all {
+		if other := of(e.Cluster); w.IsOwn(other[0].At) {
+			return other
+		}
+	}
+	return nil
+}
+
+// wasRestored reports whether a restored volume has existed. Its name on the engine identifies the
+// x-jaco-restore line.
+func (w *Witness) wasRestored(record *cluster.Backup, engine string) bool {
+	return record.DockerName == engine ||
+		slices.ContainsFunc(w.ownEntries(record), func(e cluster.BackupEntry) bool { return e.DockerName == engine }) ||
+		slices.ContainsFunc(w.View.GiveUps, func(g GiveUp) bool { return g.Volume == engine }) ||
+		slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
+			return o.DockerName == engine && (o.HasData && o.State != cluster.VolumePlanned || o.PinsService())
+		})
+}
+
+// askedAt returns the date of the oldest known revision that has had a volume's x-jaco-restore line
+// ever since.
+func (w *Witness) askedAt(deployment string, v *desired.Volume) (asked time.Time) {
+	found := false
+	for a := w.View.Deployments[deployment]; a != nil && a.Desired != nil; a = a.Previous {
+		if o := a.Desired.Volume(v.Name); o != nil && o.Engine == v.Engine {
+			asked, found = a.RequestedAt, true
+		} else if found {
+			break
+		}
+	}
+	return asked
+}
+
+// RestoreAdvice describes the edit that restores the newest good backup of a volume.
+type RestoreAdvice struct {
+	// Restore is the value for x-jaco-restore, in YAML's flow style. It is "" if there is no such backup,
+	// or if the list of backups is not known yet.
+	Restore string
+	Backup  cluster.BackupEntry
+	// Remove lists the volume's settings that would keep the restore from running.
+	Remove []string
+	// Locked is a repository that no known password opens and that may hold a newer backup, or "".
+	Locked string
+	// Unknown is set if the target has to be read first.
+	Unknown bool
+	// Note names a good backup of another copy that may be the better choice, or is "".
+	Note string
+	// Text is the advice as a part of a message. It is "" if the volume has no backup.
+	Text string
+}
+
+// RestoreAdvice returns the edit for a volume of a deployment's newest revision.
+func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
+	return w.restoreAdviceSince(deployment, volume, time.Time{})
+}
+
+// restoreAdviceSince is like RestoreAdvice, but prefers any backup since the given time to earlier backups.
+func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time) RestoreAdvice {
+	name := cluster.DataName{deployment, volume}
+	v := w.View.DeclaredVolume(name)
+	if v == nil || v.Backup == nil && !v.Restores() {
+		return RestoreAdvice{}
+	}
+	own, line := w.record(name), desired.VolumeRestore{}
+	if text := w.unknownBackups(v, &own); text != "" {
+		return RestoreAdvice{Unknown: true, Text: text}
+	}
+	source, entries := own, w.ownEntries(&own)
+	if len(entries) == 0 && v.Restores() && v.Restore.Volume != "" {
+		source, line.Volume = w.record(RestoreSource(deployment, v)), v.Restore.Volume
+		entries, line.Cluster = w.ownEntries(&source), v.Restore.Cluster
+	}
+	if len(entries) == 0 {
+		return lockedAdvice(v, &own, RestoreAdvice{Text: w.skippedRename(deployment, v, &own)})
+	}
+	all := entries
+	if since.IsZero() {
+		entries = w.withoutAbandoned(w.withoutReplaced(entries, deployment, v), v.EngineName(deployment))
+	} else if earlier := slices.IndexFunc(entries, func(e cluster.BackupEntry) bool { return e.At.Before(since) }); earlier > 0 {
+		entries = entries[:earlier]
+	}
+	advice := RestoreAdvice{Backup: entries[0]}
+	if i, err := cluster.ChooseRestore(entries, &desired.VolumeRestore{}, w.Cluster.ID, w.Now); err == nil {
+		advice.Backup = entries[i]
+	}
+	line.Target, line.Cluster = source.Target, cmp.Or(advice.Backup.Cluster, line.Cluster)
+	advice.Restore = w.unusedLine(v.EngineName(deployment), &own, line, source.Listed(), advice.Backup)
+	advice.Remove = w.obstacles(v)
+	advice.Text = "to restore the backup of " + advice.Backup.At.UTC().Format(time.DateTime) + " UTC"
+	if advice.Backup.Verification.Doubtful() {
+		advice.Text += " (verification: " + advice.Backup.Verification.Describe() + ")"
+	}
+	value := advice.Restore
+	if v.Restore != nil && w.View.definition(deployment).Environment != "" {
+		value = "!override " + value // a mapping would be merged with a mapping in the shared file
+	}
+	advice.Text += ", set `x-jaco-restore: " + value + "` " + w.View.VolumePlace(deployment, volume)
+	if len(advice.Remove) > 0 {
+		advice.Text += " and " + w.View.RemovalAdvice(deployment, advice.Remove)
+	}
+	advice.Note = otherCopyNote(all, advice.Backup, deployment, v)
+	advice.Text = cluster.JoinReasons(advice.Text, advice.Note)
+	return lockedAdvice(v, &own, advice)
+}
+
+// otherCopyNote names a good backup of another copy than that of the chosen backup, if it is newer or the compose file selects
+// its copy. The backups do not always show which of the two copies was live last.
+func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, deployment string, v *desired.Volume) string {
+	for _, e := range entries {
+		selected := v.Restore != nil && e.DockerName == v.EngineName(deployment)
+		if e.DockerName != chosen.DockerName && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
+			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.DockerName)
+		}
+	}
+	return ""
+}
+
+// withoutReplaced returns only the backups of the Docker volume that the compose file selects explicitly, if it has a
+// good backup. Another copy may have later backups: the copy of a restore that was undone, or a replaced copy on a
+// node that was cut off.
+func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment string, v *desired.Volume) []cluster.BackupEntry {
+	engine := v.EngineName(deployment)
+	own := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool { return e.DockerName != engine })
+	if v.Restore == nil && engine == desired.BaseVolume(engine) || !slices.ContainsFunc(own, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
+		return entries
+	}
+	// A return to an earlier copy was rolled back if only another copy has been backed up since that commit.
+	if selected := w.View.Deployments[deployment].RequestedAt; own[0].At.Before(selected) && entries[0].At.After(selected) {
+		return entries
+	}
+	return own
+}
+
+// Predates reports whether a volume may have been used before the last recovery.
+func (w *Witness) Predates(name cluster.DataName) bool {
+	v := w.View.DeclaredVolume(name)
+	return w.Cluster.Recovered && v != nil && w.askedAt(name.Deployment, v).Before(w.Cluster.Since) && v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second))
+}
+
+// withoutAbandoned omits the backups of copies that replaced a lost volume for a while, before the
+// service returned to that volume. It omits nothing if no good backup would remain.
+func (w *Witness) withoutAbandoned(entries []cluster.BackupEntry, engine string) []cluster.BackupEntry {
+	var lost *cluster.Volume
+	for i := range w.Volumes {
+		if o := &w.Volumes[i]; o.DockerName == engine && (o.State == cluster.VolumePresent || o.State == cluster.VolumeMissing) && (lost == nil || o.UsedAt.After(lost.UsedAt)) {
+			lost = o
+		}
+	}
+	if lost == nil {
+		return entries
+	}
+	rest := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool {
+		return e.Cluster == "" && e.Branch != 0 && e.Branch != lost.Branch && e.At.Before(lost.UsedAt) && slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
+			return o.Branch == e.Branch && o.CreateIndex > lost.CreateIndex && o.State != cluster.VolumeMissing
+		})
+	})
+	if slices.ContainsFunc(rest, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
+		return rest
+	}
+	return entries
+}
+
+// lockedAdvice asks for a missing password first, if its repository may hold a newer backup.
+func lockedAdvice(v *desired.Volume, record *cluster.Backup, advice RestoreAdvice) RestoreAdvice {
+	if isLockedAfter(v, record, advice.Backup.At) {
+		advice.Locked, advice.Text = record.Listing.Locked, cluster.JoinReasons(passwordAdvice(record), advice.Text)
+	}
+	return advice
+}
+
+// isLockedAfter reports whether a repository that no known password opens may hold a backup that is newer
+// than the given time, and that the compose file does not ignore.
+func isLockedAfter(v *desired.Volume, record *cluster.Backup, at time.Time) bool {
+	changed := record.Listing.LockedAt.Truncate(time.Second)
+	return changed.After(at) && changed.After(v.IgnoreBackups)
+}
+
+func passwordAdvice(record *cluster.Backup) string {
+	return fmt.Sprintf("no known password opens the repository %s at target %s, which may hold newer data: add its password to backup.targets.%[2]s.previous_passwords in %s",
+		record.Listing.Locked, record.Target, desired.ClusterFile)
+}
+
+// unknownBackups returns a message if a volume's record may lack the newest backup, or "".
+func (w *Witness) unknownBackups(v *desired.Volume, record *cluster.Backup) string {
+	l := record.Listing
+	switch {
+	case w.Format < cluster.FormatChanges || v.Backup == nil || l.At.After(w.Cluster.Since):
+		return ""
+	case l.Problem == "":
+		return "JACO is reading the backup target"
+	case record.Ended.After(w.Cluster.Since):
+		return "" // the voters cannot reach the target, but the volume's node has reported its backups
+	}
+	return "the backups cannot be listed: " + l.Problem
+}
+
+// unusedLine returns a value for x-jaco-restore that selects a backup and has not been used yet. If the
+// exact time has been used, a later minute selects the same backup.
+func (w *Witness) unusedLine(engine string, own *cluster.Backup, r desired.VolumeRestore, all []cluster.BackupEntry, backup cluster.BackupEntry) string {
+	r.At, r.Started, r.Exact = backup.At.UTC().Truncate(time.Minute), ExactTime(all, backup.At), true
+	for range cluster.MaxKeptBackups {
+		next := r.EngineAfter(engine)
+		i, err := cluster.ChooseRestore(all, &r, w.Cluster.ID, w.Now)
+		if err == nil && all[i].At.Equal(backup.At) && !w.wasRestored(own, next) {
+			break
+		}
+		if r.Exact {
+			r.Started, r.Exact = time.Time{}, false
+		} else {
+			r.At = r.At.Add(time.Minute)
+		}
+	}
+	return r.Setting()
+}
+
+// backupTimeFormat is the format of a backup's time in a compose file.
+const backupTimeFormat = "2006-01-02T15:04:05"
+
+// ExactTime returns the shortest time that identifies a backup among others.
+func ExactTime(all []cluster.BackupEntry, at time.Time) time.Time {
+	if slices.ContainsFunc(all, func(e cluster.BackupEntry) bool { return e.At.Unix() == at.Unix() && !e.At.Equal(at) }) {
+		return at.UTC()
+	}
+	return at.UTC().Truncate(time.Second)
+}
+
+// RestoreSteps returns what the user must do besides adding an x-jaco-restore line to a volume, or "".
+func (w *Witness) RestoreSteps(deployment string, v *desired.Volume) string {
+	text, remove := "put the line "+w.View.VolumePlace(deployment, v.Name), w.obstacles(v)
+	hasEnvironment := w.View.definition(deployment).Environment != ""
+	if hasEnvironment && v.Restore != nil {
+		text += ", with `!override` before its value"
+	}
+	switch {
+	case len(remove) > 0:
+		return text + ", and " + w.View.RemovalAdvice(deployment, remove)
+	case hasEnvironment:
+		return text
+	}
+	return ""
+}
+
+// obstacles returns the settings of a volume that must be removed for a restore.
+func (w *Witness) obstacles(v *desired.Volume) []string {
+	var settings []string
+	if v.Engine != "" && v.FromEngine() == "" && !v.Restores() {
+		settings = append(settings, "name")
+	}
+	for setting, blocks := range map[string]bool{
+		"external": v.External, "driver_opts": v.Driver == "" && len(v.Options) > 0,
+		"x-jaco-home": v.Home != "", "x-jaco-node": v.Node != "" && !w.IsMember(v.Node),
+	} {
+		if blocks {
+			settings = append(settings, setting)
+		}
+	}
+	slices.Sort(settings)
+	return settings
+}
+
+// LostAdvice returns the remedies for a copy that is missing, or whose node has left the cluster. The
+// remedy that keeps the newest data comes first.
+func (w *Witness) LostAdvice(lost *cluster.Volume) string {
+	var restore RestoreAdvice
+	if name, found := w.View.nameOf(lost.DockerName); found {
+		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.DockerName && cluster.LiveCopy(w.Volumes, engine) != nil {
+			return engine + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
+		}
+		restore = w.RestoreAdvice(name.Deployment, name.Volume)
+	}
+	remedies := w.recoveries(restore, lost.DockerName, lost.Branch)
+	if node := w.LaterCopy(lost.DockerName); node != "" {
+		remedies = slices.Insert(remedies, 0, "use the later copy with "+homeAdvice(node))
+	}
+	if w.IsMember(lost.Node) {
+		remedies = append(remedies, "restore the volume on that node")
+	} else {
+		remedies = append(remedies, "let the node join again")
+	}
+	if restore.Text == "" { // with backups, the service would still wait after a Give-Up
+		remedies = append(remedies, "to start empty, "+GiveUpAdvice(lost, w.View))
+	}
+	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
+}
+
+// LaterCopy returns the member that has a later generation of a volume than its lost copy, or "". After a
+// recovery, the state may not know the move or the failover that created that generation.
+func (w *Witness) LaterCopy(engine string) (node string) {
+	var newest *cluster.Volume
+	tied := false
+	for i := range w.Volumes {
+		switch o := &w.Volumes[i]; {
+		case o.DockerName != engine || !o.PinsService():
+		case newest == nil || o.Generation > newest.Generation:
+			newest, tied = o, false
+		case o.Generation == newest.Generation:
+			tied = true
+		}
+	}
+	if newest == nil || tied || newest.Generation == 0 || newest.State != cluster.VolumePresent || !w.IsMember(newest.Node) {
+		return ""
+	}
+	return newest.Node
+}
+
+// recoveries returns the ways to get the data of a lost volume back: from a backup, and from a copy that
+// was superseded. The way that keeps the newest data comes first. The branch is that of the lost copy, or 0.
+func (w *Witness) recoveries(restore RestoreAdvice, engine string, branch uint64) []string {
+	other := cluster.Survivor(w.Volumes, engine)
+	if other == nil || !w.IsMember(other.Node) {
+		return []string{restore.Text}
+	}
+	text := "return to the superseded copy with " + homeAdvice(other.Node)
+	b := restore.Backup
+	leftByHome := b.DockerName == engine && slices.Contains(restore.Remove, "x-jaco-home")
+	if restore.Unknown || b.At.After(other.UsedAt) || b.Branch != 0 && b.Branch != other.Branch && (b.Branch == branch || leftByHome) {
+		return []string{restore.Text, text}
+	}
+	return []string{text, restore.Text}
+}
+
+// nameOf returns the volume of a newest revision that continues the data of a Docker volume.
+func (v *View) nameOf(engine string) (name cluster.DataName, found bool) {
+	if v == nil {
+		return name, false
+	}
+	for deployment, a := range v.Deployments {
+		if a.Desired == nil {
+			continue
+		}
+		for _, o := range a.Desired.Volumes {
+			if o.Backup == nil && !o.Restores() || found && deployment > name.Deployment {
+				continue
+			}
+			if desired.BaseVolume(o.EngineName(deployment)) == desired.BaseVolume(engine) {
+				name, found = cluster.DataName{deployment, o.Name}, true
+			}
+		}
+	}
+	return name, found
+}
+
+// IsLost reports whether no member has the data of a declared volume, although the data has existed or
+// may have existed before a recovery.
+func (w *Witness) IsLost(deployment string, v *desired.Volume) bool {
+	engine := v.EngineName(deployment)
+	if live := cluster.LiveCopy(w.Volumes, engine); live != nil && w.IsMember(live.Node) {
+		return false
+	}
+	lost := w.Cluster.Recovered || w.record(cluster.DataName{deployment, v.Name}).Deployment != ""
+	for i := range w.Volumes {
+		switch o := &w.Volumes[i]; {
+		case o.DockerName != engine:
+		case o.FailingOver() && w.IsMember(o.Node):
+			return false
+		case o.State != cluster.VolumePlanned:
+			lost = true
+		}
+	}
+	return lost
+}

@@ -1,0 +1,112 @@
+package verified
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// Locate returns the folder of a deployment, and the environment that it runs in. The environment
+// is "" on a cluster without environments. The view may be nil.
+func (v *View) Locate(deployment string) (folder, environment string) {
+	if v == nil || len(v.Environments) == 0 {
+		return deployment, ""
+	}
+	if a := v.Deployments[deployment]; a != nil && a.Desired != nil && a.Desired.Environment == "" {
+		return deployment, v.Environments[0]
+	}
+	return signing.SplitUnitName(v.Environments, deployment)
+}
+
+// RestoreOf returns the x-jaco-restore setting of a volume for ChooseRestore. A cluster with
+// environments never falls back to another cluster's backups, which may be from another
+// environment. The parameter self is this cluster's id.
+func (v *View) RestoreOf(volume *desired.Volume, self string) *desired.VolumeRestore {
+	r := *volume.Restore
+	if r.Cluster == "" && len(v.Environments) > 0 {
+		r.Cluster = self
+	}
+	return &r
+}
+
+// definition returns a deployment's newest revision for use in advice. If there is none, it returns a
+// deployment that has only a name.
+func (v *View) definition(deployment string) *desired.Deployment {
+	if v != nil && v.Deployments[deployment] != nil && v.Deployments[deployment].Desired != nil {
+		return v.Deployments[deployment].Desired
+	}
+	return &desired.Deployment{Name: deployment}
+}
+
+// VolumePlace describes where to put a setting of a deployment's volume.
+func (v *View) VolumePlace(deployment, volume string) string {
+	return v.definition(deployment).VolumePlace(volume)
+}
+
+// TakeOverLine returns the line with which a volume of a deployment takes over a Docker volume.
+func (v *View) TakeOverLine(deployment, engine string) string {
+	return v.definition(deployment).TakeOverLine(engine)
+}
+
+// RemovalAdvice describes how to remove settings from a volume of a deployment.
+func (v *View) RemovalAdvice(deployment string, settings []string) string {
+	return v.definition(deployment).RemovalAdvice(settings)
+}
+
+// FolderPath returns the folder that a deployment needs in the repository, with a final slash.
+func (v *View) FolderPath(deployment string) string {
+	folder, environment := v.Locate(deployment)
+	if folder != deployment || environment != "" && slices.ContainsFunc(v.Environments[1:], func(other string) bool {
+		return v.Deployments[signing.UnitName(v.Environments, folder, other)] != nil
+	}) {
+		folder += "/" + desired.EnvironmentPath(environment, "")
+	}
+	return "deployments/" + folder + "/"
+}
+
+// GiveUpAdvice returns instructions for discarding the volume's data.
+func GiveUpAdvice(v *cluster.Volume, view *View) string {
+	return "give up the data with a commit from a root signer that has the trailer " + GiveUpTrailer(v, view)
+}
+
+// GiveUpTrailer returns the quoted commit trailer that discards the volume's data. The view
+// supplies the cluster's environments, and may be nil.
+func GiveUpTrailer(v *cluster.Volume, view *View) string {
+	_, environment := view.Locate(v.Deployment)
+	return fmt.Sprintf(`"Give-Up: %s"`, signing.QualifiedName(signing.GiveUp{Node: v.Node, Volume: v.DockerName}.String(), environment))
+}
+
+// Advice explains why the volume is blocked, and which line unblocks it. It never leads the cluster's
+// first environment, which is production, to the data of another environment.
+func (l LeftVolume) Advice(view *View) string {
+	d := view.definition(l.Deployment)
+	text := fmt.Sprintf("volume %s would start empty, but deployment %s, which had a volume of that name, was removed when this deployment was added; %s, ",
+		l.Volume, l.From, d.VolumePlace(l.Volume))
+	empty := "`x-jaco-from: " + desired.FromNothing + "` to start empty"
+	if v := d.Volume(l.Volume); v != nil && v.Restores() {
+		empty = "`x-jaco-from: " + desired.FromNothing + "` to restore its own backup instead"
+	}
+	if l.BeganEmpty {
+		empty = "set `x-jaco-from: !reset null`, push, and then set " + empty
+		if d.Environment == "" {
+			empty = "remove x-jaco-from, push, and then add `x-jaco-from: " + desired.FromNothing + "` again to start empty"
+		}
+	}
+	keep := "set `" + d.TakeOverLine(l.DockerName) + "` to keep the data, or "
+	switch folder, _ := signing.SplitUnitName(view.Environments, l.Deployment); {
+	case !l.CrossesEnvironments(view.Environments):
+		return text + keep + empty
+	case folder == l.Deployment && l.BeganEmpty:
+		return text + empty
+	case folder == l.Deployment:
+		return text + "set " + empty + "; the old data belongs to another environment (docs/environments.md)"
+	}
+	var granted []string
+	if a := view.Deployments[l.Deployment]; a != nil {
+		granted = a.Privileges
+	}
+	return text + keep + empty + "; the data of another environment needs a privilege first, and " + d.VolumeGrantAdvice(granted, l.DockerName)
+}

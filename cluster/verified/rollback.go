@@ -1,0 +1,142 @@
+package verified
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// A revision whose rollout fails is rolled back: the deployment runs its last converged revision
+// until a commit changes it again. A service is exempt if the older spec may no longer fit its data
+// (see KeptService). Every node resolves the revisions in its own view, so the leader can only
+// choose among specs that the node accepted.
+
+// LastConverged returns the last converged revision that precedes revision a. It returns nil if the view no
+// longer retains that revision, or if the revision is not allowed to run again.
+func (a *Accepted) LastConverged(s cluster.DeploymentStatus) *Accepted {
+	if a == nil {
+		return nil
+	}
+	return a.Previous.Runnable(s.Converged)
+}
+
+// Runnable looks for the given revision in a and its predecessors. It returns nil if the view no
+// longer retains that revision, or if the revision is not allowed to run again.
+func (a *Accepted) Runnable(revision signing.Hash) *Accepted {
+	for ; a != nil && !revision.IsZero(); a = a.Previous {
+		if a.Revision == revision && a.Desired != nil && a.NoReturn == "" {
+			return a
+		}
+	}
+	return nil
+}
+
+// CanRollBack reports whether revision a can be rolled back. The last converged revision and the
+// revisions of all services in s.Kept must still be allowed to run.
+func (a *Accepted) CanRollBack(s cluster.DeploymentStatus) bool {
+	return a.LastConverged(s) != nil && !slices.ContainsFunc(s.Kept, func(k cluster.KeptService) bool { return a.Runnable(k.Revision()) == nil })
+}
+
+// RolledBack reports whether revision a was rolled back, so that its RollbackTarget runs in its
+// place.
+func (a *Accepted) RolledBack(s cluster.DeploymentStatus) bool {
+	return a != nil && !s.RolledBack.IsZero() && s.RolledBack == a.Revision && a.CanRollBack(s)
+}
+
+// RevisionOf returns the revision that contains the spec of a service.
+func (a *Accepted) RevisionOf(service string) signing.Hash {
+	if revision, kept := a.Kept[service]; kept {
+		return revision
+	}
+	return a.Revision
+}
+
+// rolledBackReason is the value that InForce stores in Accepted.NoReturn for a revision that was
+// rolled back.
+const rolledBackReason = "the revision failed and was rolled back"
+
+// InForce returns the view with rollbacks applied: each rolled-back revision is replaced by its
+// RollbackTarget. If a newer revision follows the rolled-back revision, the target becomes that
+// newer revision's Previous. A revision that waits for a backup is not replaced; see BackupHolds.
+func (v *View) InForce(statuses []cluster.DeploymentStatus) *View {
+	if v == nil {
+		return nil
+	}
+	in := v
+	for _, s := range statuses {
+		a := v.Deployments[s.Name]
+		if a == nil || a.Desired == nil || a.Previous == nil || a.Revision == s.Converged {
+			continue
+		}
+		now := a.inForce(s)
+		if now == a {
+			continue
+		}
+		if in == v {
+			changed := *v
+			changed.Deployments = maps.Clone(v.Deployments)
+			in = &changed
+		}
+		in.Deployments[s.Name] = now
+	}
+	return in
+}
+
+// inForce returns the revision that should run. The receiver must be the deployment's newest
+// revision, and must not have converged.
+func (a *Accepted) inForce(s cluster.DeploymentStatus) *Accepted {
+	newest := *a
+	if a.RolledBack(s) {
+		target := a.RollbackTarget(s)
+		newest.Previous, newest.NoReturn = nil, rolledBackReason
+		target.Previous, target.Desired = &newest, target.withRollbackConfig()
+		return target
+	}
+	if !s.RolledBack.IsZero() && s.RolledBack == a.Previous.Revision {
+		if newest.Previous = a.RollbackTarget(withoutStarting(s, a.Revision)); newest.Previous != nil {
+			return &newest
+		}
+	}
+	// A paused rollout falls back to the specs of the previous revision.
+	previous := *a.Previous
+	if previous.Desired = a.withoutOldPlacement(previous.Desired, func(string) *Accepted { return a.Previous }); previous.Desired == a.Previous.Desired {
+		return a
+	}
+	newest.Previous = &previous
+	return &newest
+}
+
+// withoutStarting returns s with the given revision cleared from KeptService.Starting, as if no
+// replica of that revision had started.
+func withoutStarting(s cluster.DeploymentStatus, revision signing.Hash) cluster.DeploymentStatus {
+	all := s.Kept
+	s.Kept = nil
+	for _, k := range all {
+		if k.Starting == revision {
+			k.Starting = signing.Hash{}
+		}
+		if !k.Revision().IsZero() {
+			s.Kept = append(s.Kept, k)
+		}
+	}
+	return s
+}
+
+// withRollbackConfig returns the deployment with rollback_config applied to the services that roll back.
+func (a *Accepted) withRollbackConfig() *desired.Deployment {
+	d := a.Desired
+	if !slices.ContainsFunc(d.Services, func(s desired.Service) bool { return s.Rollback != nil }) {
+		return d
+	}
+	back := *d
+	back.Services = slices.Clone(d.Services)
+	for i := range back.Services {
+		if _, kept := a.Kept[back.Services[i].Name]; !kept {
+			back.Services[i] = *back.Services[i].GoingBack()
+		}
+	}
+	return &back
+}

@@ -1,0 +1,62 @@
+package verified
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/clustertest"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// TestInForce checks that a rolled-back revision is replaced by the converged revision, and that
+// nothing else in the view changes.
+func TestInForce(t *testing.T) {
+	revision := func(n byte, before *Accepted) *Accepted {
+		return &Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: &desired.Deployment{Name: "shop"}, Previous: before}
+	}
+	view := func(a *Accepted) *View {
+		return &View{Deployments: map[string]*Accepted{"shop": a, "blog": {Name: "blog"}}}
+	}
+	taken := func(n byte) []cluster.DeploymentStatus {
+		return []cluster.DeploymentStatus{{Name: "gone", RolledBack: signing.Hash{9}}, {Name: "blog"}, {Name: "shop", RolledBack: signing.Hash{n}, Converged: signing.Hash{1}}}
+	}
+	v := view(revision(2, revision(1, nil)))
+	in := v.InForce(taken(2))
+	if a := in.Deployments["shop"]; a.Revision != (signing.Hash{1}) || a.Previous.Revision != (signing.Hash{2}) || a.Previous.Previous != nil || a.Previous.NoReturn == "" {
+		t.Errorf("in force is %+v", a)
+	}
+	if v.Deployments["shop"].Revision != (signing.Hash{2}) || in.Deployments["blog"] != v.Deployments["blog"] {
+		t.Error("the view itself changed, or more than the one deployment")
+	}
+	// For the commit after a rollback, Previous is the last converged revision.
+	next := view(revision(3, revision(2, revision(1, nil)))).InForce(taken(2)).Deployments["shop"]
+	if next.Revision != (signing.Hash{3}) || next.Previous.Revision != (signing.Hash{1}) || next.Previous.Previous != nil {
+		t.Errorf("the next commit is %+v, behind %+v", next, next.Previous)
+	}
+	forbidden := revision(1, nil)
+	forbidden.NoReturn = "a rollback floor"
+	for name, same := range map[string]*View{
+		"another revision": view(revision(4, revision(3, revision(1, nil)))), "nothing before": view(revision(2, nil)), "not to be run again": view(revision(2, forbidden)),
+	} {
+		if got := same.InForce(taken(2)); got != same {
+			t.Errorf("%s: %+v", name, got.Deployments["shop"])
+		}
+	}
+}
+
+// TestTakenBackFormat checks that a rollback cannot be recorded before FormatRollback.
+func TestTakenBackFormat(t *testing.T) {
+	r := clustertest.NewRig(t)
+	r.Must(clustertest.Init())
+	plan := &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", RolledBack: signing.Hash{1}, Failure: "web: it crashed"}}}
+	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRollback {
+		t.Errorf("in the first format: %v, format %d", err, cluster.FormatOf(plan))
+	}
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRollback})
+	r.Must(plan)
+	if got, _ := r.State.Read().DeploymentStatus("shop"); got.RolledBack != (signing.Hash{1}) || got.Failure != "web: it crashed" {
+		t.Errorf("recorded %+v", got)
+	}
+}

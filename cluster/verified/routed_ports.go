@@ -1,0 +1,49 @@
+package verified
+
+import (
+	"slices"
+
+	"github.com/jaco-sh/jaco/cluster"
+)
+
+// RoutedPorts returns the ports to which the revision's routes send the requests for a service.
+func (a *Accepted) RoutedPorts(service string) []uint16 {
+	if a == nil || a.Desired == nil {
+		return nil
+	}
+	var ports []uint16
+	for i := range a.Desired.Routes {
+		for _, port := range a.Desired.Routes[i].PortsOf(service) {
+			if !slices.Contains(ports, port) {
+				ports = append(ports, port)
+			}
+		}
+	}
+	return ports
+}
+
+// ClosedPort returns a routed port on which r refuses connections, or 0. The receiver is the
+// revision in force. The ports are taken from the newest revision that has the spec of r.
+func (a *Accepted) ClosedPort(r *cluster.Replica) uint16 {
+	if r.Ports.Closed == "" || a == nil || a.Desired == nil {
+		return 0
+	}
+	for a.Previous != nil && !a.HasSpec(r.Service, r.SpecHash) {
+		a = a.Previous
+	}
+	for _, port := range a.RoutedPorts(r.Service) {
+		if r.Ports.Closed.Has(port) {
+			return port
+		}
+	}
+	return 0
+}
+
+// HasSpec reports whether the revision defines the service with the given spec.
+func (a *Accepted) HasSpec(service, specHash string) bool {
+	if a.Desired == nil {
+		return false
+	}
+	spec := a.Desired.Service(service)
+	return spec != nil && spec.SpecHash == specHash
+}

@@ -1,0 +1,330 @@
+package verified
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/desired/limit"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// View is the desired state that one node has verified and accepted. Only cluster/verifier creates
+// views, and they are the only source of desired state for the scheduler and the agent. A View is
+// immutable. A nil View means that the desired state is not known yet, and callers must take no
+// action.
+type View struct {
+	// Claim is the number of the newest claim that the node has processed, whether it accepted or
+	// refused it. It is 0 right after the anchor was pinned.
+	Claim        uint64
+	ClaimIndex   uint64       // raft index of the newest claim that was accepted
+	Commit       signing.Hash // the accepted commit
+	Signers      []string     // signers of Commit; empty right after the anchor was pinned
+	Anchor       signing.Hash // pinned in this node's own trust store
+	TrustVersion int
+	// Environments lists this node's pinned environments; see signing.Position.
+	Environments []string
+	// KeyRequests holds the newest requests in trust.yaml to rotate the cluster's own keys.
+	KeyRequests cluster.KeyRequests
+	// TokenOwners holds the current and former signers by name. It is nil while the node has
+	// not loaded its accepted trust.yaml.
+	TokenOwners map[string]TokenOwner
+	// ImageTagRules lists the rules of trust.yaml that let a forge change image tags.
+	ImageTagRules []signing.ImageTagRule
+	// TrustNearLimits lists the limits that trust.yaml has almost reached.
+	TrustNearLimits limit.Warnings
+	// Advanced is the time of the newest claim that introduced a commit other than a forge's
+	// proposal. Status warns if that is more than MaxAge ago. A MaxAge of 0 disables the warning.
+	Advanced    time.Time
+	MaxAge      time.Duration
+	Deployments map[string]*Accepted
+	Cluster     desired.Cluster
+	// ClusterInvalid is set if the newest approved cluster.yaml cannot be parsed. Cluster then
+	// holds the last valid version.
+	ClusterInvalid *Invalid
+	// Prune lists the volumes that may be removed, provided that no accepted revision declares
+	// them.
+	Prune []PrunedVolume
+	// Approved maps signing.TrustUnit, and each unit that has content, to the commit that was approved last.
+	// It omits a unit whose waiting content comes from another environment's files.
+	Approved map[string]signing.Hash
+	// OwnClusterFile is set if the approved cluster settings come from clusters/ENVIRONMENT.yaml.
+	OwnClusterFile bool
+	// Holders maps each volume that was taken over with x-jaco-from to the deployment that declared it
+	// last, among the revisions that have been replaced. The key is its desired.BaseVolume. It is empty before signing.RulesChanges.
+	Holders map[string]string
+	// CurrentHolders is like Holders, but also considers the running revisions.
+	CurrentHolders map[string]string
+	// Withheld is like CurrentHolders, but lists only the volumes that their original deployment has neither
+	// taken back nor a privilege for. The agent refuses to use them as unnamed volumes.
+	Withheld map[string]string
+	// Released lists the domains and ports that deployments have recently stopped declaring.
+	Released []desired.Released
+	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster superseded as it
+	// caught up with the branch. Those revisions may have run before the recovery.
+	Skipped []SkippedVolume
+	// GiveUps lists the copies that root signers gave up, oldest first.
+	GiveUps []GiveUp
+	// GiveUpProblems lists the Give-Up trailers that had no effect.
+	GiveUpProblems []GiveUpProblem
+	// LeftVolumes lists the volumes that must not be created empty without the user's confirmation,
+	// because their data probably exists under another name.
+	LeftVolumes []LeftVolume
+	// Pending lists the changes to deployments and to cluster.yaml that are waiting for approvals.
+	Pending []signing.Pending
+	// Outdated lists the deployments, and cluster.yaml, whose accepted content the current trust
+	// policy would not approve again. The list is sorted by name, and each entry includes its
+	// remedy.
+	Outdated []signing.Reapproval
+	// Rules is the version of the approval rules for the next claim.
+	Rules signing.Rules
+	// SectionsUnguarded is set while the cluster still uses the old approval rules, and those rules
+	// let any approver of cluster.yaml change sections that would otherwise need a root signer.
+	SectionsUnguarded bool
+	// GuardBackupSecrets is set if cluster.yaml may have been changed by signers who may not change
+	// its backup section.
+	GuardBackupSecrets bool
+	// Refusal is why this node refused the newest claim. It is nil if the claim was accepted.
+	Refusal *signing.Refusal
+}
+
+// PrunedVolume is a volume with x-jaco-prune: true that a signed commit removed, either on its own
+// or with its deployment.
+type PrunedVolume struct {
+	Deployment string       `json:"deployment"`
+	Volume     string       `json:"volume"`   // the name in the compose file
+	DockerName string       `json:"engine"`   // the name on the engine
+	Revision   signing.Hash `json:"revision"` // the revision that removed the volume
+}
+
+// SkippedVolume is an entry of View.Skipped.
+type SkippedVolume struct {
+	Deployment string `json:"deployment"`
+	Volume     string `json:"volume"` // the name in the compose file
+	DockerName string `json:"engine"` // the name on the engine
+}
+
+// GiveUp identifies a copy of a volume that a root signer discarded with a Give-Up commit trailer.
+// It applies to the data that was on the node when the claim was made, not to a volume that is
+// created there later.
+type GiveUp struct {
+	Node       string       `json:"node"`
+	Volume     string       `json:"volume"` // the name on the engine
+	Commit     signing.Hash `json:"commit"`
+	ClaimIndex uint64       `json:"claim_index"` // raft index of the claim that introduced Commit
+	// Date is the commit's date. It is zero before signing.RulesChanges.
+	Date time.Time `json:"date,omitzero"`
+}
+
+// GiveUpProblem describes a Give-Up trailer that had no effect.
+type GiveUpProblem struct {
+	Commit signing.Hash `json:"commit"`
+	Reason string       `json:"reason"`
+	At     time.Time    `json:"at"` // time of the claim that introduced Commit
+}
+
+// LeftVolume is a volume that was probably left behind by renaming a deployment's folder or environment:
+// the volume's deployment was removed, and another deployment with a volume of the same name was added.
+type LeftVolume struct {
+	// Deployment is the added deployment. It is "" in an entry that only suspends x-jaco-prune for a
+	// removal that is not approved yet.
+	Deployment string       `json:"deployment"`
+	Volume     string       `json:"volume"` // the declared name in both deployments
+	From       string       `json:"from"`   // the removed deployment
+	DockerName string       `json:"engine"` // the engine name of the removed deployment's volume
+	Commit     signing.Hash `json:"commit"`
+	// Uncertain is set if two commits made the change, and the folders' contents differ.
+	Uncertain bool `json:"uncertain,omitempty"`
+	// BeganEmpty is set if the removed deployment had `x-jaco-from: none`. The added deployment may have
+	// inherited that line, so it is no decision to start empty.
+	BeganEmpty bool `json:"began_empty,omitempty"`
+}
+
+// MaxRevisions is the number of revisions of one deployment that a View retains.
+const MaxRevisions = 4
+
+// Accepted is one revision of a deployment, as a node accepted it.
+type Accepted struct {
+	Name     string
+	Revision signing.Hash // the commit at which the folder was approved
+	Tree     signing.Hash // the content of that folder; see signing.Unit
+	Claim    uint64       // number of the claim that introduced Revision
+	// ClaimIndex is that claim's raft index.
+	ClaimIndex uint64
+	Signers    []signing.Approval
+	// RequestedAt is the date of the commit, or the time of its approval if that needed a later claim.
+	// It is zero for a revision from before signing.RulesChanges.
+	RequestedAt time.Time
+	// Folder is the deployment's folder in deployments/, and Environment is the folder of env/ that
+	// applies. Both are empty if the revision has no environment.
+	Folder, Environment string
+	// Desired is nil if no accepted revision of the deployment has ever compiled.
+	Desired *desired.Deployment
+	// Outdated is set if the current trust policy would no longer approve Revision, or if it was
+	// approved with a compromised key. The revision keeps running.
+	Outdated *Outdated
+	// HostGateway is true if the current trust policy allows the deployment's containers to connect
+	// to their own node. It affects only services whose spec maps a host name to the node.
+	HostGateway bool
+	// Privileges lists the permissions that the trust policy granted to this revision when it was
+	// accepted. The agent checks its Docker requests against this list. A later trust.yaml does not
+	// change the list.
+	Privileges []string
+	// Allowed lists the privileges that the current trust policy grants to the deployment. It is
+	// set only on the newest revision, and is used for advice and for the privilege "metrics".
+	Allowed []string
+	// HostRoots maps the sources of bind mounts to the directories that must confine them.
+	HostRoots map[string]string
+	// NoReturn explains why a rollback to this earlier revision is not allowed: the current trust
+	// policy would not approve it, or it precedes a rollback floor. It is "" if a rollback is
+	// allowed.
+	NoReturn string
+	// Invalid is set if a newer approved revision does not compile. Revision and Desired then
+	// describe the last revision that does.
+	Invalid *Invalid
+	// Unstarted belongs to that newer revision.
+	Unstarted Unstarted
+	// RestoreLimits holds, for each volume that is restored from another deployment, the time at which the
+	// cluster accepted that restore. Later backups cannot be restored. The key is the Docker name.
+	RestoreLimits map[string]time.Time
+	// PathDates is nil for revisions that were accepted before signing.RulesChanges.
+	PathDates PathDates
+	// Previous is the preceding accepted revision. It is needed for rollbacks, and because its
+	// replicas may have to be restarted during a rollout. A few older revisions are linked in the
+	// same way.
+	Previous *Accepted
+	// Kept maps each service that is exempt from a rollback to the later revision that supplies its
+	// spec. It is set only in the result of RollbackTarget.
+	Kept map[string]signing.Hash
+}
+
+// Outdated explains why the current trust policy would not approve an accepted revision.
+type Outdated struct {
+	Suspect bool   // approved with a key that is revoked as compromised
+	Reason  string // for display
+}
+
+// Invalid is an approved revision that cannot be compiled.
+type Invalid struct {
+	Revision signing.Hash
+	Reason   string // includes file:line
+	// Final is set if only a new revision or a new trust policy can end the refusal.
+	Final bool
+}
+
+// CheckOnDemand returns nil if a tag can start the job. Otherwise the error explains why not, and
+// what to do.
+func (v *View) CheckOnDemand(deployment, job string) error {
+	var d *desired.Deployment
+	if a := v.Deployments[deployment]; a != nil {
+		d = a.Desired
+	}
+	if d == nil {
+		return fmt.Errorf("deployment %s is not running: check jaco status, then push a new tag", deployment)
+	}
+	var names []string
+	for i := range d.Services {
+		if d.Services[i].OnDemand {
+			names = append(names, d.Services[i].Name)
+		}
+	}
+	if slices.Contains(names, job) {
+		return nil
+	}
+	have := "none"
+	if len(names) > 0 {
+		have = strings.Join(names, ", ")
+	}
+	return fmt.Errorf("deployment %s has no on-demand job named %s (available: %s): a tag can start the jobs in its compose file, except those with manual: false in triggers", deployment, job, have)
+}
+
+// Spec returns a service's spec with the given hash, and the newest accepted revision that contains
+// it. It returns nil, nil if no revision does. Such a spec must not run.
+func (v *View) Spec(deployment, service, specHash string) (*desired.Service, *Accepted) {
+	if v == nil {
+		return nil, nil
+	}
+	for a := v.Deployments[deployment]; a != nil; a = a.Previous {
+		if a.Desired == nil {
+			continue
+		}
+		if s := a.Desired.Service(service); s != nil && s.SpecHash == specHash {
+			return s, a
+		}
+	}
+	return nil, nil
+}
+
+// Untimely reports whether the view refuses the newest claim because of its timestamp.
+func (v *View) Untimely() bool {
+	return v != nil && v.Refusal != nil && v.Refusal.Reason == cluster.ReasonWrongTime
+}
+
+// RefusalText describes why this node refused the newest claim, for display. It returns "" if the
+// node did not refuse it.
+func (v *View) RefusalText() string {
+	if v == nil || v.Refusal == nil {
+		return ""
+	}
+	return string(v.Refusal.Reason) + ": " + v.Refusal.Detail
+}
+
+// Newest returns a copy of a that retains at most n revisions, including a itself.
+func (a *Accepted) Newest(n int) *Accepted {
+	if a == nil || n == 0 {
+		return nil
+	}
+	kept := *a
+	kept.Previous = a.Previous.Newest(n - 1)
+	return &kept
+}
+
+// Find returns a or its predecessor with the given revision, or nil.
+func (a *Accepted) Find(revision signing.Hash) *Accepted {
+	for a != nil && (a.Revision != revision || a.Desired == nil) {
+		a = a.Previous
+	}
+	return a
+}
+
+// Revisions yields the compiled deployment of revision a and of each earlier revision, newest
+// first. Any of these revisions may still have running replicas.
+func (a *Accepted) Revisions() iter.Seq[*desired.Deployment] {
+	return func(yield func(*desired.Deployment) bool) {
+		for ; a != nil; a = a.Previous {
+			if a.Desired != nil && !yield(a.Desired) {
+				return
+			}
+		}
+	}
+}
+
+// Unstarted describes the approved changes of a deployment that have not run, because they were invalid.
+type Unstarted struct {
+	// Approvals lists the approvals that were given after the revision that runs.
+	Approvals []signing.Approval
+	// Lapsed is set once CheckApprovals has refused any of the changes.
+	Lapsed bool
+}
+
+// CheckApprovals returns an error if the changes must not start under the current policy, which must be the result of
+// Trust.For. For example, a revision that has never run must not start after its signer's key was revoked. The parameter
+// edited skips the check for outdated approvals. For example, a plan assumes that the planned change renews them.
+func (u Unstarted) CheckApprovals(trust *signing.Trust, name string, unit signing.Unit, edited bool) error {
+	for _, a := range u.Approvals {
+		if trust.Suspended(a.Key) {
+			return fmt.Errorf("refused: %s approved a change that has not run yet, and a waiting change of trust.yaml revokes that key", a.Signer)
+		}
+	}
+	standing := trust.Judge(name, unit)
+	stolen := standing.Suspect && slices.ContainsFunc(u.Approvals, func(a signing.Approval) bool { return trust.Compromised(a.Key) })
+	if stolen || standing.Outdated && !edited {
+		return fmt.Errorf("refused: this revision has not run yet, and its approvals no longer count: %s\n"+
+			"restore the files of the revision that runs, or review it and approve it again with the command from `jaco status sync`", standing.Reason)
+	}
+	return nil
+}

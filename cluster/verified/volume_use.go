@@ -1,0 +1,152 @@
+package verified
+
+import (
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
+)
+
+// VolumeUse is a volume that a service mounts by name.
+type VolumeUse struct {
+	DockerName string // the name on the engine
+	Name       string // the name in the compose file
+	// ReadOnly is true if all of the service's mounts of the volume are read-only.
+	ReadOnly bool
+	Shared   bool // x-jaco-shared
+	External bool
+	Home     string // x-jaco-home
+	Node     string // x-jaco-node
+	From     string // x-jaco-from, if it names a volume to take over
+	Restore  *desired.VolumeRestore
+	// Explicit is true if the compose file selects the volume's initial data, with name,
+	// x-jaco-from or x-jaco-restore.
+	Explicit bool
+	Path     string // the first path at which the service mounts it
+}
+
+// Restores reports whether the volume is created from a backup.
+func (u *VolumeUse) Restores() bool { return u.Restore != nil && !u.Restore.Abandoned }
+
+// VolumesOf lists the volumes that a service of d mounts by name, each once.
+func VolumesOf(d *desired.Deployment, s *desired.Service) []VolumeUse {
+	if d == nil || s == nil {
+		return nil
+	}
+	var uses []VolumeUse
+	for _, m := range s.Container.Mounts {
+		if m.Kind != desired.VolumeMount || m.Volume == "" {
+			continue
+		}
+		u := VolumeUse{DockerName: d.EngineVolume(m.Volume), Name: m.Volume, ReadOnly: m.ReadOnly, Path: m.Target}
+		if i := slices.IndexFunc(uses, func(o VolumeUse) bool { return o.DockerName == u.DockerName }); i >= 0 {
+			uses[i].ReadOnly = uses[i].ReadOnly && u.ReadOnly
+			continue
+		}
+		for i := range d.Volumes {
+			if v := &d.Volumes[i]; v.Name == m.Volume {
+				u.Shared, u.External, u.Home, u.Node = v.Shared, v.External, v.Home, v.Node
+				u.Restore, u.Explicit = v.Restore, v.Engine != "" || v.From != "" || v.Restore != nil
+				if v.From != desired.FromNothing {
+					u.From = v.From
+				}
+			}
+		}
+		uses = append(uses, u)
+	}
+	return uses
+}
+
+// MayShare reports whether replicas of services a and b may write to a volume at the same time.
+// That is allowed in three cases:
+//   - a and b are different services of one deployment, and one of its accepted revisions mounts
+//     the volume in both;
+//   - a and b are the same service, and an accepted revision sets x-jaco-shared on the volume;
+//   - a and b are in different deployments, both mount the volume, and at least one declares it as
+//     external.
+func (v *View) MayShare(engine string, a, b cluster.ServiceKey) bool {
+	if a.Deployment != b.Deployment {
+		one, other := v.Deployments[a.Deployment].use(engine, a.Service), v.Deployments[b.Deployment].use(engine, b.Service)
+		return one != nil && other != nil && (one.External || other.External)
+	}
+	for accepted := v.Deployments[a.Deployment]; accepted != nil; accepted = accepted.Previous {
+		one, other := accepted.use(engine, a.Service), accepted.use(engine, b.Service)
+		if one != nil && other != nil && (a != b || one.Shared) {
+			return true
+		}
+	}
+	return false
+}
+
+// use returns how a service of the revision uses a volume, or nil if it does not.
+func (a *Accepted) use(engine, service string) *VolumeUse {
+	if a == nil || a.Desired == nil {
+		return nil
+	}
+	for _, u := range VolumesOf(a.Desired, a.Desired.Service(service)) {
+		if u.DockerName == engine {
+			return &u
+		}
+	}
+	return nil
+}
+
+// Wants reports whether the current revision of a deployment has the service.
+func (v *View) Wants(k cluster.ServiceKey) bool {
+	a := v.Deployments[k.Deployment]
+	return a != nil && a.Desired != nil && a.Desired.Service(k.Service) != nil
+}
+
+// LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
+// differ from l.Engine, for example if the revision that declared that name was rolled back, or its
+// restore did not finish.
+func (l LeftVolume) LastUsed(all []cluster.Volume) *cluster.Volume {
+	var last *cluster.Volume
+	for i := range all {
+		v := &all[i]
+		related := desired.BaseVolume(v.DockerName) == desired.BaseVolume(l.DockerName) || v.Deployment == l.From && v.Name == l.Volume
+		if related && v.HasData && (v.PinsService() || v.FailingOver()) &&
+			(last == nil || v.UsedAt.After(last.UsedAt) || v.UsedAt.Equal(last.UsedAt) && v.DockerName == l.DockerName) {
+			last = v
+		}
+	}
+	return last
+}
+
+// FailsOver returns the engine names of the volumes that have failover enabled in any revision that
+// may still run.
+func (v *View) FailsOver() map[string]bool {
+	found := map[string]bool{}
+	if v == nil {
+		return found
+	}
+	for _, a := range v.Deployments {
+		for d := range a.Revisions() {
+			for i := range d.Volumes {
+				if d.Volumes[i].Failover != nil {
+					found[d.EngineVolume(d.Volumes[i].Name)] = true
+				}
+			}
+		}
+	}
+	return found
+}
+
+// FencedAfter returns how long an unreachable node may need to stop the writers of a deployment's
+// volume, under any revision that may be running there.
+func (v *View) FencedAfter(deployment, volume string) time.Duration {
+	after := new(desired.Deployment).FencedAfter(volume) // the minimum, which also applies to a removed deployment
+	for d := range v.Deployments[deployment].Revisions() {
+		after = max(after, d.FencedAfter(volume))
+	}
+	return after
+}
+
+// CrossesEnvironments reports whether the two deployments belong to different environments.
+func (l LeftVolume) CrossesEnvironments(environments []string) bool {
+	_, from := signing.SplitUnitName(environments, l.From)
+	_, to := signing.SplitUnitName(environments, l.Deployment)
+	return from != to
+}
