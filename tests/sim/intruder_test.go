@@ -64,6 +64,7 @@ func (p *player) lie(m *machine) (err error) {
 	}
 	f, err := forger.Open(forger.Config{
 		Data: m.dir, Scratch: scratch, Address: address, Control: port, Log: &p.log,
+		RefuseCopies: true, // an intruder can destroy the data of its own node, and no invariant forbids that
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return p.network.dial(ctx, m.address, address)
 		},

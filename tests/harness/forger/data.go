@@ -101,6 +101,9 @@ func (f *Forger) peerConfig(name string) (address string, config *tls.Config, er
 // Copy implements rpc.PeerData. It serves an empty directory as any volume, so a node that copies
 // from the forger loses all its files.
 func (l liar) Copy(ctx context.Context, _ string, of rpc.CopyOf, stream rpc.CopyAnswers) error {
+	if l.config.RefuseCopies {
+		return rpc.ErrForbidden
+	}
 	empty := filepath.Join(l.config.Scratch, "volume")
 	if err := os.MkdirAll(empty, 0o700); err != nil {
 		return err

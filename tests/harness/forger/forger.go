@@ -40,6 +40,8 @@ type Config struct {
 	Control net.Listener
 	Dial    rpc.Dial
 	Log     io.Writer
+	// RefuseCopies makes the forger refuse to be the source of a volume move. Otherwise it serves empty volumes.
+	RefuseCopies bool
 }
 
 // Forger impersonates a node.
