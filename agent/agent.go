@@ -46,7 +46,7 @@ type Snapshot interface {
 	DeploymentStatuses() []cluster.DeploymentStatus
 	// DeploymentStatusesVersion identifies the result of DeploymentStatuses. Zero means unknown.
 	DeploymentStatusesVersion() cluster.Version
-	// Format returns the log format. Volume records require cluster.FormatVolumes or later.
+	// Format returns the log format. Volume records require cluster.FormatRelease2 or later.
 	Format() uint32
 	// VolumesOnNode lists the volume records of a node.
 	VolumesOnNode(node string) []cluster.Volume

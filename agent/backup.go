@@ -85,7 +85,7 @@ func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 		for _, r := range set.runs {
 			k.busy[r.lane()] = true
 			if own := k.last[r.name]; own.Began.Equal(r.before.Began) && len(r.before.Entries) == 0 && len(own.Entries) > 0 {
-				r.before = own // log formats before FormatLineage do not store the list of backups
+				r.before = own // log formats before FormatRelease3 do not store the list of backups
 			}
 		}
 		k.wg.Go(func() {
@@ -116,9 +116,6 @@ func (k *backupKeeper) finish(ctx context.Context, r *backupRun, b cluster.Backu
 		k.Log.Error("backup failed", "volume", r.name.String(), "target", r.target.Name, "problem", b.Problem, "unproved", b.Unproved)
 	}
 	report := &cluster.ReportBackup{Node: k.cfg.Node, DockerName: r.engine, Backup: b}
-	if k.State.Read().Format() < cluster.FormatLineage {
-		report.Backup = b.WithoutDetails()
-	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := k.Reporter.Backup(ctx, report); err != nil {

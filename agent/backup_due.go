@@ -60,7 +60,7 @@ type backupRun struct {
 func (k *backupKeeper) readInputLocked() backupInput {
 	snapshot, view := k.State.Read(), k.Views.View()
 	in := backupInput{node: k.cfg.Node, now: time.Now(), format: snapshot.Format(), demands: k.demands, checker: k.checker}
-	if view == nil || in.format < cluster.FormatBackups || !hasBackups(view) {
+	if view == nil || in.format < cluster.FormatRelease2 || !hasBackups(view) {
 		k.demands.forgetClosed(nil)
 		return in
 	}
@@ -83,7 +83,7 @@ func (k *backupKeeper) readInputLocked() backupInput {
 		}
 		return known
 	}
-	if in.format >= cluster.FormatLineage {
+	if in.format >= cluster.FormatRelease3 {
 		results := snapshot.BackupResults()
 		if view.BacksUpBeforeUpdate() {
 			in.holds = view.BackupHolds(verified.HoldState{Format: in.format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.volumes, Results: results})
@@ -154,7 +154,7 @@ func dueBackups(in backupInput) (due []backupRun, wake time.Time) {
 			}
 			r := backupRun{name: DataName{Deployment: name, Volume: v.Name}, volume: v, engine: engineName, accepted: a, target: target, branch: holder.Branch, generation: holder.Generation}
 			r.unchecked = in.checker.isUnchecked(engineName)
-			r.before, r.markPending = in.last(r.name), in.format >= cluster.FormatChanges
+			r.before, r.markPending = in.last(r.name), in.format >= cluster.FormatRelease4
 			if hold := in.holds[name]; hold != nil && hold.Running != nil {
 				r.useRunning(hold.Running)
 			}

@@ -61,9 +61,9 @@ func (k *backupKeeper) readHistory(ctx context.Context, r *backupRun) (*backupHi
 		// This process verified the backup, and may have failed to store the result.
 		own := b.At.Equal(verified.At) && b.Verification == verified.Verification
 		h.unconfirmed[b.ID] = b.Verification != stored && !own || legacy && stored == cluster.VerificationFailed
-		// In log formats before FormatLineage, a recorded failure may only mean that the
+		// In log formats before FormatRelease3, a recorded failure may only mean that the
 		// verification could not run, so such a failure is not copied to the repository.
-		if b.Verification != stored && (legacy || own) && (b.Verification.Passed() || snapshot.Format() >= cluster.FormatLineage) {
+		if b.Verification != stored && (legacy || own) && (b.Verification.Passed() || snapshot.Format() >= cluster.FormatRelease3) {
 			h.unstored = append(h.unstored, b)
 		}
 	}
@@ -116,7 +116,7 @@ func (h *backupHistory) expired(keep desired.BackupKeep, now time.Time) []string
 
 // completeFrom fills in a backup's details from the cluster's backup record. It copies KeepUntil if
 // the record's value is later, and the verification result if the repository stores none. Releases
-// before FormatLineage stored results only in the record's fields Proved and Unproved.
+// before FormatRelease3 stored results only in the record's fields Proved and Unproved.
 func (b *BackupInfo) completeFrom(record *cluster.Backup) {
 	result := cluster.NotVerified
 	switch {

@@ -198,7 +198,7 @@ func TestVerifyEvery(t *testing.T) {
 }
 
 func TestVerificationChecksSpace(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatFailover, cluster.FormatLineage} {
+	for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
 		withBackupDetails(t, keepOne(nil), func(w *world) {
 			w.state.mu.Lock()
 			w.state.format = format
@@ -209,10 +209,11 @@ func TestVerificationChecksSpace(t *testing.T) {
 			w.advance(3 * time.Hour)
 			w.expectStored("3 orders:read-back", "4 orders:")
 			b := w.backup()
-			if w.archive.restore != 0 || !strings.Contains(b.WithoutDetails().Unproved, "not enough free disk space") || b.Problem != "" {
+			old := clustertest.Initialized(t).State.Downgrade(&cluster.ReportBackup{Backup: b}).(*cluster.ReportBackup)
+			if w.archive.restore != 0 || !strings.Contains(old.Backup.Unproved, "not enough free disk space") || b.Problem != "" {
 				t.Errorf("format %d: %d restores, record %+v", format, w.archive.restore, b)
 			}
-			if got := cluster.FormatOf(&cluster.ReportBackup{Backup: b}); got > format || (b.Unproved == "") != (format == cluster.FormatLineage) {
+			if got := cluster.FormatOf(old); got > cluster.FormatRelease2 || b.Unproved != "" {
 				t.Errorf("format %d: the record needs format %d: %+v", format, got, b)
 			}
 			w.expectNoScratch()

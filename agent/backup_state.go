@@ -42,7 +42,7 @@ func stateBackup(in *backupInput) (backupRun, bool) {
 	}
 	r := backupRun{name: DataName{Deployment: cluster.StateBackup, Volume: in.node}, volume: &desired.Volume{Backup: settings.Cluster}, target: target}
 	r.before = in.last(r.name)
-	if in.format >= cluster.FormatChanges {
+	if in.format >= cluster.FormatRelease4 {
 		r.branch = keysFingerprint(&in.keys, settings.Targets)
 	}
 	return r, true

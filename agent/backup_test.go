@@ -32,7 +32,7 @@ func withBackups(t *testing.T, view *verified.View, scenario func(*world)) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatBackups
+		w.state.format = cluster.FormatRelease2
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
@@ -314,7 +314,7 @@ func TestRestoreWithoutBackup(t *testing.T) {
 	inWorld(t, "", func(w *world) {
 		w.kill()
 		w.archive = newFakeArchive()
-		w.state.format = cluster.FormatBackups
+		w.state.format = cluster.FormatRelease2
 		w.state.volumes["jaco_shop_data.x"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data.x", State: cluster.VolumePlanned}
 		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetUnavailable))
 		w.state.accept(view)

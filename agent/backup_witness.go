@@ -58,7 +58,7 @@ func newBackupLister(a *Agent) *backupLister {
 // the target, and not on the cluster's record.
 func (l *backupLister) objection(ctx context.Context, deployment string, v *desired.Volume) string {
 	view, snapshot := l.views.View(), l.state.Read()
-	if snapshot.Format() < cluster.FormatChanges {
+	if snapshot.Format() < cluster.FormatRelease4 {
 		return ""
 	}
 	name, w := DataName{Deployment: deployment, Volume: v.Name}, verified.NewWitness(snapshot, view, time.Now())
@@ -260,7 +260,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 	for {
 		state, views := l.state.Changed(), l.views.Changed()
 		var wake <-chan time.Time
-		if view := l.views.View(); view != nil && hasBackups(view) && l.state.Read().Format() >= cluster.FormatChanges && voter() {
+		if view := l.views.View(); view != nil && hasBackups(view) && l.state.Read().Format() >= cluster.FormatRelease4 && voter() {
 			if claim != view.Claim {
 				claim, next = view.Claim, nil
 			}

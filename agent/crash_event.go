@@ -7,10 +7,10 @@ import (
 )
 
 // auditCrash queues an audit event if the outcome of r's exited container is a crash. A job's
-// scheduled and requested runs have their own events. Before cluster.FormatServing, the leader may
+// scheduled and requested runs have their own events. Before cluster.FormatRelease3, the leader may
 // be a version that refuses the event.
 func (l *loop) auditCrash(r cluster.Replica, o outcome) {
-	if o.event != "" || o.blameless || o.code == cluster.ReplicaShutdown || !r.Due.IsZero() || l.State.Read().Format() < cluster.FormatServing {
+	if o.event != "" || o.blameless || o.code == cluster.ReplicaShutdown || !r.Due.IsZero() || l.State.Read().Format() < cluster.FormatRelease3 {
 		return
 	}
 	if spec, _ := specOf(l.Views.View(), r); o.exitCode == 0 && cluster.MayComplete(spec) {

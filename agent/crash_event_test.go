@@ -17,11 +17,11 @@ func TestCrashEvent(t *testing.T) {
 		exit   int
 		want   bool
 	}{
-		{"a crash", cluster.FormatServing, desired.RestartAny, 7, true},
-		{"a crash without a restart", cluster.FormatServing, desired.RestartNone, 7, true},
-		{"exit code 0 with a restart", cluster.FormatServing, desired.RestartAny, 0, true},
-		{"a success", cluster.FormatServing, desired.RestartOnFailure, 0, false},
-		{"the leader may refuse the event", cluster.FormatServing - 1, desired.RestartAny, 7, false},
+		{"a crash", cluster.FormatRelease3, desired.RestartAny, 7, true},
+		{"a crash without a restart", cluster.FormatRelease3, desired.RestartNone, 7, true},
+		{"exit code 0 with a restart", cluster.FormatRelease3, desired.RestartAny, 0, true},
+		{"a success", cluster.FormatRelease3, desired.RestartOnFailure, 0, false},
+		{"the leader may refuse the event", cluster.FormatRelease2, desired.RestartAny, 7, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, "", func(w *world) {

@@ -323,7 +323,7 @@ func (s *fakeState) Backup(_ context.Context, r *cluster.ReportBackup) error {
 		s.backups = map[DataName]cluster.Backup{}
 	}
 	b := r.Backup
-	if s.format >= cluster.FormatChanges && r.Node != "" {
+	if s.format >= cluster.FormatRelease4 && r.Node != "" {
 		b.Node, b.DockerName = r.Node, r.DockerName
 	}
 	s.backups[DataName{Deployment: b.Deployment, Volume: b.Volume}] = b
@@ -342,9 +342,9 @@ func (s *fakeState) BackupChoice(_ context.Context, r *cluster.ReportBackupChoic
 	if err := s.faultLocked(); err != nil {
 		return err
 	}
-	v := s.volumes[r.Engine]
+	v := s.volumes[r.DockerName]
 	v.Origin, v.Parent, v.AsOf = cluster.OriginBackup, r.Parent, r.AsOf
-	s.volumes[r.Engine] = v
+	s.volumes[r.DockerName] = v
 	s.changedLocked()
 	return nil
 }

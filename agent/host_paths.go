@@ -70,7 +70,7 @@ func (c *pathChecker) run(ctx context.Context, ready <-chan struct{}) error {
 		if wake != nil { // otherwise no path in use is empty
 			in.started = c.lastWriterStart(snapshot)
 		}
-		if view != nil && snapshot.Format() >= cluster.FormatChanges && (due || in != last) {
+		if view != nil && snapshot.Format() >= cluster.FormatRelease4 && (due || in != last) {
 			if delay := c.check(ctx, view, snapshot); delay > 0 {
 				wake = time.After(delay)
 			} else {

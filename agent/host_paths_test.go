@@ -44,7 +44,7 @@ func TestPathChecker(t *testing.T) {
 	start := func(recovered time.Time, paths []cluster.HostPath) {
 		var err error
 		if reporter.state, err = cluster.NewMemoryState(cluster.Records{
-			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatChanges, ActionsFrom: recovered, Recovered: !recovered.IsZero()}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
+			Meta: cluster.Meta{ID: "0123456789abcdef", Format: cluster.FormatRelease4, ActionsFrom: recovered, Recovered: !recovered.IsZero()}, Nodes: []cluster.Node{{Name: "n1"}}, HostPaths: paths,
 		}, 1, time.Unix(2e9, 0)); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestPathChecker(t *testing.T) {
 func TestEmptyHostPathIsCheckedSoonAfterAStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
-		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}, format: cluster.FormatChanges}
+		state := &fakeState{replicas: map[string]cluster.Replica{}, changed: make(chan struct{}), view: &verified.View{}, format: cluster.FormatRelease4}
 		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathEmpty, Claim: 1, Writers: []cluster.PathWriter{writer}}}
 		var checks atomic.Int64
 		c := &pathChecker{node: "n1", state: state, views: state, inspect: func(context.Context, string) cluster.PathContent {

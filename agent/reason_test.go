@@ -11,8 +11,8 @@ import (
 // TestReportsFitLogFormat checks that a report has a reason code only if every node can read it.
 func TestReportsFitLogFormat(t *testing.T) {
 	for format, want := range map[uint32]cluster.ReplicaReason{
-		cluster.FormatTypedReasons - 1: "",
-		cluster.FormatTypedReasons:     cluster.ReplicaClockSkew,
+		cluster.FormatRelease2: "",
+		cluster.FormatRelease3: cluster.ReplicaClockSkew,
 	} {
 		view := &verified.View{Refusal: &signing.Refusal{Reason: cluster.ReasonWrongTime}}
 		d := &differ{input: &input{format: format, view: view}, plan: &plan{outcomes: map[string]outcome{}}}

@@ -114,10 +114,10 @@ func (c *backupChoices) forget(engine string) {
 func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.Volume, saved *BackupInfo) error {
 	x.choices.remember(record, saved)
 	parent := saved.parent(x.cluster)
-	if a.format < cluster.FormatChanges || record.AsOf.Equal(saved.At) && record.Parent == parent {
+	if a.format < cluster.FormatRelease4 || record.AsOf.Equal(saved.At) && record.Parent == parent {
 		return nil
 	}
-	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, Engine: record.DockerName, Parent: parent, AsOf: saved.At})
+	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, DockerName: record.DockerName, Parent: parent, AsOf: saved.At})
 }
 
 // parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestStartPeriodIsReported(t *testing.T) {
-	for format, want := range map[uint32]time.Duration{cluster.FormatTypedReasons: 0, cluster.FormatServing: fakeInterval} {
+	for format, want := range map[uint32]time.Duration{cluster.FormatRelease2: 0, cluster.FormatRelease3: fakeInterval} {
 		inWorld(t, "", func(w *world) {
 			w.engine.set("containers have a healthcheck", func() { w.engine.unchecked = false })
 			w.changeState(func(s *fakeState) { s.format = format })

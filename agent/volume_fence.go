@@ -156,7 +156,7 @@ func (f *fence) updateVolumes() error {
 // failoverVolumes returns the set of volumes with failover enabled. It is empty until the log
 // format supports fencing reports.
 func failoverVolumes(view *verified.View, snapshot Snapshot) map[string]bool {
-	if snapshot.Format() < cluster.FormatFailover {
+	if snapshot.Format() < cluster.FormatRelease2 {
 		return nil
 	}
 	return view.FailsOver()
@@ -168,7 +168,7 @@ func failoverVolumes(view *verified.View, snapshot Snapshot) map[string]bool {
 // fenced.
 func (f *fence) reportFencing(ctx context.Context) {
 	snapshot, view := f.State.Read(), f.Views.View()
-	if view == nil || !isClosed(f.Ready) || snapshot.Format() < cluster.FormatFailover {
+	if view == nil || !isClosed(f.Ready) || snapshot.Format() < cluster.FormatRelease2 {
 		return
 	}
 	elsewhere, news := view.FailsOver(), false

@@ -22,7 +22,7 @@ import (
 // Empty volumes of an earlier cluster are omitted. A failed start left them behind, and they must
 // not be mistaken for data.
 func (d *differ) inventory() *cluster.ReportVolumes {
-	if d.format < cluster.FormatVolumes || d.view == nil {
+	if d.format < cluster.FormatRelease2 || d.view == nil {
 		return nil
 	}
 	told := d.reportableVolumes()
@@ -63,9 +63,6 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 		if awaitsRestore(v, r) {
 			continue
 		}
-		if v.Mark.Partial && d.format < cluster.FormatCopies {
-			continue // this log format cannot record that a copy is incomplete
-		}
 		ours := v.Labels[engine.LabelDeployment] != ""
 		leftover := ours && v.Empty && v.Labels[engine.LabelCluster] != d.cluster
 		if r == nil && (leftover || !ours && !named[name]) {
@@ -76,7 +73,7 @@ func (d *differ) reportableVolumes() map[string]cluster.VolumeReport {
 			DockerName: name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume],
 			Service: v.Labels[engine.LabelService], Slot: max(slot, 0), Target: v.Labels[engine.LabelTarget], Size: d.sizes[name],
 		}
-		if r == nil && d.format >= cluster.FormatCopies {
+		if r == nil {
 			report.Generation, report.Partial = v.Mark.Generation, v.Mark.Partial
 		}
 		told[name] = report

@@ -88,7 +88,7 @@ func (l *loop) onMeasured(name string, size int64, took time.Duration) {
 // planMeasurements plans the size measurements that are due. It skips volumes that the cluster has
 // no record of.
 func (d *differ) planMeasurements() {
-	if d.format < cluster.FormatVolumes {
+	if d.format < cluster.FormatRelease2 {
 		return
 	}
 	for _, name := range sortedKeys(d.measureAt) {

@@ -444,7 +444,7 @@ func TestUnnamedVolumes(t *testing.T) {
 		slices.Sort(out)
 		return out
 	}
-	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatVolumes} {
+	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease2} {
 		inWorld(t, "", func(w *world) {
 			d := shop("1", 1)
 			d.Services[0].Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Target: "/extra"}, {Kind: desired.TmpfsMount, Target: "/tmp"}}
@@ -469,7 +469,7 @@ func TestUnnamedVolumes(t *testing.T) {
 			if got := volumesOfContainer(w, "c"); slices.Equal(got, first) {
 				t.Errorf("another slot uses the same volumes: %v", got)
 			}
-			if got := len(w.state.volumes); format == cluster.FormatVolumes && got != 4 {
+			if got := len(w.state.volumes); format == cluster.FormatRelease2 && got != 4 {
 				t.Errorf("%v volumes are recorded, want 4", slices.Sorted(maps.Keys(w.state.volumes)))
 			}
 			w.expectSingleWriter()
@@ -557,7 +557,7 @@ func TestAnonymousVolumeOutlivesItsContainer(t *testing.T) {
 		old := assignmentOf("web", "a", 1)
 		old.Phase = cluster.Lost
 		w.engine.runs(engine.ContainerName(old), labelsOf(testCluster, "web", "a"), engine.Mount{Volume: engineNamed, Target: "/data", Writable: true})
-		w.state.format, w.state.told = cluster.FormatFirst, false
+		w.state.format, w.state.told = cluster.FormatRelease1, false
 		w.state.assign(old)
 		w.start()
 		w.advance(5 * time.Second)
@@ -565,7 +565,7 @@ func TestAnonymousVolumeOutlivesItsContainer(t *testing.T) {
 			t.Fatalf("containers %v, volumes %v", w.engine.containers, w.state.volumes)
 		}
 		w.state.mu.Lock()
-		w.state.format = cluster.FormatVolumes
+		w.state.format = cluster.FormatRelease2
 		w.state.changedLocked()
 		w.state.mu.Unlock()
 		w.advance(time.Second)

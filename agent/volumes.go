@@ -194,7 +194,7 @@ func (x *executor) prepareVolumes(ctx context.Context, a *action, volumes []repl
 	// Notify the loop of the volumes before the cluster records them. Otherwise the loop would
 	// report them as missing.
 	x.put(volumesMade{at: time.Now(), volumes: engineVolumes(volumes)})
-	if len(report.Volumes) == 0 || a.format < cluster.FormatVolumes {
+	if len(report.Volumes) == 0 || a.format < cluster.FormatRelease2 {
 		return nil
 	}
 	if err := x.reportVolumes(ctx, report); err != nil {
@@ -276,7 +276,7 @@ func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *Backu
 	if saved != nil && !record.Restored.IsZero() {
 		r.Restored = saved.At
 	}
-	if saved != nil && a.format >= cluster.FormatLineage {
+	if saved != nil && a.format >= cluster.FormatRelease3 {
 		r.Parent, r.AsOf = saved.parent(v.Labels[engine.LabelCluster]), saved.At
 	}
 	return r
@@ -302,7 +302,7 @@ func (x *executor) confirmRestores(ctx context.Context, a *action, restored []st
 // creating it is allowed.
 func (x *executor) mustNotCreate(a *action, v *replicaVolume, record *cluster.Volume) string {
 	switch {
-	case a.format < cluster.FormatVolumes:
+	case a.format < cluster.FormatRelease2:
 	case v.target != "" && a.service.Mode != desired.Global:
 		// The agent must check this, because the scheduler does not know which volumes an image
 		// declares.

@@ -28,7 +28,7 @@ const (
 )
 
 // ActionDetails holds the fields of a TagRequest for an exec, restart or retry tag. They are written
-// from FormatDelivery on.
+// from FormatRelease3 on.
 type ActionDetails struct {
 	Service string // empty for a retry
 	// Revision is the revision that a command runs in or that is retried. For a restart, it is the
@@ -102,16 +102,16 @@ func (t *applier) beginRollingAction(action signing.Action, key ServiceKey, befo
 	waits := func(q *TagRequest) bool {
 		return q.Requests(action) && q.Deployment == key.Deployment && q.Service == key.Service && q.BeganAt.IsZero()
 	}
-	newest := tagRequests().get(t.txn, string(id[:]))
+	newest := tagRequests().get(t.tables, string(id[:]))
 	if newest == nil || !waits(newest) {
 		return fmt.Errorf("%w: no tag is waiting for this %s in deployment %s", ErrConflict, action, key.Deployment)
 	}
-	for _, q := range tagRequests().list(t.txn, allRecords()) {
+	for _, q := range tagRequests().list(t.tables, allRecords()) {
 		if !waits(&q) || q.CreateIndex > newest.CreateIndex {
 			continue
 		}
 		q.BeganAt, q.ModifyIndex = t.now, t.index
-		if err := tagRequests().put(t.txn, q); err != nil {
+		if err := tagRequests().put(t.tables, q); err != nil {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (t *applier) beginActionReplica(r *Replica, q TagRequest) error {
 		return fmt.Errorf("%w: replica %s: tag %s is not waiting for this command", ErrConflict, r.ID, q.Tag)
 	}
 	q.Replica, q.BeganAt, q.ModifyIndex = r.ID, t.now, t.index
-	return tagRequests().put(t.txn, q)
+	return tagRequests().put(t.tables, q)
 }
 
 // ActionsValidFrom returns the time before which request tags have no effect. The state may lack
@@ -146,36 +146,36 @@ func (m *Meta) ActionsValidFrom() time.Time {
 // cancelActions refuses the requests that could take effect again, and invalidates all older tags.
 // It is applied with the record of a recovery or restore.
 func (t *applier) cancelActions() error {
-	m := *metas().get(t.txn, single)
+	m := *metas().get(t.tables, single)
 	m.ActionsFrom, m.ModifyIndex, t.changed = t.proposed, t.index, true
-	m.Recovered = t.needFormat(FormatChanges) == nil
-	for _, q := range tagRequests().list(t.txn, allRecords()) {
+	m.Recovered = t.needFormat(FormatRelease4) == nil
+	for _, q := range tagRequests().list(t.tables, allRecords()) {
 		if q.Refused != "" || q.SignedAt.Add(RunRequestAge).Before(t.now) || !t.couldRepeat(&q) {
 			continue
 		}
 		q.Refused = "the cluster was recovered or restored, so JACO cannot tell whether the tag took effect: check, then push a new tag"
 		q.Content, q.ModifyIndex = nil, t.index
-		if err := tagRequests().put(t.txn, q); err != nil {
+		if err := tagRequests().put(t.tables, q); err != nil {
 			return err
 		}
 	}
-	return metas().put(t.txn, m)
+	return metas().put(t.tables, m)
 }
 
 // couldRepeat reports whether an accepted request may still take effect. After a recovery, it may
-// already have done so in the discarded log entries. Before FormatChanges, the result is false for run
+// already have done so in the discarded log entries. Before FormatRelease4, the result is false for run
 // and backup tags.
 func (t *applier) couldRepeat(q *TagRequest) bool {
-	r := replicas().get(t.txn, q.Replica)
+	r := replicas().get(t.tables, q.Replica)
 	switch {
 	case q.Requests(q.Action()):
 		return q.BeganAt.IsZero() || r != nil && r.Phase.rank() < Running.rank()
-	case q.Action() != "" || t.needFormat(FormatChanges) != nil:
+	case q.Action() != "" || t.needFormat(FormatRelease4) != nil:
 		return false
 	case q.IsBackup():
 		return slices.ContainsFunc(q.Volumes, func(volume string) bool {
 			wanted := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
-			result := backupResults().get(t.txn, wanted.key())
+			result := backupResults().get(t.tables, wanted.key())
 			return result == nil || !result.Done()
 		})
 	}
@@ -183,19 +183,13 @@ func (t *applier) couldRepeat(q *TagRequest) bool {
 	return q.Replica == "" || r != nil && (!r.Phase.Final() || r.Phase == Lost || r.Phase == Rejected)
 }
 
-// hasActions reports whether the plan refers to a restart or a retry.
-func (c *ApplyPlan) hasActions() bool {
-	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.Request != RunID{} }) ||
-		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.Request != RunID{} })
-}
-
-func (r *AuditRecord) describeAction(q *TagRequest) {
+func (r *AuditRecord) describeAction(q *TagRequest) string {
 	r.Service, r.Revision = q.Service, RevisionText(q.Revision)
 	kind, what := KindRequestExec, fmt.Sprintf("requested the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
 	switch {
 	case q.Refused != "":
-		r.Type, r.Message = string(EventActionRefused), fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused)
-		return
+		r.Type = string(EventActionRefused)
+		return fmt.Sprintf("the tag %s was refused: %s", q.Tag, q.Refused)
 	case q.Approves != RunID{}:
 		kind, what = KindApproveExec, fmt.Sprintf("approved the command `%s` in %s/%s", q.Command, q.Deployment, q.Service)
 	case q.Action() == signing.ActionRestart:
@@ -203,7 +197,8 @@ func (r *AuditRecord) describeAction(q *TagRequest) {
 	case q.Action() == signing.ActionRetry:
 		kind, what = KindRequestRetry, fmt.Sprintf("requested a retry of revision %s of %s", q.Revision.Short(), q.Deployment)
 	}
-	r.Type, r.Message = string(kind), fmt.Sprintf("%s %s with the tag %s", q.Signer, what, q.Tag)
+	r.Type = string(kind)
+	return fmt.Sprintf("%s %s with the tag %s", q.Signer, what, q.Tag)
 }
 
 func (w *encoder) actionDetails(v ActionDetails) *jacov1.ActionDetails {

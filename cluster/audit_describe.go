@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -62,157 +61,127 @@ func Describe(e AuditEntry) (AuditRecord, error) {
 	}
 	r.Actor = string(entry.Actor.Kind) + ":" + entry.Actor.Name
 	r.Type = string(entry.Command.Kind())
-	r.describe(entry.Command)
+	r.Message = entry.Command.describe(&r)
 	return r, nil
 }
 
-// describe sets the record's message and the objects that the command concerns.
-func (r *AuditRecord) describe(c Command) {
-	switch c := c.(type) {
-	case *InitCluster:
-		r.Node, r.Revision = c.Node.Name, RevisionText(c.Meta.Anchor)
-		r.Message = fmt.Sprintf("cluster %s initialized on %s: %s, branch %s, anchored at %s",
-			c.Meta.Name, c.Node.Name, c.Meta.Repo.URL, c.Meta.Repo.Branch, c.Meta.Anchor.Short())
-	case *UpdateNode:
-		r.Node = c.Node.Name
-		r.Message = WithReason(fmt.Sprintf("node %s at %s is %s", c.Node.Name, c.Node.Address, c.Node.State), c.Node.Reason)
-	case *objectDigests:
-		r.describeObjects(c)
-	case *AdvanceRevision:
-		r.Revision = RevisionText(c.Claim.Commit)
-		r.Message = fmt.Sprintf("claim %d: from %s to %s", c.Claim.Number, c.Claim.From.Short(), c.Claim.Commit.Short())
-		if len(c.Claim.Tags) > 0 {
-			r.Message += ", approved by " + ListNames(each(c.Claim.Tags, func(id signing.Hash) string { return "tag " + id.Short() }))
-		}
-	case *RecordRefusal:
-		r.describeRefusal(c.Refusal)
-	case *SetSync:
-		r.Revision = RevisionText(c.Head)
-		r.Message = WithReason(fmt.Sprintf("repository is %s", c.State), c.Reason)
-	case *ApplyPlan:
-		r.describePlan(c)
-	case *ReportReplicas:
-		r.describeReport(c)
-	case *RecordEvents:
-		r.describeEvents(c.Events)
-	case *PutSealed:
-		items := make([]string, len(c.Items))
-		for i, item := range c.Items {
-			items[i] = fmt.Sprintf("%s for %s", item.Name, strings.Join(item.Recipients, " and "))
-		}
-		r.Message = "encrypted " + strings.Join(items, ", ")
-	case *PutToken:
-		r.Node, r.Message = c.Token.Node, c.describe()
-	case *RevokeToken:
-		r.Message = fmt.Sprintf("token %s (%s) revoked: %s", c.Name, c.ID, c.Reason)
-	case *AdmitNode:
-		r.Node = c.Node.Name
-		r.Message = fmt.Sprintf("node %s joined at %s with token %s", c.Node.Name, c.Node.Address, c.Token)
-	case *RemoveNode:
-		r.Node = c.Name
-		r.Message = WithReason(fmt.Sprintf("node %s removed", c.Name), c.Reason)
-	case *ReportMesh:
-		r.describeMesh(c)
-	case *SetFormat:
-		r.Message = fmt.Sprintf("raft log format raised to %d", c.Format)
-	case *ReportVolumes, *ReportCopy, *ReportFencing, *ReportBackup, *ReportBackupResult, *ReportBackupList, *ReportBackupChoice:
-		r.describeVolumes(c)
-	case *RetireEvidence:
-		r.Message = c.describe()
-	case *MoveRepo:
-		r.Message = c.describe()
-	case keyringCommand:
-		r.Node, r.Message = c.describe()
-	case *RequestRun:
-		r.describeRequest(&c.Request)
-	case *certificateDigests:
-		r.describeCertificates(c)
-	case *LockCertificates:
-		r.describeLocks(c)
-	}
+func (c *InitCluster) describe(r *AuditRecord) string {
+	r.Node, r.Revision = c.Node.Name, RevisionText(c.Meta.Anchor)
+	return fmt.Sprintf("cluster %s initialized on %s: %s, branch %s, anchored at %s",
+		c.Meta.Name, c.Node.Name, c.Meta.Repo.URL, c.Meta.Repo.Branch, c.Meta.Anchor.Short())
 }
 
-func (r *AuditRecord) describeMesh(c *ReportMesh) {
+func (c *UpdateNode) describe(r *AuditRecord) string {
+	r.Node = c.Node.Name
+	return WithReason(fmt.Sprintf("node %s at %s is %s", c.Node.Name, c.Node.Address, c.Node.State), c.Node.Reason)
+}
+
+func (c *AdvanceRevision) describe(r *AuditRecord) string {
+	r.Revision = RevisionText(c.Claim.Commit)
+	text := fmt.Sprintf("claim %d: from %s to %s", c.Claim.Number, c.Claim.From.Short(), c.Claim.Commit.Short())
+	if len(c.Claim.Tags) > 0 {
+		text += ", approved by " + ListNames(each(c.Claim.Tags, func(id signing.Hash) string { return "tag " + id.Short() }))
+	}
+	return text
+}
+
+func (c *SetSync) describe(r *AuditRecord) string {
+	r.Revision = RevisionText(c.Head)
+	return WithReason(fmt.Sprintf("repository is %s", c.State), c.Reason)
+}
+
+func (c *PutSealed) describe(*AuditRecord) string {
+	items := make([]string, len(c.Items))
+	for i, item := range c.Items {
+		items[i] = fmt.Sprintf("%s for %s", item.Name, strings.Join(item.Recipients, " and "))
+	}
+	return "encrypted " + strings.Join(items, ", ")
+}
+
+func (c *RevokeToken) describe(*AuditRecord) string {
+	return fmt.Sprintf("token %s (%s) revoked: %s", c.Name, c.ID, c.Reason)
+}
+
+func (c *AdmitNode) describe(r *AuditRecord) string {
+	r.Node = c.Node.Name
+	return fmt.Sprintf("node %s joined at %s with token %s", c.Node.Name, c.Node.Address, c.Token)
+}
+
+func (c *RemoveNode) describe(r *AuditRecord) string {
+	r.Node = c.Name
+	return WithReason(fmt.Sprintf("node %s removed", c.Name), c.Reason)
+}
+
+func (c *SetFormat) describe(*AuditRecord) string {
+	return fmt.Sprintf("raft log format raised to %d", c.Format)
+}
+
+func (c *PutObjects) describe(r *AuditRecord) string { return c.digests().describe(r) }
+
+func (c *WriteCertificates) describe(r *AuditRecord) string { return c.digests().describe(r) }
+
+func (c *ReportMesh) describe(r *AuditRecord) string {
 	r.Node = c.Node
-	r.Message = fmt.Sprintf("node %s runs WireGuard in %s mode on port %d with public key %s",
+	text := fmt.Sprintf("node %s runs WireGuard in %s mode on port %d with public key %s",
 		c.Node, c.Mode, c.Port, base64.StdEncoding.EncodeToString(c.PublicKey[:]))
 	if c.Clean > 0 {
-		r.Message += fmt.Sprintf(", and has removed the containers of replicas that were lost up to raft index %d", c.Clean)
+		text += fmt.Sprintf(", and has removed the containers of replicas that were lost up to raft index %d", c.Clean)
 	}
+	return text
 }
 
-// describeVolumes describes a node's report on its volumes or their backups.
-func (r *AuditRecord) describeVolumes(c Command) {
-	switch c := c.(type) {
-	case *ReportBackupResult:
-		r.describeBackupResult(&c.Result)
-	case *ReportBackup:
-		r.Deployment, r.Node, r.Message = c.Backup.Deployment, c.Node, c.describe()
-	case *ReportBackupList:
-		r.Deployment, r.Node, r.Message = c.Name.Deployment, c.Node, c.describe()
-	case *ReportBackupChoice:
-		r.Deployment, _, _ = strings.Cut(desired.VolumeFrom(c.Engine), "/")
-		r.Node, r.Message = c.Node, c.describe()
-	case *ReportVolumes:
-		r.Node, r.Message = c.Node, c.describe()
-	case *ReportCopy:
-		r.Node, r.Message = c.Node, c.describe()
-	case *ReportFencing:
-		r.Node, r.Message = c.Node, c.describe()
-	}
-}
-
-func (r *AuditRecord) describeObjects(c *objectDigests) {
+func (c *objectDigests) describe(r *AuditRecord) string {
 	size := uint64(0)
 	for _, o := range c.Objects {
 		size += o.Size
 	}
-	r.Message = fmt.Sprintf("git objects stored: %d (%d bytes)", len(c.Objects), size)
+	return fmt.Sprintf("git objects stored: %d (%d bytes)", len(c.Objects), size)
 }
 
-func (r *AuditRecord) describeRefusal(f Refusal) {
+func (c *RecordRefusal) describe(r *AuditRecord) string {
+	f := c.Refusal
 	bad := f.Commit
 	if bad.IsZero() {
 		bad = f.Head
 	}
 	r.Revision = RevisionText(bad)
-	r.Message = WithReason(fmt.Sprintf("commit %s refused as %s", bad.Short(), f.Reason), f.Detail)
+	return WithReason(fmt.Sprintf("commit %s refused as %s", bad.Short(), f.Reason), f.Detail)
 }
 
-func (r *AuditRecord) describePlan(p *ApplyPlan) {
+func (c *ApplyPlan) describe(r *AuditRecord) string {
 	var names, serviceNames, nodeNames, revisions NameSet
-	for _, c := range p.Create {
+	for _, c := range c.Create {
 		names.Add(c.Deployment)
 		serviceNames.Add(c.Service)
 		nodeNames.Add(c.Node)
 		revisions.Add(RevisionText(c.Revision))
 	}
-	for _, s := range p.Services {
+	for _, s := range c.Services {
 		names.Add(s.Deployment)
 		serviceNames.Add(s.Name)
 		revisions.Add(RevisionText(s.Rollout.Revision))
 	}
-	for _, k := range p.DropService {
+	for _, k := range c.DropService {
 		names.Add(k.Deployment)
 		serviceNames.Add(k.Service)
 	}
-	for _, d := range p.Deployments {
+	for _, d := range c.Deployments {
 		names.Add(d.Name)
 		revisions.Add(RevisionText(d.Converged))
 	}
-	for _, name := range p.DropDeployments {
+	for _, name := range c.DropDeployments {
 		names.Add(name)
 	}
-	for _, b := range p.Blocks {
+	for _, b := range c.Blocks {
 		nodeNames.Add(b.Node)
 	}
-	for i := range p.Volumes {
-		nodeNames.Add(p.Volumes[i].Node)
+	for i := range c.Volumes {
+		nodeNames.Add(c.Volumes[i].Node)
 	}
-	for _, s := range p.Slices {
+	for _, s := range c.Slices {
 		nodeNames.Add(s.Node)
 	}
-	for _, k := range p.DropSlices {
+	for _, k := range c.DropSlices {
 		nodeNames.Add(k.Node)
 	}
 	r.Deployment, r.Service, r.Node, r.Revision = names.Join(), serviceNames.Join(), nodeNames.Join(), revisions.Join()
@@ -221,30 +190,28 @@ func (r *AuditRecord) describePlan(p *ApplyPlan) {
 		what  string
 		names []string
 	}{
-		{"replicas to start", each(p.Create, func(c Replica) string { return fmt.Sprintf("%s.%d on %s", c.Service, c.Slot, c.Node) })},
-		{"lost", p.Lose},
-		{"to stop", p.Stop},
-		{"records to remove", p.Remove},
-		{"services updated", each(p.Services, func(s Service) string { return s.Name })},
-		{"services dropped", each(p.DropService, func(k ServiceKey) string { return k.Service })},
-		{"deployments updated", each(p.Deployments, func(d DeploymentStatus) string { return d.Name })},
-		{"deployments dropped", p.DropDeployments},
-		{"address blocks", each(p.Blocks, func(b NodeBlock) string { return fmt.Sprintf("%s for %s", b.Prefix, b.Node) })},
-		{"slices", each(p.Slices, func(s Slice) string { return s.String() })},
-		{"slices released", each(p.DropSlices, func(k SliceKey) string { return fmt.Sprintf("%s on %s", SliceNetwork(k.Network, k.Serial), k.Node) })},
-		{"volumes", each(p.Volumes, func(v Volume) string { return v.DockerName + " on " + v.Node })},
-		{"host paths", each(p.HostPaths, func(h HostPath) string { return h.Path + " on " + h.Node })},
+		{"replicas to start", each(c.Create, func(c Replica) string { return fmt.Sprintf("%s.%d on %s", c.Service, c.Slot, c.Node) })},
+		{"lost", c.Lose},
+		{"to stop", c.Stop},
+		{"records to remove", c.Remove},
+		{"services updated", each(c.Services, func(s Service) string { return s.Name })},
+		{"services dropped", each(c.DropService, func(k ServiceKey) string { return k.Service })},
+		{"deployments updated", each(c.Deployments, func(d DeploymentStatus) string { return d.Name })},
+		{"deployments dropped", c.DropDeployments},
+		{"address blocks", each(c.Blocks, func(b NodeBlock) string { return fmt.Sprintf("%s for %s", b.Prefix, b.Node) })},
+		{"slices", each(c.Slices, func(s Slice) string { return s.String() })},
+		{"slices released", each(c.DropSlices, func(k SliceKey) string { return fmt.Sprintf("%s on %s", SliceNetwork(k.Network, k.Serial), k.Node) })},
+		{"volumes", each(c.Volumes, func(v Volume) string { return v.DockerName + " on " + v.Node })},
+		{"host paths", each(c.HostPaths, func(h HostPath) string { return h.Path + " on " + h.Node })},
 	} {
 		if len(part.names) > 0 {
 			parts = append(parts, part.what+": "+ListNames(part.names))
 		}
 	}
-	if r.Message = strings.Join(parts, "; "); r.Message == "" {
-		r.Message = "no changes"
-	}
+	return cmp.Or(strings.Join(parts, "; "), "no changes")
 }
 
-func (r *AuditRecord) describeReport(c *ReportReplicas) {
+func (c *ReportReplicas) describe(r *AuditRecord) string {
 	r.Node = c.Node
 	parts := make([]string, len(c.Reports))
 	for i, p := range c.Reports {
@@ -257,10 +224,11 @@ func (r *AuditRecord) describeReport(c *ReportReplicas) {
 		}
 		parts[i] = WithReason(p.ID+" "+phase, p.Reason)
 	}
-	r.Message = c.Node + " reports " + ListNames(parts)
+	return c.Node + " reports " + ListNames(parts)
 }
 
-func (r *AuditRecord) describeEvents(events []Event) {
+func (c *RecordEvents) describe(r *AuditRecord) string {
+	events := c.Events
 	var types, names, serviceNames, nodeNames, revisions NameSet
 	parts := make([]string, len(events))
 	for i, e := range events {
@@ -275,7 +243,7 @@ func (r *AuditRecord) describeEvents(events []Event) {
 		r.Type = types.Join()
 	}
 	r.Deployment, r.Service, r.Node, r.Revision = names.Join(), serviceNames.Join(), nodeNames.Join(), revisions.Join()
-	r.Message = strings.Join(parts, "; ")
+	return strings.Join(parts, "; ")
 }
 
 // describeEvent returns the text that is shown for an event. Typed fields take priority over the
@@ -291,4 +259,39 @@ func describeEvent(e Event) string {
 		return fmt.Sprintf("notified %s: %s %s", n.Receiver, n.Subject, n.Value)
 	}
 	return cmp.Or(e.Message, string(e.Type))
+}
+
+// describe describes which keys a node wrote or deleted. It never includes their
+// values.
+func (c *certificateDigests) describe(r *AuditRecord) string {
+	r.Node = c.Node
+	verb := "stored"
+	if c.Reseal {
+		verb = "re-encrypted"
+	}
+	var parts []string
+	if len(c.Put) > 0 {
+		parts = append(parts, verb+" "+ListNames(each(c.Put, func(d certificateDigest) string { return d.Key })))
+	}
+	if len(c.Delete) > 0 {
+		parts = append(parts, "deleted "+ListNames(c.Delete))
+	}
+	return c.Node + " " + strings.Join(parts, " and ")
+}
+
+func (c *LockCertificates) describe(r *AuditRecord) string {
+	r.Node = c.Node
+	name := func(f CertificateFence) string { return f.Lock }
+	var parts []string
+	for _, part := range []struct {
+		what  string
+		names []string
+	}{
+		{"released", each(c.Release, name)}, {"renewed", each(c.Renew, name)}, {"acquired", []string{c.Acquire}},
+	} {
+		if len(part.names) > 0 && part.names[0] != "" {
+			parts = append(parts, part.what+" the lock "+ListNames(part.names))
+		}
+	}
+	return c.Node + " " + strings.Join(parts, " and ")
 }

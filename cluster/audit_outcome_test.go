@@ -30,7 +30,7 @@ func TestOutcomeByFormat(t *testing.T) {
 		{&ApplyPlan{Stop: []string{"a"}}, "conflict: no replica a to stop", "conflict"},
 		{&AdmitNode{Token: "a"}, `token refused: there is no join token "a"`, "token-unknown"},
 	} {
-		for format, want := range map[uint32]string{FormatFirst: test.text, FormatRevocation: test.text, FormatTypedReasons: test.code} {
+		for format, want := range map[uint32]string{FormatRelease1: test.text, formatRevocation: test.text, formatTypedReasons: test.code} {
 			r := initialized(t)
 			r.must(&SetFormat{Format: format})
 			var result Result
@@ -46,7 +46,7 @@ func TestOutcomeByFormat(t *testing.T) {
 				if entry.Outcome != want {
 					t.Errorf("format %d: the outcome is %q, want %q", format, entry.Outcome, want)
 				}
-				if format == FormatTypedReasons {
+				if format == formatTypedReasons {
 					want += ": " + refusalExplanations[refusalCode(want)]
 				}
 				if record, err := Describe(entry); err != nil || record.Outcome != want || strings.HasSuffix(want, ": ") {
@@ -70,7 +70,7 @@ func TestRefusalCodes(t *testing.T) {
 }
 
 // TestApplyErrorsAreFrozen fails if an error that applying a command can return loses its text, its
-// sentinel or its code. Before FormatTypedReasons the audit chain hashes the text, and from then on
+// sentinel or its code. Before formatTypedReasons the audit chain hashes the text, and from then on
 // the code. The golden file has no -update: errors that only later formats can cause are not in it.
 func TestApplyErrorsAreFrozen(t *testing.T) {
 	const path = "testdata/apply_errors.txt"
@@ -135,7 +135,7 @@ func applyErrors(t *testing.T) []string {
 	}
 	delete(c.decls, nil) // blank identifiers
 	c.visit(pkg.Scope().Lookup("Decode"))
-	c.visitMethod(pkg.Scope().Lookup("tx").Type(), pkg, "apply")
+	c.visitMethod(pkg.Scope().Lookup("applier").Type(), pkg, "apply")
 	return c.lines
 }
 

@@ -61,10 +61,10 @@ func searchedLog(t *testing.T, segmentCount uint64) (*Snapshot, *countedSegments
 	r := newRig(t)
 	store := &countedSegments{SegmentStore: r.audit}
 	r.state.history.store = store
-	x := &applier{txn: r.state.current().begin(), segments: store}
+	x := &applier{tables: r.state.current().begin(), segments: store}
 	var entries []AuditEntry
 	var head AuditHead
-	err := metas().put(x.txn, Meta{Format: FormatNewest})
+	err := metas().put(x.tables, Meta{Format: FormatNewest})
 	for n := uint64(1); n <= segmentCount*searchedEntries+2 && err == nil; n++ {
 		e := AuditEntry{Number: n, Index: 2 * n, Time: searchedTime(n), Previous: head.Hash}
 		e.Received, err = Encode(Entry{Time: e.Time, Actor: Actor{Kind: ActorNode, Name: "node-1"}, Command: searchedCommand(n)})
@@ -78,10 +78,10 @@ func searchedLog(t *testing.T, segmentCount uint64) (*Snapshot, *countedSegments
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(auditEntries().put(x.txn, entries[0]), auditEntries().put(x.txn, entries[1]), positions().put(x.txn, position{Audit: head})); err != nil {
+	if err := errors.Join(auditEntries().put(x.tables, entries[0]), auditEntries().put(x.tables, entries[1]), positions().put(x.tables, position{Audit: head})); err != nil {
 		t.Fatal(err)
 	}
-	r.state.commit(x.txn)
+	r.state.commit(x.tables)
 	return r.state.Read(), store
 }
 

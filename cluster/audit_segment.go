@@ -18,16 +18,16 @@ const segmentMagic = "JACO audit segment 1\n"
 // seal moves the oldest audit entries into a segment if the state holds more than recentAudit
 // entries. The parameter newest is the number of the newest entry.
 func (t *applier) seal(newest uint64) error {
-	if newest-lastSegment(t.txn, AuditSegment).Last <= recentAudit {
+	if newest-lastSegment(t.tables, AuditSegment).Last <= recentAudit {
 		return nil
 	}
 	var entries []AuditEntry
-	auditEntries().walk(t.txn, func(e *AuditEntry) bool {
+	auditEntries().walk(t.tables, func(e *AuditEntry) bool {
 		entries = append(entries, *e)
 		return len(entries) < segmentEntries
 	}, allRecords())
 	for _, e := range entries {
-		if err := auditEntries().drop(t.txn, numberKey(e.Number)); err != nil {
+		if err := auditEntries().drop(t.tables, numberKey(e.Number)); err != nil {
 			return err
 		}
 	}

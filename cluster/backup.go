@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/desired"
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -35,7 +37,7 @@ type Backup struct {
 	// Kept lists the times of this cluster's backups, newest first.
 	Kept []time.Time
 
-	// The fields below are written from FormatLineage on.
+	// The fields below are written from formatLineage on.
 
 	// DockerName is the Docker name of the volume that was saved. Apply sets it.
 	DockerName string
@@ -47,18 +49,18 @@ type Backup struct {
 	Warnings []BackupWarning
 
 	// Folder is the location of the newest backup's repository in the target, or "" for the shared
-	// repository. It is written from FormatRevocation on.
+	// repository. It is written from formatRevocation on.
 	Folder string
 
 	// Listing is set if a node has read the target since the last backup. It is written from
-	// FormatChanges on.
+	// FormatRelease4 on.
 	Listing BackupListing
 
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// hasDetails reports whether the record uses fields that need FormatLineage.
+// hasDetails reports whether the record uses fields that need formatLineage.
 func (b *Backup) hasDetails() bool {
 	return b.DockerName != "" || len(b.Entries) > 0 || b.Repository != "" || b.Place != "" || len(b.Warnings) > 0
 }
@@ -93,26 +95,26 @@ func backups() table[Backup] {
 	}
 }
 
-func (t *applier) reportBackup(c *ReportBackup) error {
+func (c *ReportBackup) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatBackups); err != nil {
+	if err := t.needFormat(formatBackups); err != nil {
 		return err
 	}
 	b := c.Backup
 	if b.hasDetails() {
-		if err := t.needFormat(FormatLineage); err != nil {
+		if err := t.needFormat(formatLineage); err != nil {
 			return err
 		}
 	}
 	if b.Folder != "" {
-		if err := t.needFormat(FormatRevocation); err != nil {
+		if err := t.needFormat(formatRevocation); err != nil {
 			return err
 		}
 	}
-	if c.format() >= FormatChanges {
-		if err := t.needFormat(FormatChanges); err != nil {
+	if FormatOf(c) >= FormatRelease4 {
+		if err := t.needFormat(FormatRelease4); err != nil {
 			return err
 		}
 	}
@@ -129,27 +131,27 @@ func (t *applier) reportBackup(c *ReportBackup) error {
 		return fmt.Errorf("%w: backup of %s/%s: %d entries, %d warnings", ErrInvalid, b.Deployment, b.Volume, len(b.Entries), len(b.Warnings))
 	}
 	if b.Deployment == StateBackup {
-		if b.Volume != c.Node || nodes().get(t.txn, c.Node) == nil {
+		if b.Volume != c.Node || nodes().get(t.tables, c.Node) == nil {
 			return fmt.Errorf("%w: node %s does not have what node %s keeps of the cluster", ErrConflict, c.Node, b.Volume)
 		}
 	} else if t.hasLineage() {
 		if err := t.checkBackupOwner(c.Node, c.DockerName, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}
-	} else if v := volumes().get(t.txn, VolumeKey(c.Node, c.DockerName)); v == nil || v.State != VolumePresent || v.Deployment != "" && v.Deployment != b.Deployment {
+	} else if v := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName)); v == nil || v.State != VolumePresent || v.Deployment != "" && v.Deployment != b.Deployment {
 		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.DockerName, b.Deployment)
 	}
 	b.Node, b.CreateIndex, b.ModifyIndex = c.Node, t.index, t.index
-	if old := backups().get(t.txn, b.Deployment+"/"+b.Volume); old != nil {
+	if old := backups().get(t.tables, b.Deployment+"/"+b.Volume); old != nil {
 		b.CreateIndex = old.CreateIndex
 	}
 	t.changed = true
-	return backups().put(t.txn, b)
+	return backups().put(t.tables, b)
 }
 
 // dropNodeBackups deletes the state backup record of a removed node.
 func (t *applier) dropNodeBackups(node string) error {
-	return backups().drop(t.txn, StateBackup+"/"+node)
+	return backups().drop(t.tables, StateBackup+"/"+node)
 }
 
 // Backup returns the backup record of a volume.
@@ -161,7 +163,8 @@ func (s *Snapshot) Backup(deployment, volume string) (Backup, bool) {
 func (s *Snapshot) Backups() []Backup { return backups().list(s.tables, allRecords()) }
 
 // describe returns the audit message for a run.
-func (c *ReportBackup) describe() string {
+func (c *ReportBackup) describe(r *AuditRecord) string {
+	r.Deployment, r.Node = c.Backup.Deployment, c.Node
 	b := &c.Backup
 	name := b.Deployment + "/" + b.Volume
 	switch {
@@ -193,4 +196,47 @@ func (r *decoder) backup(m *jacov1.Backup) Backup {
 		DockerName: m.GetEngine(), Entries: each(m.GetEntries(), r.backupEntry), Repository: m.GetRepository(), Place: m.GetPlace(),
 		Warnings: each(m.GetWarnings(), r.backupWarning), Folder: m.GetFolder(), Listing: r.backupListing(m.GetListing()),
 	}
+}
+
+// checkBackupOwner checks that a node which reports a backup holds the volume's live copy (the copy
+// that services use). The error wraps ErrConflict. The check applies from formatLineage on.
+//
+// The state machine cannot read compose files, so it cannot always map a name to a volume. Two
+// other checks cover that gap: the leader, which has the files, calls HoldsVolume before proposing,
+// and readers call Backup.Describes.
+func (t *applier) checkBackupOwner(node, engine string, name DataName) error {
+	live := t.liveCopy(engine)
+	if live == nil || live.Node != node {
+		return fmt.Errorf("%w: node %s does not have the live copy of volume %s", ErrConflict, node, engine)
+	}
+	if !t.isVolumeOf(live, name) {
+		return fmt.Errorf("%w: volume %s on node %s is not the volume %s", ErrConflict, engine, node, name)
+	}
+	return nil
+}
+
+func (t *applier) liveCopy(engine string) *Volume {
+	return LiveCopy(volumes().list(t.tables, indexed("engine", engine)), engine)
+}
+
+// isVolumeOf reports whether v can be the volume with the given deployment and compose name. Any
+// node can report a volume with any labels, so labels are trusted only for a volume that the
+// scheduler has used.
+func (t *applier) isVolumeOf(v *Volume, name DataName) bool {
+	old := backups().get(t.tables, name.String())
+	switch {
+	case v.DockerName == desired.BaseVolume(v.DockerName) && desired.VolumeFrom(v.DockerName) == name.String(),
+		old != nil && old.DockerName == v.DockerName,
+		v.Origin != OriginFound && v.Origin != "" && (DataName{v.Deployment, v.Name}) == name:
+		return true
+	case slices.ContainsFunc(replicas().list(t.tables, indexed("node", v.Node)), func(r Replica) bool { return r.Deployment == name.Deployment }):
+		// For a renamed or external volume, the only evidence of ownership is that the deployment
+		// has a replica on the volume's node.
+		return true
+	case v.Deployment != "" && v.Deployment != name.Deployment, old != nil && old.DockerName != "" && t.liveCopy(old.DockerName) != nil:
+		return false
+	}
+	return !slices.ContainsFunc(volumes().list(t.tables, allRecords()), func(other Volume) bool {
+		return other.Node != v.Node && other.DockerName != v.DockerName && other.PinsService() && (DataName{other.Deployment, other.Name}) == name
+	})
 }

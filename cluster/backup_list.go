@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
 // maxKeptBackups and maxForeignBackups limit how many backups a record lists for this cluster and
@@ -60,14 +61,14 @@ func limitEntries(entries []BackupEntry, limit int, now time.Time) []BackupEntry
 
 // Describes reports whether the record belongs to the volume with the given Docker name, or to an
 // earlier or later restore of that volume. Readers must ignore the record if the result is false. A
-// record from before FormatLineage does not store the Docker name, and always matches.
+// record from before formatLineage does not store the Docker name, and always matches.
 func (b *Backup) Describes(engine string) bool {
 	return b.DockerName == "" || desired.BaseVolume(b.DockerName) == desired.BaseVolume(engine)
 }
 
-// WithoutDetails returns the record without the fields that need FormatLineage. Warnings is one of
+// withoutDetails returns the record without the fields that need formatLineage. Warnings is one of
 // those fields, so the message of a BackupNotVerified warning is moved to Unproved.
-func (b Backup) WithoutDetails() Backup {
+func (b Backup) withoutDetails() Backup {
 	if w := b.Warning(BackupNotVerified); w != nil {
 		b.Unproved = w.Message
 	}
@@ -83,7 +84,7 @@ func (b *Backup) Warning(kind BackupWarningKind) *BackupWarning {
 	return nil
 }
 
-// Listed returns the backups in the record, newest first. For a record from before FormatLineage,
+// Listed returns the backups in the record, newest first. For a record from before formatLineage,
 // it derives the entries from the record's timestamps.
 func (b *Backup) Listed() []BackupEntry {
 	if len(b.Entries) > 0 {
@@ -197,3 +198,42 @@ func startedAt(entries []BackupEntry, cluster string, at time.Time) int {
 
 // BackupClockSlack is how far in the future a backup's timestamp may be before it is considered wrong.
 const BackupClockSlack = 5 * time.Minute
+
+// BackupWarningKind identifies why restoring a backup might not recover its service.
+type BackupWarningKind string
+
+// The kinds of backup warnings. They appear in the log, in JSON and in metrics: never rename them.
+const (
+	BackupNotVerified   BackupWarningKind = "not-verified"   // the verification could not run
+	BackupShrank        BackupWarningKind = "shrank"         // less than half the size of the last good backup
+	BackupMissesPath    BackupWarningKind = "misses-path"    // the service writes outside the volume
+	BackupLiveDatabase  BackupWarningKind = "live-database"  // database files were read while the service was running
+	BackupFilesChanged  BackupWarningKind = "files-changed"  // files changed during the backup
+	BackupOlderUnlisted BackupWarningKind = "older-unlisted" // a repository with older backups cannot be read
+	BackupLacksHistory  BackupWarningKind = "lacks-history"  // a backup of the cluster's state lacks segments
+)
+
+// maxBackupWarnings bounds the warnings of one record.
+const maxBackupWarnings = 16
+
+// BackupWarning describes a possible problem with the newest backup of a volume.
+type BackupWarning struct {
+	Kind    BackupWarningKind `json:"kind"`
+	Message string            `json:"message"`
+	Remedy  string            `json:"remedy"`
+	// Path is the file or directory that caused the warning, if there is one.
+	Path string `json:"path,omitempty"`
+	// Baseline is the time of the better backup, for BackupShrank and BackupLacksHistory.
+	Baseline time.Time `json:"baseline,omitzero"`
+}
+
+// String returns the message and the remedy.
+func (w BackupWarning) String() string { return w.Message + "; " + w.Remedy }
+
+func (w *encoder) backupWarning(v BackupWarning) *jacov1.BackupWarning {
+	return &jacov1.BackupWarning{Kind: w.text(string(v.Kind)), Message: w.text(v.Message), Remedy: w.text(v.Remedy), Path: w.text(v.Path), Baseline: w.time(v.Baseline)}
+}
+
+func (r *decoder) backupWarning(m *jacov1.BackupWarning) BackupWarning {
+	return BackupWarning{Kind: BackupWarningKind(m.GetKind()), Message: m.GetMessage(), Remedy: m.GetRemedy(), Path: m.GetPath(), Baseline: r.time(m.GetBaseline())}
+}

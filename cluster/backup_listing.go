@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -67,11 +68,11 @@ func (c *ReportBackupList) Update(b Backup) Backup {
 	return b
 }
 
-func (t *applier) reportBackupList(c *ReportBackupList) error {
+func (c *ReportBackupList) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatChanges); err != nil {
+	if err := t.needFormat(FormatRelease4); err != nil {
 		return err
 	}
 	if err := checkKey(ServiceKey{c.Name.Deployment, c.Name.Volume}); err != nil {
@@ -81,15 +82,16 @@ func (t *applier) reportBackupList(c *ReportBackupList) error {
 		return fmt.Errorf("%w: list of %d backups of %s", ErrInvalid, len(c.Entries), c.Name)
 	}
 	b := Backup{CreateIndex: t.index}
-	if old := backups().get(t.txn, c.Name.String()); old != nil {
+	if old := backups().get(t.tables, c.Name.String()); old != nil {
 		b = *old
 	}
 	b = c.Update(b)
 	b.ModifyIndex, t.changed = t.index, true
-	return backups().put(t.txn, b)
+	return backups().put(t.tables, b)
 }
 
-func (c *ReportBackupList) describe() string {
+func (c *ReportBackupList) describe(r *AuditRecord) string {
+	r.Deployment, r.Node = c.Name.Deployment, c.Node
 	if c.Listing.At.IsZero() {
 		return fmt.Sprintf("the backups of %s at target %s could not be listed: %s", c.Name, c.Target, c.Listing.Problem)
 	}
@@ -105,7 +107,7 @@ func (c *ReportBackupList) describe() string {
 //
 // Apply returns ErrConflict if the volume is not planned on that node.
 type ReportBackupChoice struct {
-	Node, Engine string
+	Node, DockerName string
 	// Parent and AsOf identify the backup; see Lineage.
 	Parent string
 	AsOf   time.Time
@@ -114,24 +116,26 @@ type ReportBackupChoice struct {
 // Kind implements Command.
 func (*ReportBackupChoice) Kind() CommandKind { return KindReportBackupChoice }
 
-func (t *applier) reportBackupChoice(c *ReportBackupChoice) error {
+func (c *ReportBackupChoice) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatChanges); err != nil {
+	if err := t.needFormat(FormatRelease4); err != nil {
 		return err
 	}
-	old := volumes().get(t.txn, VolumeKey(c.Node, c.Engine))
+	old := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName))
 	if old == nil || old.State != VolumePlanned {
-		return fmt.Errorf("%w: no restore of volume %s is planned on node %s", ErrConflict, c.Engine, c.Node)
+		return fmt.Errorf("%w: no restore of volume %s is planned on node %s", ErrConflict, c.DockerName, c.Node)
 	}
 	v := *old
 	v.Origin, v.Parent, v.AsOf = OriginBackup, c.Parent, c.AsOf
 	return t.putVolume(v)
 }
 
-func (c *ReportBackupChoice) describe() string {
-	return fmt.Sprintf("node %s restores volume %s from the backup of %s made at %s", c.Node, c.Engine, c.Parent, c.AsOf.UTC().Format(time.RFC3339))
+func (c *ReportBackupChoice) describe(r *AuditRecord) string {
+	r.Deployment, _, _ = strings.Cut(desired.VolumeFrom(c.DockerName), "/")
+	r.Node = c.Node
+	return fmt.Sprintf("node %s restores volume %s from the backup of %s made at %s", c.Node, c.DockerName, c.Parent, c.AsOf.UTC().Format(time.RFC3339))
 }
 
 func (w *encoder) backupListing(v BackupListing) *jacov1.BackupListing {
@@ -145,11 +149,11 @@ func (r *decoder) backupListing(m *jacov1.BackupListing) BackupListing {
 	return BackupListing{At: r.time(m.GetAt()), Problem: m.GetProblem(), Locked: m.GetLocked(), LockedAt: r.time(m.GetLockedAt())}
 }
 
-func (w *encoder) reportBackupList(c *ReportBackupList) *jacov1.ReportBackupList {
-	return &jacov1.ReportBackupList{
+func (c *ReportBackupList) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportBackupList{ReportBackupList: &jacov1.ReportBackupList{
 		Node: c.Node, Deployment: w.text(c.Name.Deployment), Volume: w.text(c.Name.Volume), Engine: w.text(c.DockerName), Target: w.text(c.Target),
 		Entries: each(c.Entries, w.backupEntry), Listing: w.backupListing(c.Listing),
-	}
+	}}
 }
 
 func (r *decoder) reportBackupList(m *jacov1.ReportBackupList) *ReportBackupList {
@@ -159,10 +163,10 @@ func (r *decoder) reportBackupList(m *jacov1.ReportBackupList) *ReportBackupList
 	}
 }
 
-func (w *encoder) reportBackupChoice(c *ReportBackupChoice) *jacov1.ReportBackupChoice {
-	return &jacov1.ReportBackupChoice{Node: c.Node, Engine: w.text(c.Engine), Parent: w.text(c.Parent), AsOf: w.time(c.AsOf)}
+func (c *ReportBackupChoice) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: &jacov1.ReportBackupChoice{Node: c.Node, Engine: w.text(c.DockerName), Parent: w.text(c.Parent), AsOf: w.time(c.AsOf)}}
 }
 
 func (r *decoder) reportBackupChoice(m *jacov1.ReportBackupChoice) *ReportBackupChoice {
-	return &ReportBackupChoice{Node: m.GetNode(), Engine: m.GetEngine(), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf())}
+	return &ReportBackupChoice{Node: m.GetNode(), DockerName: m.GetEngine(), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf())}
 }

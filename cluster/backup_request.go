@@ -77,7 +77,7 @@ func FindBackupResult(all []BackupResult, name DataName, cause BackupCause) Back
 }
 
 // ReportBackupResult records a BackupResult. A success is final: later reports for the same cause
-// are ignored. The command needs FormatLineage.
+// are ignored. The command needs formatLineage.
 //
 // Apply returns ErrInvalid if:
 //   - a name is invalid;
@@ -107,11 +107,11 @@ func (r *BackupResult) key() string {
 	return fmt.Sprintf("%s/%s/%x", r.Deployment, r.Volume, r.Request[:])
 }
 
-func (t *applier) reportBackupResult(c *ReportBackupResult) error {
+func (c *ReportBackupResult) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatLineage); err != nil {
+	if err := t.needFormat(formatLineage); err != nil {
 		return err
 	}
 	r := c.Result
@@ -126,26 +126,26 @@ func (t *applier) reportBackupResult(c *ReportBackupResult) error {
 		return err
 	}
 	if tagged {
-		if q := tagRequests().get(t.txn, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
+		if q := tagRequests().get(t.tables, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
 			return fmt.Errorf("%w: no tag requests this backup of %s/%s", ErrConflict, r.Deployment, r.Volume)
 		}
 	}
-	if old := backupResults().get(t.txn, r.key()); old != nil && old.BackupCause == r.BackupCause && old.Done() {
+	if old := backupResults().get(t.tables, r.key()); old != nil && old.BackupCause == r.BackupCause && old.Done() {
 		return nil
 	}
 	r.ModifyIndex, t.changed = t.index, true
-	return backupResults().put(t.txn, r)
+	return backupResults().put(t.tables, r)
 }
 
 // dropRequest removes a request and its backup results.
 func (t *applier) dropRequest(q *TagRequest) error {
 	for _, volume := range q.Volumes {
 		r := BackupResult{DataName: DataName{q.Deployment, volume}, BackupCause: BackupCause{Request: q.ID}}
-		if err := backupResults().drop(t.txn, r.key()); err != nil {
+		if err := backupResults().drop(t.tables, r.key()); err != nil {
 			return err
 		}
 	}
-	return tagRequests().drop(t.txn, string(q.ID[:]))
+	return tagRequests().drop(t.tables, string(q.ID[:]))
 }
 
 // BackupResults lists the results of unscheduled backups, by deployment and volume.
@@ -153,16 +153,17 @@ func (s *Snapshot) BackupResults() []BackupResult {
 	return backupResults().list(s.tables, allRecords())
 }
 
-func (r *AuditRecord) describeBackupRequest(q *TagRequest) {
+func (r *AuditRecord) describeBackupRequest(q *TagRequest) string {
 	r.Type = string(KindRequestBackup)
-	r.Message = fmt.Sprintf("%s requested a backup of %s (%s) with the tag %s", q.Signer, q.Deployment, ListNames(q.Volumes), q.Tag)
 	if q.Refused != "" {
 		r.Type = string(EventBackupRefused)
-		r.Message = fmt.Sprintf("the backup tag %s was refused: %s", q.Tag, q.Refused)
+		return fmt.Sprintf("the backup tag %s was refused: %s", q.Tag, q.Refused)
 	}
+	return fmt.Sprintf("%s requested a backup of %s (%s) with the tag %s", q.Signer, q.Deployment, ListNames(q.Volumes), q.Tag)
 }
 
-func (r *AuditRecord) describeBackupResult(result *BackupResult) {
+func (c *ReportBackupResult) describe(r *AuditRecord) string {
+	result := &c.Result
 	r.Deployment, r.Node, r.Revision = result.Deployment, result.Node, RevisionText(result.Revision)
 	cause := "requested by a tag"
 	if !result.Revision.IsZero() {
@@ -172,7 +173,7 @@ func (r *AuditRecord) describeBackupResult(result *BackupResult) {
 	if result.Done() {
 		outcome = "is done and kept until " + result.KeepUntil.UTC().Format(time.RFC3339)
 	}
-	r.Message = fmt.Sprintf("the backup of %s/%s %s %s", result.Deployment, result.Volume, cause, outcome)
+	return fmt.Sprintf("the backup of %s/%s %s %s", result.Deployment, result.Volume, cause, outcome)
 }
 
 func (w *encoder) backupResult(v BackupResult) *jacov1.BackupResult {

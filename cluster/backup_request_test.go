@@ -30,9 +30,9 @@ func shopData() *ReportVolumes {
 
 func TestBackupRequestsNeedFormat9(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatFailover})
+	r.must(&SetFormat{Format: FormatRelease2})
 	for _, c := range []Command{backupTag(), tagResult("")} {
-		if err := r.apply(c).Err; FormatOf(c) != FormatLineage || err == nil || !strings.Contains(err.Error(), "format 9") {
+		if err := r.apply(c).Err; FormatOf(c) != formatLineage || err == nil || !strings.Contains(err.Error(), "format 9") {
 			t.Errorf("%s has format %d: %v", c.Kind(), FormatOf(c), err)
 		}
 	}

@@ -225,7 +225,7 @@ func (c *WriteCertificates) check() error {
 	return nil
 }
 
-func (t *applier) writeCertificates(c *WriteCertificates) error {
+func (c *WriteCertificates) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (t *applier) writeCertificates(c *WriteCertificates) error {
 	if err := t.checkFences(c.Node, c.Fences); err != nil {
 		return err
 	}
-	totals := readCertificateTotals(t.txn)
+	totals := readCertificateTotals(t.tables)
 	for _, key := range c.Delete {
 		if err := t.deleteCertificates(&totals, key); err != nil {
 			return err
@@ -253,11 +253,11 @@ func (t *applier) writeCertificates(c *WriteCertificates) error {
 		return withCode(codeCertificateLimit, fmt.Errorf("%w: the certificate storage is full: %d values of %d bytes, at most %d of %d",
 			ErrConflict, totals.Values, totals.Bytes, MaxCertificates, MaxCertificateTotal))
 	}
-	return certificateSums().put(t.txn, totals)
+	return certificateSums().put(t.tables, totals)
 }
 
 func (t *applier) putCertificate(totals *certificateTotals, c *WriteCertificates, v CertificateValue) error {
-	old := certificates().get(t.txn, v.Key)
+	old := certificates().get(t.tables, v.Key)
 	expected := v.ModifyIndex
 	v.Node, v.Modified, v.CreateIndex, v.ModifyIndex = c.Node, t.now, t.index, t.index
 	switch {
@@ -272,7 +272,7 @@ func (t *applier) putCertificate(totals *certificateTotals, c *WriteCertificates
 	}
 	totals.Values++
 	totals.Bytes += int64(len(v.Ciphertext))
-	return certificates().put(t.txn, v)
+	return certificates().put(t.tables, v)
 }
 
 func (s *certificateTotals) remove(v *CertificateValue) {
@@ -283,16 +283,16 @@ func (s *certificateTotals) remove(v *CertificateValue) {
 // deleteCertificates deletes a key and all keys below it.
 func (t *applier) deleteCertificates(totals *certificateTotals, key string) error {
 	var found []*CertificateValue
-	if v := certificates().get(t.txn, key); v != nil {
+	if v := certificates().get(t.tables, key); v != nil {
 		found = append(found, v)
 	}
-	certificates().walk(t.txn, func(v *CertificateValue) bool {
+	certificates().walk(t.tables, func(v *CertificateValue) bool {
 		found = append(found, v)
 		return true
 	}, keyPrefix(key+"/"))
 	for _, v := range found {
 		totals.remove(v)
-		if err := certificates().drop(t.txn, v.Key); err != nil {
+		if err := certificates().drop(t.tables, v.Key); err != nil {
 			return err
 		}
 	}
@@ -305,11 +305,11 @@ func (t *applier) recordRequest(node string, request RequestID) (done bool, err 
 	if request == (RequestID{}) {
 		return false, fmt.Errorf("%w: a change of the certificate storage without a request", ErrInvalid)
 	}
-	if nodes().get(t.txn, node) == nil {
+	if nodes().get(t.tables, node) == nil {
 		return false, fmt.Errorf("%w: node %q changes the certificate storage and is no member", ErrConflict, node)
 	}
 	w := certificateWriter{Node: node}
-	if old := certificateWriters().get(t.txn, node); old != nil {
+	if old := certificateWriters().get(t.tables, node); old != nil {
 		w = *old
 	}
 	for known := range slices.Chunk(w.Requests, len(request)) {
@@ -322,33 +322,101 @@ func (t *applier) recordRequest(node string, request RequestID) (done bool, err 
 		w.Requests = slices.Clone(w.Requests[len(w.Requests)-most:])
 	}
 	t.changed = true
-	return false, certificateWriters().put(t.txn, w)
+	return false, certificateWriters().put(t.tables, w)
 }
 
 // dropNodeCertificates deletes the locks and request ids of a node that was removed, or replaced by
 // another machine.
 func (t *applier) dropNodeCertificates(node string) error {
-	for _, l := range certificateLocks().list(t.txn, indexed("node", node)) {
-		if err := certificateLocks().drop(t.txn, l.Name); err != nil {
+	for _, l := range certificateLocks().list(t.tables, indexed("node", node)) {
+		if err := certificateLocks().drop(t.tables, l.Name); err != nil {
 			return err
 		}
 	}
-	return certificateWriters().drop(t.txn, node)
+	return certificateWriters().drop(t.tables, node)
 }
 
 // forgetCertificateRecipient removes a node from the recipients of all certificate values. See
 // forgetRecipient.
 func (t *applier) forgetCertificateRecipient(name string) error {
-	for _, v := range certificates().list(t.txn, allRecords()) {
+	for _, v := range certificates().list(t.tables, allRecords()) {
 		if !slices.Contains(v.Recipients, name) {
 			continue
 		}
 		v.Recipients = slices.DeleteFunc(slices.Clone(v.Recipients), func(r string) bool { return r == name })
 		v.ModifyIndex = t.index
 		t.changed = true
-		if err := certificates().put(t.txn, v); err != nil {
+		if err := certificates().put(t.tables, v); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Certificate returns a value of the certificate storage.
+func (s *Snapshot) Certificate(key string) (CertificateValue, bool) {
+	return find(s, certificates(), key)
+}
+
+// Certificates returns the certificate storage's values below a path, sorted by key. The path ""
+// selects all values. A value whose key equals path is not included.
+func (s *Snapshot) Certificates(path string) []CertificateValue {
+	if path == "" {
+		return certificates().list(s.tables, allRecords())
+	}
+	return certificates().list(s.tables, keyPrefix(path+"/"))
+}
+
+// CertificateEntry is a value, or a directory that is implied by the keys below it.
+type CertificateEntry struct {
+	CertificateValue // only Key is set for a directory
+	Directory        bool
+}
+
+// CertificateEntries returns the children of a path in the certificate storage, sorted by key, or
+// all descendants if recursive is set. The boolean is false if the path is neither a directory nor
+// a value. A value has no children unless its key is also a directory of other keys.
+func (s *Snapshot) CertificateEntries(path string, recursive bool) ([]CertificateEntry, bool) {
+	below := ""
+	if path != "" {
+		below = path + "/"
+	}
+	var out []CertificateEntry
+	last := "" // the most recently listed directory
+	for _, v := range s.Certificates(path) {
+		rest := v.Key[len(below):]
+		for at := 0; ; {
+			i := strings.IndexByte(rest[at:], '/')
+			if i < 0 {
+				out = append(out, CertificateEntry{CertificateValue: v})
+				break
+			}
+			at += i
+			directory := below + rest[:at]
+			if !strings.HasPrefix(last+"/", directory+"/") {
+				out = append(out, CertificateEntry{CertificateValue: CertificateValue{Key: directory}, Directory: true})
+				last = directory
+			}
+			if !recursive {
+				break
+			}
+			at++
+		}
+	}
+	if len(out) == 0 {
+		_, found := s.Certificate(path)
+		return nil, found || path == ""
+	}
+	return out, true
+}
+
+// CertificateLock returns the lock with the given name. An existing lock may have expired; see
+// CertificateLock.Held.
+func (s *Snapshot) CertificateLock(name string) (CertificateLock, bool) {
+	return find(s, certificateLocks(), name)
+}
+
+// CertificateLocks lists all locks of the certificate storage.
+func (s *Snapshot) CertificateLocks() []CertificateLock {
+	return certificateLocks().list(s.tables, allRecords())
 }

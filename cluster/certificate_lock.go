@@ -95,7 +95,7 @@ func (c *LockCertificates) check() error {
 	return checkCertificateText("certificate lock", c.Acquire)
 }
 
-func (t *applier) lockCertificates(c *LockCertificates) error {
+func (c *LockCertificates) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (t *applier) lockCertificates(c *LockCertificates) error {
 	}
 	for _, f := range c.Release {
 		if t.holds(c.Node, f) != nil {
-			if err := certificateLocks().drop(t.txn, f.Lock); err != nil {
+			if err := certificateLocks().drop(t.tables, f.Lock); err != nil {
 				return err
 			}
 		}
@@ -135,7 +135,7 @@ func (t *applier) renewLocks(c *LockCertificates) error {
 		if until := t.proposed.Add(c.Lease); until.After(l.ExpiresAt) {
 			l.ExpiresAt = until
 		}
-		if err := certificateLocks().put(t.txn, l); err != nil {
+		if err := certificateLocks().put(t.tables, l); err != nil {
 			return err
 		}
 	}
@@ -146,14 +146,14 @@ func (t *applier) renewLocks(c *LockCertificates) error {
 }
 
 func (t *applier) acquireLock(c *LockCertificates) error {
-	if old := certificateLocks().get(t.txn, c.Acquire); old != nil {
+	if old := certificateLocks().get(t.tables, c.Acquire); old != nil {
 		if t.blocks(old, c) {
 			return withCode(codeLockHeld, fmt.Errorf("%w: certificate lock %s is held by node %s", ErrConflict, old.Name, old.Node))
 		}
-	} else if len(certificateLocks().list(t.txn, indexed("node", c.Node))) >= maxCertificateLocks {
+	} else if len(certificateLocks().list(t.tables, indexed("node", c.Node))) >= maxCertificateLocks {
 		return fmt.Errorf("%w: node %s holds %d certificate locks", ErrConflict, c.Node, maxCertificateLocks)
 	}
-	return certificateLocks().put(t.txn, CertificateLock{
+	return certificateLocks().put(t.tables, CertificateLock{
 		Name: c.Acquire, Node: c.Node, Session: c.Session, Token: t.index,
 		ExpiresAt: t.proposed.Add(c.Lease), ModifyIndex: t.index,
 	})
@@ -164,7 +164,7 @@ func (t *applier) blocks(l *CertificateLock, c *LockCertificates) bool {
 	if l.Node == c.Node && l.Session == c.Session {
 		return false
 	}
-	return l.Held(t.proposed, nodes().get(t.txn, l.Node))
+	return l.Held(t.proposed, nodes().get(t.tables, l.Node))
 }
 
 // Held reports whether the lock excludes other callers at the given time on the leader's clock. The
@@ -176,7 +176,7 @@ func (l *CertificateLock) Held(at time.Time, node *Node) bool {
 // holds returns the lock named f.Lock if the node holds it with the token f.Token, and otherwise
 // nil. An expired lock still belongs to the node until another caller acquires it.
 func (t *applier) holds(node string, f CertificateFence) *CertificateLock {
-	if l := certificateLocks().get(t.txn, f.Lock); l != nil && l.Node == node && l.Token == f.Token {
+	if l := certificateLocks().get(t.tables, f.Lock); l != nil && l.Node == node && l.Token == f.Token {
 		return l
 	}
 	return nil

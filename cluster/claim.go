@@ -3,7 +3,9 @@ package cluster
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/desired"
@@ -61,7 +63,7 @@ func (s *State) Date(command Command, now time.Time) time.Time {
 	return date
 }
 
-func (t *applier) advanceRevision(a *AdvanceRevision) error {
+func (a *AdvanceRevision) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -70,7 +72,7 @@ func (t *applier) advanceRevision(a *AdvanceRevision) error {
 		return fmt.Errorf("%w: claim from %s to %s", ErrInvalid, c.From, c.Commit)
 	}
 	number := uint64(1)
-	if last := lastClaim(t.txn); last != nil {
+	if last := lastClaim(t.tables); last != nil {
 		if last.Repeats(c) {
 			return nil
 		}
@@ -79,7 +81,7 @@ func (t *applier) advanceRevision(a *AdvanceRevision) error {
 	if c.Number != number {
 		return fmt.Errorf("%w: claim %d, the next is %d", ErrConflict, c.Number, number)
 	}
-	if knownObjects().get(t.txn, string(c.Commit[:])) == nil {
+	if knownObjects().get(t.tables, string(c.Commit[:])) == nil {
 		return fmt.Errorf("%w: claim %d: commit %s was not stored", ErrConflict, c.Number, c.Commit)
 	}
 	if err := t.checkTags(c); err != nil {
@@ -88,20 +90,20 @@ func (t *applier) advanceRevision(a *AdvanceRevision) error {
 	// Use the proposed time, not the applied time. The applied time never decreases, so a single
 	// entry dated in the future would affect every later claim.
 	c.Time, c.Index = t.proposed, t.index
-	c.Rules = RulesOf(metas().get(t.txn, single).format())
+	c.Rules = RulesOf(metas().get(t.tables, single).format())
 	t.changed = true
-	return claims().put(t.txn, c)
+	return claims().put(t.tables, c)
 }
 
 // RulesOf returns the version of the approval rules that applies to claims made under the given log
 // format.
 func RulesOf(format uint32) signing.Rules {
 	switch {
-	case format >= FormatChanges:
+	case format >= FormatRelease4:
 		return signing.RulesChanges
-	case format >= FormatDelivery:
+	case format >= FormatRelease3:
 		return signing.RulesFleetSize
-	case format >= FormatRevocation:
+	case format >= formatRevocation:
 		return signing.RulesSections
 	}
 	return signing.RulesWholeFile
@@ -126,7 +128,7 @@ func (t *applier) checkTags(c Claim) error {
 		if bytes.Compare(id[:], last[:]) <= 0 {
 			return fmt.Errorf("%w: claim %d: its tags are not in the order of their ids", ErrInvalid, c.Number)
 		}
-		if knownObjects().get(t.txn, string(id[:])) == nil {
+		if knownObjects().get(t.tables, string(id[:])) == nil {
 			return fmt.Errorf("%w: claim %d: tag %s was not stored", ErrConflict, c.Number, id)
 		}
 		last = id
@@ -140,3 +142,73 @@ func (c *Claim) Repeats(next Claim) bool {
 	return c.Number == next.Number && c.From == next.From && c.Commit == next.Commit && c.Digest == next.Digest &&
 		slices.Equal(c.Tags, next.Tags)
 }
+
+// DeclaredImages is the signing.ImageReader of the rules before signing.RulesChanges.
+func DeclaredImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
+	return asDeclared(desired.ServiceImages(files, deployment, "deployments/"+folder, environment))
+}
+
+// budgetedImages is the signing.ImageReader of signing.RulesChanges.
+func budgetedImages(files fs.FS, deployment, folder, environment string) ([]signing.DeclaredImage, error) {
+	return asDeclared(desired.ServiceImagesBudgeted(files, deployment, "deployments/"+folder, environment))
+}
+
+func asDeclared(images []desired.ServiceImage, err error) ([]signing.DeclaredImage, error) {
+	return each(images, func(i desired.ServiceImage) signing.DeclaredImage { return signing.DeclaredImage(i) }), err
+}
+
+// PromotionEvents returns an event for each promotion between two positions.
+func PromotionEvents(before, after signing.Position) []Event {
+	return each(after.PromotedSince(before), func(p signing.UnitPromotion) Event {
+		event := Event{Type: EventPromoted, Deployment: p.Unit, Revision: p.Revision, Message: strings.Join(p.Describe(), "; ")}
+		if len(p.Overrides) > 0 {
+			event.Type = EventPromotionOverridden
+		}
+		return event
+	})
+}
+
+// keptRefusals limits the size of the refusal table. Older refusals remain in the audit log.
+const keptRefusals = 128
+
+func refusals() table[Refusal] {
+	return table[Refusal]{
+		in:      func(t *tables) *rows { return &t.refusals },
+		key:     func(r *Refusal) string { return numberKey(r.CreateIndex) },
+		indexes: map[string]func(*Refusal) string{"head": func(r *Refusal) string { return r.Head.String() }},
+	}
+}
+
+// lastRefusal returns the newest refusal, or nil if there is none.
+func lastRefusal(tx *tables) *Refusal { return refusals().last(tx) }
+
+func (c *RecordRefusal) apply(t *applier) error {
+	if err := t.initialized(); err != nil {
+		return err
+	}
+	r := c.Refusal
+	if r.Head.IsZero() || r.Reason == "" {
+		return fmt.Errorf("%w: a refusal needs a head and a reason", ErrInvalid)
+	}
+	for _, known := range refusals().list(t.tables, indexed("head", r.Head.String())) {
+		if known.Reason == r.Reason {
+			return nil
+		}
+	}
+	r.Time, r.CreateIndex = t.now, t.index
+	t.changed = true
+	if err := refusals().put(t.tables, r); err != nil {
+		return err
+	}
+	all := refusals().list(t.tables, allRecords())
+	for i := range len(all) - keptRefusals {
+		if err := refusals().drop(t.tables, numberKey(all[i].CreateIndex)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ReasonWrongTime is the reason for refusing a claim whose timestamp does not match the time at
+// which it was made. The text is stored in journals and reports: never change it.
+const ReasonWrongTime signing.Reason = "wrong-time"

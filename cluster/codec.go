@@ -16,7 +16,10 @@ import (
 func Encode(e Entry) ([]byte, error) {
 	w := &encoder{}
 	m := &jacov1.Entry{Time: w.time(e.Time), Actor: w.actor(e.Actor)}
-	w.command(m, e.Command)
+	if e.Command == nil {
+		return nil, fmt.Errorf("encode entry: %w: no command", ErrInvalid)
+	}
+	e.Command.encode(w, m)
 	if w.err != nil {
 		return nil, fmt.Errorf("encode entry: %w", w.err)
 	}
@@ -130,3 +133,9 @@ func DecodeMeta(body []byte) (Meta, error) {
 	meta := r.meta(m)
 	return meta, r.err
 }
+
+// errAuditForm is the result of applying the audit log's form of a command, which Decode rejects.
+var errAuditForm = fmt.Errorf("%w: the audit log's form of a command", ErrUnknownCommand)
+
+func (*objectDigests) apply(*applier) error      { return errAuditForm }
+func (*certificateDigests) apply(*applier) error { return errAuditForm }

@@ -70,11 +70,11 @@ func (r *decoder) fence(m *jacov1.CertificateFence) CertificateFence {
 	return CertificateFence{Lock: m.GetLock(), Token: m.GetToken()}
 }
 
-func (w *encoder) writeCertificates(c *WriteCertificates) *jacov1.WriteCertificates {
-	return &jacov1.WriteCertificates{
+func (c *WriteCertificates) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_WriteCertificates{WriteCertificates: &jacov1.WriteCertificates{
 		Node: c.Node, Request: w.request(c.Request), Fences: each(c.Fences, w.fence), Put: each(c.Put, w.certificate),
 		Delete: c.Delete, Reseal: c.Reseal,
-	}
+	}}
 }
 
 func (r *decoder) writeCertificates(m *jacov1.WriteCertificates) *WriteCertificates {
@@ -84,11 +84,11 @@ func (r *decoder) writeCertificates(m *jacov1.WriteCertificates) *WriteCertifica
 	}
 }
 
-func (w *encoder) certificateDigests(c *certificateDigests) *jacov1.CertificateDigests {
-	return &jacov1.CertificateDigests{
+func (c *certificateDigests) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_CertificateDigests{CertificateDigests: &jacov1.CertificateDigests{
 		Node: c.Node, Request: w.request(c.Request), Fences: each(c.Fences, w.fence), Put: each(c.Put, w.certificateDigest),
 		Delete: c.Delete, Reseal: c.Reseal,
-	}
+	}}
 }
 
 func (r *decoder) certificateDigests(m *jacov1.CertificateDigests) *certificateDigests {
@@ -112,11 +112,11 @@ func (r *decoder) certificateDigest(m *jacov1.CertificateDigest) certificateDige
 	}
 }
 
-func (w *encoder) lockCertificates(c *LockCertificates) *jacov1.LockCertificates {
-	return &jacov1.LockCertificates{
+func (c *LockCertificates) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_LockCertificates{LockCertificates: &jacov1.LockCertificates{
 		Node: c.Node, Request: w.request(c.Request), Session: c.Session, LeaseNanoseconds: int64(c.Lease), Acquire: c.Acquire,
 		Renew: each(c.Renew, w.fence), Release: each(c.Release, w.fence),
-	}
+	}}
 }
 
 func (r *decoder) lockCertificates(m *jacov1.LockCertificates) *LockCertificates {

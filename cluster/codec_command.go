@@ -16,69 +16,95 @@ func (r *decoder) actor(m *jacov1.Actor) Actor {
 	return Actor{Kind: ActorKind(m.GetKind()), Name: m.GetName()}
 }
 
-// command encodes c into m.Command.
-func (w *encoder) command(m *jacov1.Entry, c Command) {
-	switch c := c.(type) {
-	case *InitCluster:
-		m.Command = &jacov1.Entry_InitCluster{InitCluster: &jacov1.InitCluster{Meta: w.meta(c.Meta), Node: w.node(c.Node)}}
-	case *UpdateNode:
-		m.Command = &jacov1.Entry_UpdateNode{UpdateNode: &jacov1.UpdateNode{Node: w.node(c.Node), Expect: c.Expect}}
-	case *PutObjects:
-		m.Command = &jacov1.Entry_PutObjects{PutObjects: &jacov1.PutObjects{Objects: each(c.Objects, w.object)}}
-	case *AdvanceRevision:
-		m.Command = &jacov1.Entry_AdvanceRevision{AdvanceRevision: &jacov1.AdvanceRevision{Claim: w.claim(c.Claim)}}
-	case *RetireEvidence:
-		m.Command = &jacov1.Entry_RetireEvidence{RetireEvidence: w.retireEvidence(c)}
-	case *RecordRefusal:
-		m.Command = &jacov1.Entry_RecordRefusal{RecordRefusal: &jacov1.RecordRefusal{Refusal: w.refusal(c.Refusal)}}
-	case *SetSync:
-		m.Command = &jacov1.Entry_SetSync{SetSync: &jacov1.SetSync{
-			State: string(c.State), Reason: w.text(c.Reason), Head: w.hash(c.Head), Awaits: w.pending(c.WaitsFor),
-			Unsigned: w.pendingList(c.Unsigned),
-		}}
-	case *ApplyPlan:
-		m.Command = &jacov1.Entry_ApplyPlan{ApplyPlan: w.plan(c)}
-	case *ReportReplicas:
-		m.Command = &jacov1.Entry_ReportReplicas{ReportReplicas: &jacov1.ReportReplicas{
-			Node: c.Node, Reports: each(c.Reports, w.report),
-		}}
-	case *RecordEvents:
-		m.Command = &jacov1.Entry_RecordEvents{RecordEvents: &jacov1.RecordEvents{Events: each(c.Events, w.event)}}
-	case *PutSealed:
-		m.Command = &jacov1.Entry_PutSealed{PutSealed: &jacov1.PutSealed{Items: each(c.Items, w.sealed)}}
-	case *PutToken:
-		m.Command = &jacov1.Entry_PutToken{PutToken: &jacov1.PutToken{Token: w.token(c.Token)}}
-	case *RevokeToken:
-		m.Command = &jacov1.Entry_RevokeToken{RevokeToken: &jacov1.RevokeToken{Id: c.ID, Name: c.Name, Reason: w.text(c.Reason)}}
-	case *AdmitNode:
-		m.Command = &jacov1.Entry_AdmitNode{AdmitNode: &jacov1.AdmitNode{Node: w.node(c.Node), Token: c.Token}}
-	case *RemoveNode:
-		m.Command = &jacov1.Entry_RemoveNode{RemoveNode: &jacov1.RemoveNode{Name: c.Name, Reason: w.text(c.Reason)}}
-	case *ReportMesh:
-		m.Command = &jacov1.Entry_ReportMesh{ReportMesh: &jacov1.ReportMesh{
-			Node: c.Node, PublicKey: w.digest(c.PublicKey), Port: uint32(c.Port), Mode: c.Mode, Clean: c.Clean,
-		}}
-	case *WriteCertificates:
-		m.Command = &jacov1.Entry_WriteCertificates{WriteCertificates: w.writeCertificates(c)}
-	case *LockCertificates:
-		m.Command = &jacov1.Entry_LockCertificates{LockCertificates: w.lockCertificates(c)}
-	case *SetFormat:
-		m.Command = &jacov1.Entry_SetFormat{SetFormat: &jacov1.SetFormat{Format: c.Format}}
-	case *MoveRepo:
-		m.Command = &jacov1.Entry_MoveRepo{MoveRepo: w.moveRepo(c)}
-	case *RequestRun:
-		m.Command = &jacov1.Entry_RequestRun{RequestRun: &jacov1.RequestRun{Request: w.runRequest(c.Request)}}
-	case *ReportVolumes, *ReportBackupResult, *ReportFencing, *ReportCopy, *ReportBackup, *ReportBackupList, *ReportBackupChoice:
-		w.volumeCommand(m, c)
-	case keyringCommand:
-		c.encode(w, m)
-	case *certificateDigests:
-		m.Command = &jacov1.Entry_CertificateDigests{CertificateDigests: w.certificateDigests(c)}
-	case *objectDigests:
-		m.Command = &jacov1.Entry_ObjectDigests{ObjectDigests: &jacov1.ObjectDigests{Objects: each(c.Objects, w.objectDigest)}}
-	default:
-		w.fail(fmt.Errorf("%w: command of type %T", ErrInvalid, c))
-	}
+func (c *InitCluster) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_InitCluster{InitCluster: &jacov1.InitCluster{Meta: w.meta(c.Meta), Node: w.node(c.Node)}}
+}
+
+func (c *UpdateNode) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_UpdateNode{UpdateNode: &jacov1.UpdateNode{Node: w.node(c.Node), Expect: c.Expect}}
+}
+
+func (c *PutObjects) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_PutObjects{PutObjects: &jacov1.PutObjects{Objects: each(c.Objects, w.object)}}
+}
+
+func (c *AdvanceRevision) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_AdvanceRevision{AdvanceRevision: &jacov1.AdvanceRevision{Claim: w.claim(c.Claim)}}
+}
+
+func (c *RecordRefusal) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RecordRefusal{RecordRefusal: &jacov1.RecordRefusal{Refusal: w.refusal(c.Refusal)}}
+}
+
+func (c *SetSync) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_SetSync{SetSync: &jacov1.SetSync{
+		State: string(c.State), Reason: w.text(c.Reason), Head: w.hash(c.Head), Awaits: w.pending(c.WaitsFor),
+		Unsigned: w.pendingList(c.Unsigned),
+	}}
+}
+
+func (c *ReportReplicas) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportReplicas{ReportReplicas: &jacov1.ReportReplicas{
+		Node: c.Node, Reports: each(c.Reports, w.report),
+	}}
+}
+
+func (c *RecordEvents) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RecordEvents{RecordEvents: &jacov1.RecordEvents{Events: each(c.Events, w.event)}}
+}
+
+func (c *PutSealed) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_PutSealed{PutSealed: &jacov1.PutSealed{Items: each(c.Items, w.sealed)}}
+}
+
+func (c *PutToken) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_PutToken{PutToken: &jacov1.PutToken{Token: w.token(c.Token)}}
+}
+
+func (c *RevokeToken) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RevokeToken{RevokeToken: &jacov1.RevokeToken{Id: c.ID, Name: c.Name, Reason: w.text(c.Reason)}}
+}
+
+func (c *AdmitNode) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_AdmitNode{AdmitNode: &jacov1.AdmitNode{Node: w.node(c.Node), Token: c.Token}}
+}
+
+func (c *RemoveNode) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RemoveNode{RemoveNode: &jacov1.RemoveNode{Name: c.Name, Reason: w.text(c.Reason)}}
+}
+
+func (c *ReportMesh) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportMesh{ReportMesh: &jacov1.ReportMesh{
+		Node: c.Node, PublicKey: w.digest(c.PublicKey), Port: uint32(c.Port), Mode: c.Mode, Clean: c.Clean,
+	}}
+}
+
+func (c *SetFormat) encode(_ *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_SetFormat{SetFormat: &jacov1.SetFormat{Format: c.Format}}
+}
+
+func (c *MoveRepo) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_MoveRepo{MoveRepo: w.moveRepo(c)}
+}
+
+func (c *RequestRun) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RequestRun{RequestRun: &jacov1.RequestRun{Request: w.runRequest(c.Request)}}
+}
+
+func (c *objectDigests) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ObjectDigests{ObjectDigests: &jacov1.ObjectDigests{Objects: each(c.Objects, w.objectDigest)}}
+}
+
+func (c *ReportBackupResult) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportBackupResult{ReportBackupResult: &jacov1.ReportBackupResult{Engine: w.text(c.DockerName), Result: w.backupResult(c.Result)}}
+}
+
+func (c *ReportFencing) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportFencing{ReportFencing: &jacov1.ReportFencing{Node: c.Node, Volumes: each(c.Volumes, w.text)}}
+}
+
+func (c *ReportBackup) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.DockerName), Backup: w.backup(c.Backup)}}
 }
 
 // command decodes m.Command. An entry without a command is malformed.
@@ -123,15 +149,40 @@ func (r *decoder) command(m *jacov1.Entry) Command {
 		return r.lockCertificates(c.LockCertificates)
 	case *jacov1.Entry_SetFormat:
 		return &SetFormat{Format: r.format(c.SetFormat.GetFormat())}
-	case *jacov1.Entry_RotateCa, *jacov1.Entry_ReportKeys, *jacov1.Entry_RotateSecret, *jacov1.Entry_ReportBackupKeyRead:
-		return r.keyringCommand(m)
+	case *jacov1.Entry_RotateCa:
+		p := c.RotateCa
+		return &RotateCA{Step: RotationStep(p.GetStep()), CA: r.ca(p.GetCa()), Key: r.sealed(p.GetKey())}
+	case *jacov1.Entry_ReportKeys:
+		p := c.ReportKeys
+		return &ReportKeys{
+			Node: p.GetNode(), Generation: p.GetGeneration(), Stage: KeyStage(p.GetStage()),
+			CertificateKey: r.digest(p.GetCertificateKey()), SealKey: p.GetSealKey(),
+		}
+	case *jacov1.Entry_RotateSecret:
+		p := c.RotateSecret
+		return &RotateSecret{
+			Step: RotationStep(p.GetStep()), Generation: p.GetGeneration(), Stale: r.staleSecrets(p.GetStale()), Items: each(p.GetItems(), r.sealed),
+		}
+	case *jacov1.Entry_ReportBackupKeyRead:
+		return &ReportBackupKeyRead{Generation: c.ReportBackupKeyRead.GetGeneration()}
 	case *jacov1.Entry_MoveRepo:
 		return r.moveRepo(c.MoveRepo)
 	case *jacov1.Entry_RequestRun:
 		return &RequestRun{Request: r.runRequest(c.RequestRun.GetRequest())}
-	case *jacov1.Entry_ReportVolumes, *jacov1.Entry_ReportBackupResult, *jacov1.Entry_ReportFencing, *jacov1.Entry_ReportCopy, *jacov1.Entry_ReportBackup,
-		*jacov1.Entry_ReportBackupList, *jacov1.Entry_ReportBackupChoice:
-		return r.volumeCommand(m)
+	case *jacov1.Entry_ReportVolumes:
+		return r.reportVolumes(c.ReportVolumes)
+	case *jacov1.Entry_ReportBackupResult:
+		return &ReportBackupResult{DockerName: c.ReportBackupResult.GetEngine(), Result: r.backupResult(c.ReportBackupResult.GetResult())}
+	case *jacov1.Entry_ReportFencing:
+		return &ReportFencing{Node: c.ReportFencing.GetNode(), Volumes: c.ReportFencing.GetVolumes()}
+	case *jacov1.Entry_ReportCopy:
+		return r.reportCopy(c.ReportCopy)
+	case *jacov1.Entry_ReportBackupList:
+		return r.reportBackupList(c.ReportBackupList)
+	case *jacov1.Entry_ReportBackupChoice:
+		return r.reportBackupChoice(c.ReportBackupChoice)
+	case *jacov1.Entry_ReportBackup:
+		return &ReportBackup{Node: c.ReportBackup.GetNode(), DockerName: c.ReportBackup.GetEngine(), Backup: r.backup(c.ReportBackup.GetBackup())}
 	case *jacov1.Entry_CertificateDigests:
 		return r.certificateDigests(c.CertificateDigests)
 	case *jacov1.Entry_ObjectDigests:
@@ -148,23 +199,23 @@ func (r *decoder) setSync(m *jacov1.SetSync) *SetSync {
 	}
 }
 
-func (w *encoder) plan(p *ApplyPlan) *jacov1.ApplyPlan {
-	return &jacov1.ApplyPlan{
-		Expect:      each(p.Expect, w.expectation),
-		Create:      each(p.Create, w.replica),
-		Stop:        p.Stop,
-		Remove:      p.Remove,
-		Services:    each(p.Services, w.service),
-		DropService: each(p.DropService, w.serviceKey),
-		Deployments: each(p.Deployments, w.deployment),
-		DropStatus:  p.DropDeployments,
-		Lose:        p.Lose,
-		Blocks:      each(p.Blocks, w.nodeBlock),
-		Slices:      each(p.Slices, w.slice),
-		DropSlices:  each(p.DropSlices, w.sliceKey),
-		Volumes:     each(p.Volumes, w.volume),
-		HostPaths:   each(p.HostPaths, w.hostPath),
-	}
+func (c *ApplyPlan) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ApplyPlan{ApplyPlan: &jacov1.ApplyPlan{
+		Expect:      each(c.Expect, w.expectation),
+		Create:      each(c.Create, w.replica),
+		Stop:        c.Stop,
+		Remove:      c.Remove,
+		Services:    each(c.Services, w.service),
+		DropService: each(c.DropService, w.serviceKey),
+		Deployments: each(c.Deployments, w.deployment),
+		DropStatus:  c.DropDeployments,
+		Lose:        c.Lose,
+		Blocks:      each(c.Blocks, w.nodeBlock),
+		Slices:      each(c.Slices, w.slice),
+		DropSlices:  each(c.DropSlices, w.sliceKey),
+		Volumes:     each(c.Volumes, w.volume),
+		HostPaths:   each(c.HostPaths, w.hostPath),
+	}}
 }
 
 func (r *decoder) plan(m *jacov1.ApplyPlan) *ApplyPlan {

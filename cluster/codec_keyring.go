@@ -8,7 +8,7 @@ func (k *Keyring) isEmpty() bool {
 }
 
 // keyring encodes k. It returns nil for an empty keyring, so that versions older than
-// FormatRevocation can still read the record.
+// formatRevocation can still read the record.
 func (w *encoder) keyring(k Keyring) *jacov1.Keyring {
 	if k.isEmpty() {
 		return nil
@@ -64,21 +64,4 @@ func (c *RotateSecret) encode(w *encoder, entry *jacov1.Entry) {
 
 func (c *ReportBackupKeyRead) encode(_ *encoder, entry *jacov1.Entry) {
 	entry.Command = &jacov1.Entry_ReportBackupKeyRead{ReportBackupKeyRead: &jacov1.ReportBackupKeyRead{Generation: c.Generation}}
-}
-
-// keyringCommand decodes an entry that holds a command of a key rotation.
-func (r *decoder) keyringCommand(entry *jacov1.Entry) keyringCommand {
-	if m := entry.GetRotateCa(); m != nil {
-		return &RotateCA{Step: RotationStep(m.GetStep()), CA: r.ca(m.GetCa()), Key: r.sealed(m.GetKey())}
-	}
-	if m := entry.GetReportKeys(); m != nil {
-		return &ReportKeys{
-			Node: m.GetNode(), Generation: m.GetGeneration(), Stage: KeyStage(m.GetStage()),
-			CertificateKey: r.digest(m.GetCertificateKey()), SealKey: m.GetSealKey(),
-		}
-	}
-	if m := entry.GetRotateSecret(); m != nil {
-		return &RotateSecret{Step: RotationStep(m.GetStep()), Generation: m.GetGeneration(), Stale: r.staleSecrets(m.GetStale()), Items: each(m.GetItems(), r.sealed)}
-	}
-	return &ReportBackupKeyRead{Generation: entry.GetReportBackupKeyRead().GetGeneration()}
 }

@@ -208,7 +208,6 @@ func TestDecodeRefuses(t *testing.T) {
 func TestEncodeRefuses(t *testing.T) {
 	tests := map[string]Entry{
 		"no command":          {Time: start},
-		"foreign command":     {Command: foreignCommand{}},
 		"unknown phase":       {Command: &ApplyPlan{Create: []Replica{{Phase: "Dancing"}}}},
 		"unknown table":       {Command: &ApplyPlan{Expect: []Expectation{{Kind: "star"}}}},
 		"no type of object":   {Command: &PutObjects{Objects: []StoredObject{{Object: anchorObject().Object}, {}}}},
@@ -224,10 +223,6 @@ func TestEncodeRefuses(t *testing.T) {
 		})
 	}
 }
-
-type foreignCommand struct{}
-
-func (foreignCommand) Kind() CommandKind { return "foreign" }
 
 func TestEncodeMakesTextValid(t *testing.T) {
 	data, err := Encode(Entry{Command: &ReportReplicas{Node: "n", Reports: []ReplicaReport{{ID: "a", Reason: "log: \xff\xfe!"}}}})

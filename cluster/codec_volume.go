@@ -38,8 +38,8 @@ func (r *decoder) inventory(m *jacov1.Inventory) Inventory {
 	return Inventory{Node: m.GetNode(), At: r.time(m.GetAt()), ModifyIndex: m.GetModifyIndex()}
 }
 
-func (w *encoder) reportVolumes(c *ReportVolumes) *jacov1.ReportVolumes {
-	return &jacov1.ReportVolumes{Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed, Paths: each(c.Paths, w.pathReport)}
+func (c *ReportVolumes) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportVolumes{ReportVolumes: &jacov1.ReportVolumes{Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed, Paths: each(c.Paths, w.pathReport)}}
 }
 
 func (r *decoder) reportVolumes(m *jacov1.ReportVolumes) *ReportVolumes {
@@ -62,10 +62,10 @@ func (r *decoder) volumeReport(m *jacov1.VolumeReport) VolumeReport {
 	}
 }
 
-func (w *encoder) reportCopy(c *ReportCopy) *jacov1.ReportCopy {
-	return &jacov1.ReportCopy{
+func (c *ReportCopy) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_ReportCopy{ReportCopy: &jacov1.ReportCopy{
 		Node: c.Node, Engine: w.text(c.DockerName), Generation: c.Generation, Step: string(c.Step), Copied: c.Copied, Size: c.Size, Problem: w.text(c.Problem),
-	}
+	}}
 }
 
 func (r *decoder) reportCopy(m *jacov1.ReportCopy) *ReportCopy {
@@ -81,46 +81,4 @@ func (r *decoder) format(format uint32) uint32 {
 		return 0
 	}
 	return format
-}
-
-// volumeCommand encodes a node's report on its volumes or their backups into m.Command.
-func (w *encoder) volumeCommand(m *jacov1.Entry, c Command) {
-	switch c := c.(type) {
-	case *ReportVolumes:
-		m.Command = &jacov1.Entry_ReportVolumes{ReportVolumes: w.reportVolumes(c)}
-	case *ReportBackupResult:
-		m.Command = &jacov1.Entry_ReportBackupResult{ReportBackupResult: &jacov1.ReportBackupResult{Engine: w.text(c.DockerName), Result: w.backupResult(c.Result)}}
-	case *ReportFencing:
-		m.Command = &jacov1.Entry_ReportFencing{ReportFencing: &jacov1.ReportFencing{Node: c.Node, Volumes: each(c.Volumes, w.text)}}
-	case *ReportCopy:
-		m.Command = &jacov1.Entry_ReportCopy{ReportCopy: w.reportCopy(c)}
-	case *ReportBackupList:
-		m.Command = &jacov1.Entry_ReportBackupList{ReportBackupList: w.reportBackupList(c)}
-	case *ReportBackupChoice:
-		m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: w.reportBackupChoice(c)}
-	case *ReportBackup:
-		m.Command = &jacov1.Entry_ReportBackup{ReportBackup: &jacov1.ReportBackup{Node: c.Node, Engine: w.text(c.DockerName), Backup: w.backup(c.Backup)}}
-	}
-}
-
-// volumeCommand decodes a node's report on its volumes or their backups. It returns nil for any other
-// command.
-func (r *decoder) volumeCommand(m *jacov1.Entry) Command {
-	switch c := m.GetCommand().(type) {
-	case *jacov1.Entry_ReportVolumes:
-		return r.reportVolumes(c.ReportVolumes)
-	case *jacov1.Entry_ReportBackupResult:
-		return &ReportBackupResult{DockerName: c.ReportBackupResult.GetEngine(), Result: r.backupResult(c.ReportBackupResult.GetResult())}
-	case *jacov1.Entry_ReportFencing:
-		return &ReportFencing{Node: c.ReportFencing.GetNode(), Volumes: c.ReportFencing.GetVolumes()}
-	case *jacov1.Entry_ReportCopy:
-		return r.reportCopy(c.ReportCopy)
-	case *jacov1.Entry_ReportBackupList:
-		return r.reportBackupList(c.ReportBackupList)
-	case *jacov1.Entry_ReportBackupChoice:
-		return r.reportBackupChoice(c.ReportBackupChoice)
-	case *jacov1.Entry_ReportBackup:
-		return &ReportBackup{Node: c.ReportBackup.GetNode(), DockerName: c.ReportBackup.GetEngine(), Backup: r.backup(c.ReportBackup.GetBackup())}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -27,6 +28,12 @@ import (
 type Command interface {
 	// Kind returns the command's name, which the audit log shows as the entry's type.
 	Kind() CommandKind
+	// apply changes the state. If it returns an error, the caller must abort the transaction.
+	apply(t *applier) error
+	// encode sets m.Command. The inverse is decoder.command.
+	encode(w *encoder, m *jacov1.Entry)
+	// describe returns the command's text for the audit log, and sets the objects that it concerns in r.
+	describe(r *AuditRecord) string
 }
 
 // CommandKind names a command in audit entries and metrics.
@@ -209,8 +216,8 @@ type ApplyPlan struct {
 	Blocks          []NodeBlock        // blocks to allocate to nodes
 	Slices          []Slice            // slices to create; Apply sets the indexes
 	DropSlices      []SliceKey         // slices to release, before Slices are created
-	Volumes         []Volume           // complete records to store, from FormatVolumes on; Apply sets CreatedAt, Since and the indexes
-	HostPaths       []HostPath         // complete records to store, from FormatChanges on
+	Volumes         []Volume           // complete records to store, from formatVolumes on; Apply sets CreatedAt, Since and the indexes
+	HostPaths       []HostPath         // complete records to store, from FormatRelease4 on
 }
 
 // NodeBlock allocates a block of the address pool to a node.
@@ -290,96 +297,6 @@ type ReplicaReport struct {
 	StartPeriod time.Duration
 }
 
-// EventType is the stable name of a kind of Event.
-type EventType string
-
-// The event types.
-const (
-	EventDriftCorrected     EventType = "drift-corrected"     // a container was manually removed, stopped or changed
-	EventEngineLost         EventType = "engine-lost"         // the Docker engine is not responding
-	EventEngineBack         EventType = "engine-back"         // the engine is responding again
-	EventVolumePruned       EventType = "volume-pruned"       // a volume was removed after a signed commit gave it up
-	EventLeaderMisbehaviour EventType = "leader-misbehaviour" // a node refused a claim or an assignment
-	EventConverged          EventType = "converged"
-	EventDegraded           EventType = "degraded"
-	EventRolledBack         EventType = "taken-back" // a revision failed and was rolled back
-	EventJobFailed          EventType = "job-failed"
-	EventJobLeftOut         EventType = "job-left-out" // a job run was skipped because the previous run was still in progress
-	EventAwaitingApproval   EventType = "awaiting-approval"
-	EventInvalid            EventType = "invalid"          // an approved revision of a deployment does not compile
-	EventClockOff           EventType = "clock-off"        // a node's clock differs from the other nodes' by more than a few seconds
-	EventStopUnconfirmed    EventType = "stop-unconfirmed" // a replica was stopped although a node may still have been sending it traffic
-	EventDrained            EventType = "drained"          // a draining node has no replicas left to move
-	EventUpgraded           EventType = "upgraded"         // a node runs the jacod version that a commit requests
-	EventUpgradeFailed      EventType = "upgrade-failed"   // a node abandoned the upgrade to that version
-	EventMoved              EventType = "moved"            // a replica is moving, to rebalance or to relieve a node under pressure
-	EventFailedOver         EventType = "failed-over"      // a lost node's volume is restored from a backup on another node
-	EventMassLoss           EventType = "mass-loss"        // too many nodes went down at once, so rescheduling is paused
-	EventVoters             EventType = "voters"           // the set of raft voters changed
-	EventRecovered          EventType = "recovered"        // disaster recovery made a node the only voter after quorum was lost
-	EventPolicyOutdated     EventType = "policy-outdated"  // a running revision does not satisfy the new trust policy, or was approved by a compromised key
-	EventReanchored         EventType = "reanchored"       // an operator reanchored a node to a rewritten git history
-	// EventFirewallRepaired reports that an outside change to a node's firewall was found and
-	// corrected.
-	EventFirewallRepaired EventType = "firewall-repaired"
-	// EventMeshRepaired reports that an outside change to a node's WireGuard interface, bridges or
-	// routes was found and corrected.
-	EventMeshRepaired EventType = "mesh-repaired"
-	// EventRetried reports that a rolled-back revision rolls out again with new registry credentials.
-	EventRetried EventType = "retried"
-	// EventRunRefused reports why a tag that requests a job run did not start a run.
-	EventRunRefused EventType = "run-refused"
-	// EventNotified records a delivered notification, so that a later leader does not repeat it.
-	EventNotified EventType = "notified"
-	// EventNotNotified reports which receiver could not be notified, and why.
-	EventNotNotified EventType = "not-notified"
-)
-
-// Event is an occurrence that is recorded in the audit log and changes no state.
-type Event struct {
-	Type       EventType
-	Node       string
-	Deployment string
-	Service    string
-	Replica    string
-	Revision   signing.Hash
-	Message    string
-
-	// The fields below are stored from FormatTypedReasons on. Snapshot.Events derives them for
-	// older events.
-
-	// Timing is set in an EventLeaderMisbehaviour that is about the timestamp of a claim.
-	Timing ClaimTiming `json:",omitzero"`
-	// Notification is set in an EventNotified.
-	Notification Notification `json:",omitzero"`
-	// Epoch is set in an EventRecovered. It is the number of the new epoch, which increases with
-	// each disaster recovery.
-	Epoch uint64 `json:",omitzero"`
-}
-
-// ClaimTiming is the result of a node's comparison of a claim's timestamp with its own clock.
-type ClaimTiming struct {
-	Claim uint64 // the claim's number
-	// Timely is false if the node refuses the claim because of its timestamp. Timely is true if the
-	// node withdraws that refusal after finding that its own clock was wrong.
-	Timely bool
-	Detail string // human-readable
-}
-
-// Notification records that a notification was delivered to Receiver. Subject identifies the thing
-// that the notification was about, and Value is the state that was reported.
-type Notification struct {
-	Receiver string
-	Subject  string
-	Value    string
-}
-
-// RecordEvents writes events to the audit log. Apply returns ErrInvalid if there are no events or
-// an event has no type.
-type RecordEvents struct {
-	Events []Event
-}
-
 // PutSealed stores sealed (encrypted) items, replacing existing items of the same name. Apply
 // returns ErrInvalid if there are no items, or an item has a bad name, no recipients or no
 // ciphertext.
@@ -410,9 +327,6 @@ func (*ApplyPlan) Kind() CommandKind { return KindApplyPlan }
 
 // Kind implements Command.
 func (*ReportReplicas) Kind() CommandKind { return KindReportReplicas }
-
-// Kind implements Command.
-func (*RecordEvents) Kind() CommandKind { return KindRecordEvents }
 
 // Kind implements Command.
 func (*PutSealed) Kind() CommandKind { return KindPutSealed }

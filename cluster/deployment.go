@@ -20,18 +20,18 @@ func (t *applier) putDeployment(d DeploymentStatus) error {
 		return err
 	}
 	if !d.RolledBack.IsZero() {
-		if err := t.needFormat(FormatRollback); err != nil {
+		if err := t.needFormat(formatRollback); err != nil {
 			return err
 		}
 	}
 	if len(d.Kept) > 0 {
-		if err := t.needFormat(FormatLineage); err != nil {
+		if err := t.needFormat(formatLineage); err != nil {
 			return err
 		}
 	}
 	d.CreateIndex, d.ModifyIndex = t.index, t.index
 	var retry RunID
-	if old := deployments().get(t.txn, d.Name); old != nil {
+	if old := deployments().get(t.tables, d.Name); old != nil {
 		retry = old.Request
 		d.CreateIndex, d.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if reflect.DeepEqual(d, *old) {
@@ -43,15 +43,15 @@ func (t *applier) putDeployment(d DeploymentStatus) error {
 		return err
 	}
 	t.changed = true
-	return deployments().put(t.txn, d)
+	return deployments().put(t.tables, d)
 }
 
 func (t *applier) dropDeployment(name string) error {
-	if deployments().get(t.txn, name) == nil {
+	if deployments().get(t.tables, name) == nil {
 		return fmt.Errorf("%w: no deployment %q to drop", ErrConflict, name)
 	}
 	t.changed = true
-	return deployments().drop(t.txn, name)
+	return deployments().drop(t.tables, name)
 }
 
 // KeptService is a service that is exempt from a rollback, because the older spec may no longer fit

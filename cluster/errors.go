@@ -1,9 +1,12 @@
 package cluster
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // The errors of applying a command and of reading the state. A refused command changes nothing but
-// the audit log. Before FormatTypedReasons, the audit chain hashes the text of the refusal, so the
+// the audit log. Before formatTypedReasons, the audit chain hashes the text of the refusal, so the
 // texts in testdata/apply_errors.txt must not change. Later formats hash a refusalCode.
 var (
 	// ErrUnknownCommand is returned when an entry contains a command, field or value that this
@@ -47,4 +50,32 @@ func Stops(err error) bool {
 // incomplete or damaged.
 func IsSegmentError(err error) bool {
 	return errors.Is(err, ErrSegmentMissing) || errors.Is(err, ErrCorrupt)
+}
+
+// maxName limits the length of the names of nodes, deployments, services and sealed items.
+const maxName = 128
+
+// checkName validates a name that becomes part of keys, labels and file names. It checks only what
+// the state relies on. The fleet repository has stricter rules.
+func checkName(what, name string) error {
+	if name == "" || len(name) > maxName {
+		return fmt.Errorf("%w: %s name of %d characters", ErrInvalid, what, len(name))
+	}
+	for i := range len(name) {
+		c := name[i]
+		switch {
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '_':
+		case i > 0 && (c == '-' || c == '.'):
+		default:
+			return fmt.Errorf("%w: %s name %q", ErrInvalid, what, name)
+		}
+	}
+	return nil
+}
+
+func checkKey(k ServiceKey) error {
+	if err := checkName("deployment", k.Deployment); err != nil {
+		return err
+	}
+	return checkName("service", k.Service)
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"crypto/sha256"
 	"fmt"
-	"slices"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -33,7 +32,7 @@ func knownObjects() table[knownObject] {
 	}
 }
 
-func (t *applier) putObjects(c *PutObjects) error {
+func (c *PutObjects) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -42,13 +41,13 @@ func (t *applier) putObjects(c *PutObjects) error {
 	}
 	var fresh []StoredObject
 	for _, o := range c.Objects {
-		if knownObjects().get(t.txn, string(o.ID[:])) != nil {
+		if knownObjects().get(t.tables, string(o.ID[:])) != nil {
 			continue
 		}
 		if err := checkObject(o); err != nil {
 			return err
 		}
-		if err := knownObjects().put(t.txn, knownObject{ID: o.ID, Index: t.index, Size: len(o.Data)}); err != nil {
+		if err := knownObjects().put(t.tables, knownObject{ID: o.ID, Index: t.index, Size: len(o.Data)}); err != nil {
 			return err
 		}
 		fresh = append(fresh, o)
@@ -61,22 +60,6 @@ func (t *applier) putObjects(c *PutObjects) error {
 		return fmt.Errorf("%w: objects: %w", ErrStorage, err)
 	}
 	return nil
-}
-
-// format returns the lowest format that can store c.
-func (c *PutObjects) format() uint32 {
-	if slices.ContainsFunc(c.Objects, func(o StoredObject) bool { return o.Type == signing.SizeProofObject }) {
-		return FormatDelivery
-	}
-	return FormatFirst
-}
-
-// format returns the lowest format that can store d.
-func (d *objectDigests) format() uint32 {
-	if slices.ContainsFunc(d.Objects, func(o objectDigest) bool { return signing.ObjectType(o.Type) == signing.SizeProofObject }) {
-		return FormatDelivery
-	}
-	return FormatFirst
 }
 
 // checkPut checks the size of a PutObjects.

@@ -32,12 +32,12 @@ type RetireEvidence struct {
 // Kind implements Command.
 func (*RetireEvidence) Kind() CommandKind { return KindRetireEvidence }
 
-func (t *applier) retireEvidence(c *RetireEvidence) error {
-	if err := t.needFormat(FormatDelivery); err != nil {
+func (c *RetireEvidence) apply(t *applier) error {
+	if err := t.needFormat(FormatRelease3); err != nil {
 		return err
 	}
-	previous := lastSegment(t.txn, EvidenceSegment)
-	if last := lastClaim(t.txn); last == nil || c.Claim >= last.Number || c.Claim < previous.Claim {
+	previous := lastSegment(t.tables, EvidenceSegment)
+	if last := lastClaim(t.tables); last == nil || c.Claim >= last.Number || c.Claim < previous.Claim {
 		return fmt.Errorf("%w: claim %d cannot be retired", ErrConflict, c.Claim)
 	}
 	retiredClaims, known, err := t.retiredRecords(c, previous.Claim)
@@ -55,12 +55,12 @@ func (t *applier) retireEvidence(c *RetireEvidence) error {
 			return fmt.Errorf("%w: %w", ErrStorage, damagedObjectError(k.ID, err))
 		}
 		content.objects = append(content.objects, indexedObject{StoredObject{ID: k.ID, Object: o}, k.Index})
-		if err := knownObjects().drop(t.txn, string(k.ID[:])); err != nil {
+		if err := knownObjects().drop(t.tables, string(k.ID[:])); err != nil {
 			return err
 		}
 	}
 	for _, claim := range retiredClaims {
-		if err := claims().drop(t.txn, numberKey(claim.Number)); err != nil {
+		if err := claims().drop(t.tables, numberKey(claim.Number)); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (t *applier) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []
 	)
 	errTooLarge := fmt.Errorf("%w: at most %d objects and %d bytes can be retired at once", ErrInvalid, maxRetireObjects, MaxRetireBytes)
 	for number := retired + 1; number <= c.Claim; number++ {
-		claim := claims().get(t.txn, numberKey(number))
+		claim := claims().get(t.tables, numberKey(number))
 		if claim == nil {
 			return nil, nil, fmt.Errorf("%w: claim %d is not in the state", ErrConflict, number)
 		}
@@ -88,7 +88,7 @@ func (t *applier) retiredRecords(c *RetireEvidence, retired uint64) ([]Claim, []
 		foundClaim = append(foundClaim, *claim)
 	}
 	for i, id := range c.Objects {
-		k := knownObjects().get(t.txn, string(id[:]))
+		k := knownObjects().get(t.tables, string(id[:]))
 		switch {
 		case i > 0 && compareHash(c.Objects[i-1], id) >= 0:
 			return nil, nil, fmt.Errorf("%w: the objects are not in the order of their ids", ErrInvalid)
@@ -133,12 +133,12 @@ func (b *retireBatch) add(size int) bool {
 // RetiredClaim returns the number of the newest retired claim, or 0 if the state has all claims.
 func (s *Snapshot) RetiredClaim() uint64 { return s.LastSegment(EvidenceSegment).Claim }
 
-func (c *RetireEvidence) describe() string {
+func (c *RetireEvidence) describe(*AuditRecord) string {
 	return fmt.Sprintf("moved %d git objects and the claims up to %d into an evidence segment", len(c.Objects), c.Claim)
 }
 
-func (w *encoder) retireEvidence(c *RetireEvidence) *jacov1.RetireEvidence {
-	return &jacov1.RetireEvidence{Claim: c.Claim, Objects: each(c.Objects, w.hash)}
+func (c *RetireEvidence) encode(w *encoder, m *jacov1.Entry) {
+	m.Command = &jacov1.Entry_RetireEvidence{RetireEvidence: &jacov1.RetireEvidence{Claim: c.Claim, Objects: each(c.Objects, w.hash)}}
 }
 
 func (r *decoder) retireEvidence(m *jacov1.RetireEvidence) *RetireEvidence {

@@ -1,57 +1,51 @@
 package cluster
 
 import (
+	_ "embed"
 	"encoding/binary"
 	"fmt"
-	"slices"
+	"strconv"
+	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
 // The log formats, which version the raft log's entries and the stored records. A format is used
 // only once every member can read it; see SetFormat. Never renumber them.
+//
+// A cluster switches directly to the newest format of its release, so code that writes to the log needs
+// to distinguish only these formats.
 const (
-	// FormatFirst is the format of the first release, and of any log without a SetFormat.
-	FormatFirst uint32 = 1
-	// FormatVolumes adds SetFormat itself, ReportVolumes and ApplyPlan.Volumes.
-	FormatVolumes uint32 = 2
-	// FormatMoves adds MoveRepo.
-	FormatMoves uint32 = 3
-	// FormatRollback adds the rollback fields of DeploymentStatus.
-	FormatRollback uint32 = 4
-	// FormatJobs adds RequestRun, and the fields of Replica and Service for jobs with triggers.
-	FormatJobs uint32 = 5
-	// FormatBackups adds ReportBackup.
-	FormatBackups uint32 = 6
-	// FormatCopies adds ReportCopy, and the fields of Volume and VolumeReport that describe copies.
-	FormatCopies uint32 = 7
-	// FormatFailover adds ReportFencing, and the fields of Volume and VolumeReport for fencing and
-	// for restores from backups.
-	FormatFailover uint32 = 8
-	// FormatLineage adds the lineage of volumes, the details of each backup, and backups on demand.
-	FormatLineage uint32 = 9
-	// FormatRevocation adds named and revocable tokens, and the rotation of the cluster's keys.
-	FormatRevocation uint32 = 10
-	// FormatTypedReasons adds typed fields for the facts that earlier formats store only in
-	// sentences. legacy_text.go has those sentences.
-	FormatTypedReasons uint32 = 11
-	// FormatServing adds the facts that show whether replicas serve their clients, such as restart
-	// counts and the state of routed ports.
-	FormatServing uint32 = 12
-	// FormatDelivery adds environments, size proofs, and the requests to restart a service, retry a
-	// revision or run a one-off command.
-	FormatDelivery uint32 = 13
-	// FormatLogins is the first format whose readers all enforce `auth` on routes. Once it is in force,
-	// an older version can neither join nor open a member's data.
-	FormatLogins = FormatDelivery
-	// FormatChanges verifies claims under signing.RulesChanges. It adds ReportBackupList and
-	// ReportBackupChoice, and the records of host paths.
-	// It also limits the stored request tags per signer, and cancels run and backup tags in a recovery.
-	FormatChanges uint32 = 14
+	// FormatRelease1 is the format of release 0.1, and of any log without a SetFormat.
+	FormatRelease1 uint32 = 1
+	// FormatRelease2 adds volume records, moves and failover, backups, jobs and rollbacks.
+	FormatRelease2 uint32 = 8
+	// FormatRelease3 adds the lineage of volumes, key rotation, typed reasons, the state of routed ports, logins,
+	// environments, the retirement of evidence, and the tags that restart, retry or run a command.
+	FormatRelease3 uint32 = 13
+	// FormatRelease4 adds signing.RulesChanges, listings of backup targets and the records of host paths.
+	FormatRelease4 uint32 = 14
 	// FormatNewest is the newest format that this version can read.
-	FormatNewest = FormatChanges
+	FormatNewest = FormatRelease4
+)
+
+// The formats between the releases. Apply must keep using these numbers, because they appear in the texts of
+// refusals, which the audit chain hashes.
+const (
+	formatVolumes      uint32 = 2
+	formatMoves        uint32 = 3
+	formatRollback     uint32 = 4
+	formatJobs         uint32 = 5
+	formatBackups      uint32 = 6
+	formatCopies       uint32 = 7
+	formatLineage      uint32 = 9
+	formatRevocation   uint32 = 10
+	formatTypedReasons uint32 = 11
+	formatServing      uint32 = 12
 )
 
 // KindSetFormat is the kind of SetFormat.
@@ -59,7 +53,7 @@ const KindSetFormat CommandKind = "format-raised"
 
 // SetFormat raises the log format. A format that is not above the current format changes nothing. A
 // node that does not know the format stops applying entries. The command itself belongs to
-// FormatVolumes.
+// formatVolumes.
 type SetFormat struct {
 	Format uint32
 }
@@ -67,201 +61,93 @@ type SetFormat struct {
 // Kind implements Command.
 func (*SetFormat) Kind() CommandKind { return KindSetFormat }
 
-func (t *applier) setFormat(c *SetFormat) error {
+func (c *SetFormat) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	m := *metas().get(t.txn, single)
+	m := *metas().get(t.tables, single)
 	if c.Format <= m.format() {
 		return nil
 	}
-	if m.format() < FormatDelivery && c.Format >= FormatDelivery {
+	if m.format() < FormatRelease3 && c.Format >= FormatRelease3 {
 		m.ActionsFrom = t.proposed
 	}
 	m.Format, m.ModifyIndex = c.Format, t.index
 	t.changed = true
-	return metas().put(t.txn, m)
+	return metas().put(t.tables, m)
 }
 
 // needFormat returns an error that wraps ErrConflict if the cluster's log format is older than the
 // given format.
 func (t *applier) needFormat(want uint32) error {
-	if m := metas().get(t.txn, single); m == nil || m.format() < want {
+	if m := metas().get(t.tables, single); m == nil || m.format() < want {
 		return fmt.Errorf("%w: it needs format %d of the log, which is not in force", ErrConflict, want)
 	}
 	return nil
 }
 
-// hasLineage reports whether the cluster's log format is FormatLineage or newer.
-func (t *applier) hasLineage() bool { return t.needFormat(FormatLineage) == nil }
+// hasLineage reports whether the cluster's log format is formatLineage or newer.
+func (t *applier) hasLineage() bool { return t.needFormat(formatLineage) == nil }
 
 // format returns the cluster's current log format.
-func (m *Meta) format() uint32 { return max(m.Format, FormatFirst) }
+func (m *Meta) format() uint32 { return max(m.Format, FormatRelease1) }
 
-// Format returns the cluster's current log format, or FormatFirst if the cluster is not
+// Format returns the cluster's current log format, or FormatRelease1 if the cluster is not
 // initialized.
 func (s *Snapshot) Format() uint32 {
 	if m, ok := find(s, metas(), single); ok {
 		return m.format()
 	}
-	return FormatFirst
+	return FormatRelease1
 }
 
-// FormatOf returns the lowest format in which c can be read. TestFormatOfEveryField checks it against
-// the table in testdata/log_fields.txt.
+// fieldTable lists each field and enum value of log.proto, such as "Node.cause", with its first format.
+//
+//go:embed log_fields.txt
+var fieldTable string
+
+var fieldFormats = sync.OnceValue(func() map[string]uint32 {
+	formats := map[string]uint32{}
+	for line := range strings.Lines(fieldTable) {
+		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
+		format, _ := strconv.ParseUint(number, 10, 32) // TestEveryFieldHasAFormat checks the table
+		formats[name] = uint32(format)
+	}
+	return formats
+})
+
+func fieldName(d protoreflect.Descriptor) string {
+	return string(d.Parent().Name()) + "." + string(d.Name())
+}
+
+// FormatOf returns the lowest format in which c can be read.
 func FormatOf(c Command) uint32 {
-	switch c := c.(type) {
-	case keyringCommand:
-		return FormatRevocation
-	case *UpdateNode:
-		return c.Node.format()
-	case *AdmitNode:
-		return c.Node.format()
-	case *InitCluster:
-		return c.format()
-	case *PutObjects:
-		return c.format()
-	case *SetSync:
-		return c.format()
-	case *objectDigests:
-		return c.format()
-	case *RecordEvents:
-		if slices.ContainsFunc(c.Events, Event.hasTypedFields) {
-			return FormatTypedReasons
-		}
-	case *RevokeToken:
-		return FormatRevocation
-	case *PutToken:
-		if c.Token.CheckpointHash != [32]byte{} {
-			return FormatDelivery
-		}
-		if c.Token.hasDetails() {
-			return FormatRevocation
-		}
-	case *AdvanceRevision:
-		if c.Claim.Rules != 0 {
-			return FormatRevocation
-		}
-	case *ReportFencing:
-		return FormatFailover
-	case *ReportCopy:
-		return FormatCopies
-	case *ReportBackup:
-		return c.format()
-	case *ReportBackupList, *ReportBackupChoice:
-		return FormatChanges
-	case *ReportBackupResult:
-		return FormatLineage
-	case *RequestRun:
-		if c.Request.hasActionDetails() {
-			return FormatDelivery
-		}
-		if len(c.Request.Volumes) > 0 {
-			return FormatLineage
-		}
-		return FormatJobs
-	case *RetireEvidence:
-		return FormatDelivery
-	case *MoveRepo:
-		return FormatMoves
-	case *SetFormat:
-		return FormatVolumes
-	case *ReportVolumes:
-		return c.format()
-	case *ReportReplicas:
-		if c.hasPorts() || c.hasStartPeriods() {
-			return FormatServing
-		}
-		if c.hasTypedReasons() {
-			return FormatTypedReasons
-		}
-	case *ApplyPlan:
-		return c.format()
-	}
-	return FormatFirst
+	m := &jacov1.Entry{}
+	c.encode(&encoder{}, m)
+	return formatOfMessage(m.ProtoReflect())
 }
 
-// format returns the lowest format that can store c.
-func (c *ReportBackup) format() uint32 {
-	switch {
-	case c.Backup.Listing != BackupListing{} || slices.ContainsFunc(c.Backup.Entries, func(e BackupEntry) bool { return e.DockerName != "" }):
-		return FormatChanges
-	case c.Backup.Folder != "":
-		return FormatRevocation
-	case c.Backup.hasDetails():
-		return FormatLineage
+// formatOfMessage returns the highest format of the fields and enum values that are set in or below m.
+func formatOfMessage(m protoreflect.Message) uint32 {
+	format := FormatRelease1
+	visit := func(field protoreflect.FieldDescriptor, v protoreflect.Value) {
+		if field.Message() != nil {
+			format = max(format, formatOfMessage(v.Message()))
+		} else if field.Enum() != nil {
+			format = max(format, fieldFormats()[fieldName(field.Enum().Values().ByNumber(v.Enum()))])
+		}
 	}
-	return FormatBackups
-}
-
-// format returns the lowest format that can store c.
-func (c *ReportVolumes) format() uint32 {
-	switch {
-	case len(c.Paths) > 0:
-		return FormatChanges
-	case slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return v.Parent != "" || !v.AsOf.IsZero() }):
-		return FormatLineage
-	case slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return !v.Restored.IsZero() }):
-		return FormatFailover
-	case slices.ContainsFunc(c.Volumes, func(v VolumeReport) bool { return v.Partial || v.Generation > 0 }):
-		return FormatCopies
+	for field, value := range m.Range {
+		format = max(format, fieldFormats()[fieldName(field)])
+		if !field.IsList() {
+			visit(field, value)
+			continue
+		}
+		for i := range value.List().Len() {
+			visit(field, value.List().Get(i))
+		}
 	}
-	return FormatVolumes
-}
-
-// format returns the lowest format that can store c.
-func (c *ApplyPlan) format() uint32 {
-	switch {
-	case len(c.HostPaths) > 0, slices.ContainsFunc(c.Expect, func(e Expectation) bool { return e.Kind == ExpectHostPath }):
-		return FormatChanges
-	case c.hasActions():
-		return FormatDelivery
-	case c.hasPorts(), c.hasStartPeriods(), c.hasCrashCounts(), c.hasPullCredentials(), slices.ContainsFunc(c.Services, Service.hasServingFields):
-		return FormatServing
-	case c.hasTypedReasons():
-		return FormatTypedReasons
-	case c.hasRollbackData(), slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Lineage != Lineage{} }):
-		return FormatLineage
-	case slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.Fenced || !v.Restored.IsZero() }):
-		return FormatFailover
-	case slices.ContainsFunc(c.Volumes, func(v Volume) bool { return v.IsCopy() || v.VolumeCopy != (VolumeCopy{}) }):
-		return FormatCopies
-	case c.hasSchedules():
-		return FormatJobs
-	case slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return !d.RolledBack.IsZero() || d.Failure != "" }):
-		return FormatRollback
-	case len(c.Volumes) > 0, slices.ContainsFunc(c.Expect, func(e Expectation) bool { return e.Kind == ExpectVolume }):
-		return FormatVolumes
-	}
-	return FormatFirst
-}
-
-// format returns the lowest format that can store c.
-func (c *InitCluster) format() uint32 {
-	switch {
-	case c.Meta.Recovered:
-		return FormatChanges
-	case !c.Meta.ActionsFrom.IsZero():
-		return FormatDelivery
-	case len(c.Meta.Environments) > 0:
-		return FormatDelivery
-	case !c.Meta.Keys.isEmpty():
-		return max(c.Node.format(), FormatRevocation)
-	case c.Meta.Format != 0:
-		return max(c.Node.format(), FormatVolumes)
-	}
-	return c.Node.format()
-}
-
-// format returns the lowest format that can store n.
-func (n *Node) format() uint32 {
-	switch {
-	case n.hasTypedFields():
-		return FormatTypedReasons
-	case n.Rotation != NodeRotation{}:
-		return FormatRevocation
-	}
-	return FormatFirst
+	return format
 }
 
 // Permits returns an error that wraps ErrFormat if a member might be unable to read c. Such a
@@ -269,13 +155,14 @@ func (n *Node) format() uint32 {
 // the heartbeats of all members. So is the first InitCluster with environments, which precedes
 // SetFormat while the proposer is the only member.
 func (s *State) Permits(c Command) error {
-	if _, raises := c.(*SetFormat); raises {
+	have := s.Read().Format()
+	if _, raises := c.(*SetFormat); raises || have >= FormatNewest {
 		return nil
 	}
 	if first, is := c.(*InitCluster); is && len(first.Meta.Environments) > 0 && s.Read().Meta() == nil {
 		return nil
 	}
-	if want, have := FormatOf(c), s.Read().Format(); want > have {
+	if want := FormatOf(c); want > have {
 		return fmt.Errorf("%s: %w: the command needs log format %d, but the cluster uses format %d", c.Kind(), ErrFormat, want, have)
 	}
 	return nil
@@ -300,12 +187,12 @@ func RaisesFormat(data []byte) uint32 {
 }
 
 // SnapshotFormat returns the log format of a snapshot, given its first bytes. known is false if
-// more bytes are needed. Data that is not a snapshot is reported as FormatFirst, and fails later
+// more bytes are needed. Data that is not a snapshot is reported as FormatRelease1, and fails later
 // when it is loaded.
 func SnapshotFormat(head []byte) (format uint32, known bool) {
 	rest := head
 	if n := min(len(rest), len(snapshotMagic)); string(rest[:n]) != snapshotMagic[:n] {
-		return FormatFirst, true
+		return FormatRelease1, true
 	} else if n < len(snapshotMagic) {
 		return 0, false
 	}
@@ -317,16 +204,16 @@ func SnapshotFormat(head []byte) (format uint32, known bool) {
 		kind, size := recordKind(rest[0]), int(binary.BigEndian.Uint32(rest[1:]))
 		switch {
 		case kind > recordMeta || size > MaxRecord:
-			return FormatFirst, true
+			return FormatRelease1, true
 		case len(rest) < recordPrefix+size:
 			return 0, false
 		}
 		if kind == recordMeta {
 			m := &jacov1.Meta{}
 			if proto.Unmarshal(rest[recordPrefix:recordPrefix+size], m) != nil {
-				return FormatFirst, true
+				return FormatRelease1, true
 			}
-			return max(m.GetFormat(), FormatFirst), true
+			return max(m.GetFormat(), FormatRelease1), true
 		}
 		rest = rest[recordPrefix+size:]
 	}

@@ -15,39 +15,15 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-const logFieldsPath = "testdata/log_fields.txt"
-
-// fieldFormats maps each field and enum value of log.proto, such as "Node.cause", to its first format.
-type fieldFormats map[string]uint32
-
-func readFieldFormats(t *testing.T) fieldFormats {
-	t.Helper()
-	data, err := os.ReadFile(logFieldsPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	formats := fieldFormats{}
-	for line := range strings.Lines(string(data)) {
-		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
-		format, err := strconv.ParseUint(number, 10, 32)
-		if err != nil || format == 0 || uint32(format) > FormatNewest || formats[name] != 0 {
-			t.Fatalf("%s: bad or duplicate line %q", logFieldsPath, line)
-		}
-		formats[name] = uint32(format)
-	}
-	return formats
-}
-
-func fieldName(d protoreflect.Descriptor) string {
-	return string(d.Parent().Name()) + "." + string(d.Name())
-}
-
-// TestEveryFieldHasAFormat compares the golden table with log.proto. The table is edited manually.
+// TestEveryFieldHasAFormat compares the table with log.proto. The table is edited manually.
 func TestEveryFieldHasAFormat(t *testing.T) {
-	formats := readFieldFormats(t)
+	formats := maps.Clone(fieldFormats())
+	if lines := strings.Count(fieldTable, "\n"); lines != len(formats) {
+		t.Errorf("log_fields.txt has %d lines, but %d names", lines, len(formats))
+	}
 	check := func(d protoreflect.Descriptor) {
-		if formats[fieldName(d)] == 0 {
-			t.Errorf("add %s and its first format to %s", fieldName(d), logFieldsPath)
+		if format := formats[fieldName(d)]; format == 0 || format > FormatNewest {
+			t.Errorf("add %s and its first format to log_fields.txt", fieldName(d))
 		}
 		delete(formats, fieldName(d))
 	}
@@ -73,9 +49,8 @@ func TestEveryFieldHasAFormat(t *testing.T) {
 }
 
 // TestFormatOfEveryField sets each field of each command on its own. FormatOf must return the
-// highest format among the fields that the encoder then writes.
+// highest format among that field and the fields that contain it, if the encoder writes the field again.
 func TestFormatOfEveryField(t *testing.T) {
-	formats := readFieldFormats(t)
 	commands := (&jacov1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("command").Fields()
 	for i := range commands.Len() {
 		for _, path := range leafPaths([]protoreflect.FieldDescriptor{commands.Get(i)}) {
@@ -92,7 +67,14 @@ func TestFormatOfEveryField(t *testing.T) {
 				if err != nil || proto.Unmarshal(data, written) != nil {
 					t.Fatalf("%s: cannot encode the entry again: %v", name, err)
 				}
-				if got, want := FormatOf(entry.Command), formats.highest(written.ProtoReflect()); got != want {
+				want := FormatRelease1
+				for _, field := range path {
+					want = max(want, fieldFormats()[fieldName(field)])
+				}
+				if enum := path[len(path)-1].Enum(); enum != nil {
+					want = max(want, fieldFormats()[fieldName(enum.Values().ByNumber(value.Enum()))])
+				}
+				if got := FormatOf(entry.Command); got != want && proto.Size(written) >= proto.Size(entryWith(path, value)) {
 					t.Errorf("%s: FormatOf returns %d, but the entry needs format %d", name, got, want)
 					break
 				}
@@ -171,25 +153,3 @@ func entryWith(path []protoreflect.FieldDescriptor, value protoreflect.Value) *j
 	return entry
 }
 
-// highest returns the highest format of the fields and enum values that are set in or below m.
-func (f fieldFormats) highest(m protoreflect.Message) uint32 {
-	format := FormatFirst
-	for field, value := range m.Range {
-		format = max(format, f[fieldName(field)])
-		values := []protoreflect.Value{value}
-		if field.IsList() {
-			values = nil
-			for i := range value.List().Len() {
-				values = append(values, value.List().Get(i))
-			}
-		}
-		for _, v := range values {
-			if isNested(field) {
-				format = max(format, f.highest(v.Message()))
-			} else if field.Enum() != nil {
-				format = max(format, f[fieldName(field.Enum().Values().ByNumber(v.Enum()))])
-			}
-		}
-	}
-	return format
-}

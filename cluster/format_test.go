@@ -41,7 +41,7 @@ func TestFormatOnTheWay(t *testing.T) {
 			t.Errorf("%s raises the format to %d, want %d", c.Kind(), got, want)
 		}
 	}
-	for _, want := range []uint32{FormatFirst, FormatNewest} {
+	for _, want := range []uint32{FormatRelease1, FormatNewest} {
 		r.must(&SetFormat{Format: want})
 		var saved bytes.Buffer
 		if err := r.state.Save(&saved); err != nil {
@@ -55,7 +55,7 @@ func TestFormatOnTheWay(t *testing.T) {
 			}
 		}
 	}
-	if format, known := SnapshotFormat([]byte("{}")); format != FormatFirst || !known {
+	if format, known := SnapshotFormat([]byte("{}")); format != FormatRelease1 || !known {
 		t.Errorf("what is no snapshot is of format %d, %v", format, known)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 )
 
-// HostPath records one host path on one node, from FormatChanges on. The node reports the path's
+// HostPath records one host path on one node, from FormatRelease4 on. The node reports the path's
 // content, and the scheduler records its writers. A record with writers outlives their services and
 // the node's membership.
 type HostPath struct {
@@ -141,7 +141,7 @@ func (s *Snapshot) HostPathsVersion() Version { return hostPaths().version(s.tab
 
 // putHostPath creates or replaces the record of a host path.
 func (t *applier) putHostPath(h HostPath) error {
-	if err := t.needFormat(FormatChanges); err != nil {
+	if err := t.needFormat(FormatRelease4); err != nil {
 		return err
 	}
 	if !path.IsAbs(h.Path) || len(h.Path) > desired.MaxHostPath {
@@ -154,13 +154,13 @@ func (t *applier) putHostPath(h HostPath) error {
 		return err
 	}
 	h.Missing, h.ModifyIndex, t.changed = h.Missing && len(h.Writers) > 0, t.index, true
-	return hostPaths().put(t.txn, h)
+	return hostPaths().put(t.tables, h)
 }
 
 // reportPath applies a node's check of a host path.
 func (t *applier) reportPath(node string, r PathReport) error {
 	h := HostPath{Node: node, Path: r.Path}
-	old := hostPaths().get(t.txn, h.Key())
+	old := hostPaths().get(t.tables, h.Key())
 	if old != nil && old.Node != node { // the keys of two nodes can be equal only if the path is not absolute
 		return fmt.Errorf("%w: a host path of node %q is not absolute", ErrInvalid, node)
 	}
@@ -169,9 +169,9 @@ func (t *applier) reportPath(node string, r PathReport) error {
 			return nil
 		}
 		t.changed = true
-		return hostPaths().drop(t.txn, h.Key())
+		return hostPaths().drop(t.tables, h.Key())
 	}
-	era := metas().get(t.txn, single).Era()
+	era := metas().get(t.tables, single).Era()
 	if old != nil {
 		h.Writers = old.Writers
 		h.Missing = (r.Content == PathEmpty || r.Content == PathUnreadable) && (old.Missing || old.HadData() && !old.Checked(era))
@@ -182,9 +182,9 @@ func (t *applier) reportPath(node string, r PathReport) error {
 
 // dropNodePaths discards the checks of a node that is removed or replaced. It keeps the writers.
 func (t *applier) dropNodePaths(node string) error {
-	return inOrder(hostPaths().list(t.txn, indexed("node", node)), func(h HostPath) error {
+	return inOrder(hostPaths().list(t.tables, indexed("node", node)), func(h HostPath) error {
 		if len(h.Writers) == 0 {
-			return hostPaths().drop(t.txn, h.Key())
+			return hostPaths().drop(t.tables, h.Key())
 		}
 		h.Claim = 0
 		return t.putHostPath(h)

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// TestJobFormat checks that the job fields are refused before FormatJobs, and stored from then on.
+// TestJobFormat checks that the job fields are refused before formatJobs, and stored from then on.
 func TestJobFormat(t *testing.T) {
 	r := newRig(t)
 	r.must(testInit())
@@ -19,11 +19,11 @@ func TestJobFormat(t *testing.T) {
 		Revision: signing.Hash{1}, SpecHash: "spec", Phase: Assigned, Due: due,
 	}
 	for name, plan := range map[string]*ApplyPlan{"service": {Services: []Service{service}}, "run": {Create: []Replica{run}}} {
-		if err := r.apply(plan).Err; !errors.Is(err, ErrConflict) || FormatOf(plan) != FormatJobs {
+		if err := r.apply(plan).Err; !errors.Is(err, ErrConflict) || FormatOf(plan) != formatJobs {
 			t.Errorf("%s in the first format: %v, format %d", name, err, FormatOf(plan))
 		}
 	}
-	r.must(&SetFormat{Format: FormatJobs})
+	r.must(&SetFormat{Format: formatJobs})
 	r.must(&ApplyPlan{Services: []Service{service}, Create: []Replica{run}})
 	s, _ := r.state.Read().Service("shop", "backup")
 	got, _ := r.state.Read().Replica(run.ID)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"slices"
 
-	jacov1 "github.com/jaco-sh/jaco/proto/jaco/v1"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -19,7 +18,7 @@ const (
 )
 
 // Keyring records the rotations of the cluster's own keys. It is empty until the first rotation,
-// and is written from FormatRevocation on.
+// and is written from formatRevocation on.
 type Keyring struct {
 	// CAs lists the successors of Meta.CA, oldest first. The last one is the current CA.
 	CAs []CA
@@ -122,19 +121,10 @@ func nodesBefore(members []Node, stage KeyStage) []string {
 	return names
 }
 
-// keyringCommand is a command of a key rotation.
-type keyringCommand interface {
-	Command
-	apply(t *applier) error
-	encode(w *encoder, entry *jacov1.Entry)
-	// describe returns the node that the command is about, if any, and its text for the audit log.
-	describe() (node, message string)
-}
-
 // putKeyring stores the keyring.
 func (t *applier) putKeyring(keys Keyring) error {
-	m := *metas().get(t.txn, single)
+	m := *metas().get(t.tables, single)
 	m.Keys, m.ModifyIndex = keys, t.index
 	t.changed = true
-	return metas().put(t.txn, m)
+	return metas().put(t.tables, m)
 }

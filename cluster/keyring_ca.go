@@ -64,10 +64,10 @@ type ReportKeys struct {
 func (*ReportKeys) Kind() CommandKind { return KindReportKeys }
 
 func (c *RotateCA) apply(t *applier) error {
-	if err := t.needFormat(FormatRevocation); err != nil {
+	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
-	meta := metas().get(t.txn, single)
+	meta := metas().get(t.tables, single)
 	keys := meta.Keys
 	switch c.Step {
 	case RotationBegin:
@@ -84,13 +84,13 @@ func (c *RotateCA) apply(t *applier) error {
 			return fmt.Errorf("%w: CA generation %d has no certificate or no endorsement", ErrInvalid, c.CA.Generation)
 		}
 		keys.NextCA.Certificate, keys.NextCA.Endorsement = c.CA.Certificate, c.CA.Endorsement
-		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), t.putKeyring(keys))
+		return errors.Join((&PutSealed{Items: []SealedItem{c.Key}}).apply(t), t.putKeyring(keys))
 	case RotationFinish:
 		if err := t.checkCAStep(c, keys.NextCA.Certificate != nil, KeysSwitched, SealedCAKey); err != nil {
 			return err
 		}
 		keys.CAs, keys.NextCA = append(slices.Clone(keys.CAs), keys.NextCA), CA{}
-		return errors.Join(t.putSealed(&PutSealed{Items: []SealedItem{c.Key}}), sealedItems().drop(t.txn, SealedNextCAKey),
+		return errors.Join((&PutSealed{Items: []SealedItem{c.Key}}).apply(t), sealedItems().drop(t.tables, SealedNextCAKey),
 			t.retireNodeKeys(), t.revokeJoinTokens(), t.putKeyring(keys))
 	}
 	return fmt.Errorf("%w: rotation step %q", ErrInvalid, c.Step)
@@ -101,10 +101,10 @@ func (c *RotateCA) apply(t *applier) error {
 //   - all nodes have reached the given stage;
 //   - c.Key has the name given in the parameter item.
 func (t *applier) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item string) error {
-	if next := metas().get(t.txn, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
+	if next := metas().get(t.tables, single).Keys.NextCA; next.Generation == 0 || next.Generation != c.CA.Generation || !inOrder {
 		return fmt.Errorf("%w: step %s of CA generation %d is out of order", ErrConflict, c.Step, c.CA.Generation)
 	}
-	if waiting := nodesBefore(nodes().list(t.txn, allRecords()), stage); len(waiting) > 0 {
+	if waiting := nodesBefore(nodes().list(t.tables, allRecords()), stage); len(waiting) > 0 {
 		return fmt.Errorf("%w: node %s has not reached stage %s", ErrConflict, waiting[0], stage)
 	}
 	if c.Key.Name != item {
@@ -116,7 +116,7 @@ func (t *applier) checkCAStep(c *RotateCA, inOrder bool, stage KeyStage, item st
 // resetNodeRotations clears any progress that a compromised leader recorded in advance, so that every
 // node has to announce new keys.
 func (t *applier) resetNodeRotations() error {
-	for _, node := range nodes().list(t.txn, allRecords()) {
+	for _, node := range nodes().list(t.tables, allRecords()) {
 		node.Rotation = NodeRotation{}
 		if err := t.putNode(node); err != nil {
 			return err
@@ -127,7 +127,7 @@ func (t *applier) resetNodeRotations() error {
 
 // retireNodeKeys replaces every node's certificate key with its new key.
 func (t *applier) retireNodeKeys() error {
-	for _, node := range nodes().list(t.txn, allRecords()) {
+	for _, node := range nodes().list(t.tables, allRecords()) {
 		node.CertificateKey, node.Rotation = node.Rotation.NextKey, NodeRotation{}
 		if err := t.putNode(node); err != nil {
 			return err
@@ -139,11 +139,11 @@ func (t *applier) retireNodeKeys() error {
 // revokeJoinTokens revokes the unused join tokens. These tokens pin the old CA, and may have been
 // issued by an intruder.
 func (t *applier) revokeJoinTokens() error {
-	for _, token := range tokens().list(t.txn, allRecords()) {
+	for _, token := range tokens().list(t.tables, allRecords()) {
 		if token.Kind != TokenJoin || token.State(t.now) != TokenActive {
 			continue
 		}
-		if err := t.revokeToken(&RevokeToken{ID: token.ID, Reason: "the cluster CA was rotated"}); err != nil {
+		if err := (&RevokeToken{ID: token.ID, Reason: "the cluster CA was rotated"}).apply(t); err != nil {
 			return err
 		}
 	}
@@ -151,10 +151,10 @@ func (t *applier) revokeJoinTokens() error {
 }
 
 func (c *ReportKeys) apply(t *applier) error {
-	if err := t.needFormat(FormatRevocation); err != nil {
+	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
-	next, old := metas().get(t.txn, single).Keys.NextCA, nodes().get(t.txn, c.Node)
+	next, old := metas().get(t.tables, single).Keys.NextCA, nodes().get(t.tables, c.Node)
 	if next.Generation == 0 || next.Generation != c.Generation || old == nil {
 		return fmt.Errorf("%w: node %q takes no part in a rotation to CA generation %d", ErrConflict, c.Node, c.Generation)
 	}
@@ -185,7 +185,7 @@ func (t *applier) announceKeys(node Node, c *ReportKeys) error {
 		}
 		return t.putNode(node)
 	}
-	for _, other := range nodes().list(t.txn, allRecords()) {
+	for _, other := range nodes().list(t.tables, allRecords()) {
 		if other.CertificateKey == c.CertificateKey || other.Rotation.NextKey == c.CertificateKey || other.SealKey == c.SealKey {
 			return fmt.Errorf("%w: node %s announces a key of node %s", ErrInvalid, c.Node, other.Name)
 		}
@@ -198,7 +198,7 @@ func (t *applier) announceKeys(node Node, c *ReportKeys) error {
 // rotation finishes, and the thief could otherwise use it to add a machine that receives the new
 // keys.
 func (t *applier) checkNoCARotation() error {
-	if metas().get(t.txn, single).Keys.NextCA.Generation == 0 {
+	if metas().get(t.tables, single).Keys.NextCA.Generation == 0 {
 		return nil
 	}
 	return withCode(codeCARotating, fmt.Errorf("%w: the cluster CA is being rotated; wait until jaco status keys shows that it has finished, then join with a new token", ErrInvalid))
@@ -221,20 +221,21 @@ func CheckEndorsement(previous, endorsement, next *x509.Certificate) error {
 	return nil
 }
 
-func (c *RotateCA) describe() (node, message string) {
+func (c *RotateCA) describe(*AuditRecord) string {
 	switch c.Step {
 	case RotationBegin:
-		return "", fmt.Sprintf("rotation to CA generation %d started; unused join tokens are revoked", c.CA.Generation)
+		return fmt.Sprintf("rotation to CA generation %d started; unused join tokens are revoked", c.CA.Generation)
 	case RotationProgress:
-		return "", fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, CAHashText(c.CA.Certificate))
+		return fmt.Sprintf("CA generation %d created: %s", c.CA.Generation, CAHashText(c.CA.Certificate))
 	default:
-		return "", fmt.Sprintf("rotation to CA generation %d finished; the old CA and the old node keys are retired", c.CA.Generation)
+		return fmt.Sprintf("rotation to CA generation %d finished; the old CA and the old node keys are retired", c.CA.Generation)
 	}
 }
 
-func (c *ReportKeys) describe() (node, message string) {
+func (c *ReportKeys) describe(r *AuditRecord) string {
+	r.Node = c.Node
 	what := map[KeyStage]string{KeysAnnounced: "announced new keys for", KeysTrusted: "trusts", KeysSwitched: "switched to"}[c.Stage]
-	return c.Node, fmt.Sprintf("node %s %s CA generation %d", c.Node, cmp.Or(what, string(c.Stage)), c.Generation)
+	return fmt.Sprintf("node %s %s CA generation %d", c.Node, cmp.Or(what, string(c.Stage)), c.Generation)
 }
 
 // CAHashText returns the value of --ca-hash for a PEM certificate, or "" if it does not parse.

@@ -81,10 +81,10 @@ type ReportBackupKeyRead struct {
 func (*ReportBackupKeyRead) Kind() CommandKind { return KindReportBackupKeyRead }
 
 func (c *RotateSecret) apply(t *applier) error {
-	if err := t.needFormat(FormatRevocation); err != nil {
+	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
-	keys := metas().get(t.txn, single).Keys
+	keys := metas().get(t.tables, single).Keys
 	secret := &keys.Secret
 	inOrder := secret.OldValid && c.Generation == secret.Generation
 	var items []string
@@ -110,14 +110,14 @@ func (c *RotateSecret) apply(t *applier) error {
 	case len(items) == 0:
 		return t.putKeyring(keys)
 	}
-	return errors.Join(t.putSealed(&PutSealed{Items: c.Items}), t.putKeyring(keys))
+	return errors.Join((&PutSealed{Items: c.Items}).apply(t), t.putKeyring(keys))
 }
 
 func (c *ReportBackupKeyRead) apply(t *applier) error {
-	if err := t.needFormat(FormatRevocation); err != nil {
+	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
-	keys := metas().get(t.txn, single).Keys
+	keys := metas().get(t.tables, single).Keys
 	if !keys.Secret.BackupKeyUnread || c.Generation != keys.Secret.Generation {
 		return nil
 	}
@@ -125,19 +125,19 @@ func (c *ReportBackupKeyRead) apply(t *applier) error {
 	return t.putKeyring(keys)
 }
 
-func (c *RotateSecret) describe() (node, message string) {
+func (c *RotateSecret) describe(*AuditRecord) string {
 	switch c.Step {
 	case RotationBegin:
-		return "", fmt.Sprintf("secret generation %d created; files to re-encrypt: %d", c.Generation, c.Stale.Count)
+		return fmt.Sprintf("secret generation %d created; files to re-encrypt: %d", c.Generation, c.Stale.Count)
 	case RotationProgress:
-		return "", fmt.Sprintf("files to re-encrypt for secret generation %d: %d", c.Generation, c.Stale.Count)
+		return fmt.Sprintf("files to re-encrypt for secret generation %d: %d", c.Generation, c.Stale.Count)
 	default:
-		return "", fmt.Sprintf("rotation to secret generation %d finished; earlier secrets are discarded", c.Generation)
+		return fmt.Sprintf("rotation to secret generation %d finished; earlier secrets are discarded", c.Generation)
 	}
 }
 
-func (c *ReportBackupKeyRead) describe() (node, message string) {
-	return "", fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
+func (c *ReportBackupKeyRead) describe(*AuditRecord) string {
+	return fmt.Sprintf("an operator read the backup passwords of secret generation %d", c.Generation)
 }
 
 // Secret returns the state of the cluster secret's rotation, which is zero before the cluster is initialized.

@@ -24,14 +24,14 @@ func legacyEvents() []Event {
 }
 
 // TestEventFieldsInEveryFormat checks that readers get the same typed fields before and after
-// FormatTypedReasons.
+// formatTypedReasons.
 func TestEventFieldsInEveryFormat(t *testing.T) {
-	for _, format := range []uint32{FormatFirst, FormatRevocation, FormatTypedReasons} {
+	for _, format := range []uint32{FormatRelease1, formatRevocation, formatTypedReasons} {
 		r := initialized(t)
 		r.must(&SetFormat{Format: format})
 		written := &RecordEvents{Events: legacyEvents()}
 		command := r.state.Downgrade(written)
-		if got, want := FormatOf(command) == FormatTypedReasons, format == FormatTypedReasons; got != want {
+		if got, want := FormatOf(command) == formatTypedReasons, format == formatTypedReasons; got != want {
 			t.Errorf("in format %d the command needs format %d", format, FormatOf(command))
 		}
 		if diff := cmp.Diff(legacyEvents(), written.Events); diff != "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Before FormatTypedReasons, the log stored some facts only in sentences that code parsed. This
+// Before formatTypedReasons, the log stored some facts only in sentences that code parsed. This
 // file has those sentences, and all code that parses them. Other code reads typed fields.
 //
 // Never edit the texts. Old logs and backups contain them, and the older nodes of a cluster that is
@@ -18,23 +18,7 @@ import (
 // Fields are derived when a record is read, and are never stored. The state and its snapshots must
 // stay identical to those of older nodes.
 
-// Downgrade returns c in a form that every member can read. If the cluster's log format is older
-// than FormatTypedReasons, it returns a copy of an UpdateNode or RecordEvents without the typed
-// fields. The reason and message texts carry the same facts. Other commands are returned unchanged.
-func (s *State) Downgrade(c Command) Command {
-	if FormatOf(c) < FormatTypedReasons || s.Read().Format() >= FormatTypedReasons {
-		return c
-	}
-	switch c := c.(type) {
-	case *UpdateNode:
-		return &UpdateNode{Node: c.Node.WithoutTypedFields(), Expect: c.Expect}
-	case *RecordEvents:
-		return &RecordEvents{Events: each(c.Events, Event.withoutTypedFields)}
-	}
-	return c
-}
-
-// legacyOutcome returns the AuditEntry.Outcome of a refused command before FormatTypedReasons. The
+// legacyOutcome returns the AuditEntry.Outcome of a refused command before formatTypedReasons. The
 // audit chain hashes it, so the errors that are listed in testdata/apply_errors.txt must keep their
 // texts.
 func legacyOutcome(refusal error) string { return refusal.Error() }
@@ -50,7 +34,7 @@ const (
 
 func (n Node) hasTypedFields() bool { return n != n.WithoutTypedFields() }
 
-// WithoutTypedFields returns n as the formats before FormatTypedReasons store it.
+// WithoutTypedFields returns n as the formats before formatTypedReasons store it.
 func (n Node) WithoutTypedFields() Node {
 	n.Cause, n.ClockWarning = "", ""
 	return n

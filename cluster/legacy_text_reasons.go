@@ -7,7 +7,7 @@ import (
 )
 
 // This file converts between the typed fields of reason.go and the sentences that stood for them
-// before FormatTypedReasons. Never edit the texts; see legacy_text.go.
+// before formatTypedReasons. Never edit the texts; see legacy_text.go.
 //
 // The parse functions read old records. The other functions write text for older nodes. They leave
 // a sentence alone if it has the old spelling, and otherwise add the part that older nodes look for.

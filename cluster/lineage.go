@@ -9,7 +9,7 @@ import (
 // Origin is how a copy of a volume was created.
 type Origin string
 
-// The origins of a copy. Records written before FormatLineage have none.
+// The origins of a copy. Records written before formatLineage have none.
 const (
 	OriginEmpty  Origin = "empty"
 	OriginBackup Origin = "backup" // restored by x-jaco-restore or by a failover
@@ -18,7 +18,7 @@ const (
 )
 
 // Lineage records where the data of one copy of a volume came from. It is written from
-// FormatLineage on.
+// formatLineage on.
 type Lineage struct {
 	Origin Origin
 	// Parent names the source of the data, for display. After a move, it is the source copy as
@@ -106,7 +106,7 @@ func (v *Volume) contains(other *Volume) bool {
 	case v.DockerName != other.DockerName || v.Node == other.Node || !v.GivenUp.IsZero() || !other.IsCopy():
 		return false
 	case other.Branch == 0:
-		// A copy from before FormatLineage has no branch. If it is unfinished, its data is a subset
+		// A copy from before formatLineage has no branch. If it is unfinished, its data is a subset
 		// of the copy that services use.
 		return other.State == VolumeCopying && v.State == VolumePresent
 	case other.Branch != v.Branch:

@@ -40,7 +40,7 @@ func TestLiveCopy(t *testing.T) {
 	}
 }
 
-// TestReportCannotRewriteLineage checks what a node's report may change from FormatLineage on.
+// TestReportCannotRewriteLineage checks what a node's report may change from formatLineage on.
 func TestReportCannotRewriteLineage(t *testing.T) {
 	r := initialized(t)
 	r.must(&SetFormat{Format: FormatNewest})

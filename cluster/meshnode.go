@@ -67,7 +67,7 @@ func meshNodes() table[MeshNode] {
 	}
 }
 
-func (t *applier) reportMesh(c *ReportMesh) error {
+func (c *ReportMesh) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -80,11 +80,11 @@ func (t *applier) reportMesh(c *ReportMesh) error {
 		return fmt.Errorf("%w: node %q has mode %q in the mesh", ErrInvalid, c.Node, c.Mode)
 	case c.Clean >= t.index:
 		return fmt.Errorf("%w: node %q is clean as of index %d, which is to come", ErrInvalid, c.Node, c.Clean)
-	case nodes().get(t.txn, c.Node) == nil:
+	case nodes().get(t.tables, c.Node) == nil:
 		return fmt.Errorf("%w: no node %q to be in the mesh", ErrConflict, c.Node)
 	}
 	var other string
-	meshNodes().walk(t.txn, func(n *MeshNode) bool {
+	meshNodes().walk(t.tables, func(n *MeshNode) bool {
 		if n.Node != c.Node {
 			other = n.Node
 		}
@@ -94,7 +94,7 @@ func (t *applier) reportMesh(c *ReportMesh) error {
 		return fmt.Errorf("%w: node %s has the mesh key of node %s", ErrInvalid, c.Node, other)
 	}
 	n := MeshNode{Node: c.Node, CreateIndex: t.index}
-	if old := meshNodes().get(t.txn, c.Node); old != nil {
+	if old := meshNodes().get(t.tables, c.Node); old != nil {
 		cleaned := old.UncleanSince != 0 && c.Clean >= old.UncleanSince
 		if old.PublicKey == c.PublicKey && old.Port == c.Port && old.Mode == c.Mode && !cleaned {
 			return nil
@@ -111,12 +111,12 @@ func (t *applier) reportMesh(c *ReportMesh) error {
 func (t *applier) putMeshNode(n MeshNode) error {
 	n.ModifyIndex = t.index
 	t.changed = true
-	return meshNodes().put(t.txn, n)
+	return meshNodes().put(t.tables, n)
 }
 
 // markUnclean records that the container of a lost replica may still exist on a node.
 func (t *applier) markUnclean(node string) error {
-	n := meshNodes().get(t.txn, node)
+	n := meshNodes().get(t.tables, node)
 	if n == nil || n.UncleanSince == t.index {
 		return nil
 	}
@@ -127,16 +127,16 @@ func (t *applier) markUnclean(node string) error {
 
 // assignBlock allocates another block of the pool to a node.
 func (t *applier) assignBlock(b NodeBlock) error {
-	pool := metas().get(t.txn, single).pool()
+	pool := metas().get(t.tables, single).pool()
 	if b.Prefix.Bits() != BlockBits || b.Prefix != b.Prefix.Masked() || !within(b.Prefix, pool) {
 		return fmt.Errorf("%w: block %s of node %q is no /%d of the pool %s", ErrInvalid, b.Prefix, b.Node, BlockBits, pool)
 	}
-	old := meshNodes().get(t.txn, b.Node)
+	old := meshNodes().get(t.tables, b.Node)
 	if old == nil {
 		return fmt.Errorf("%w: block %s: node %q is not in the mesh", ErrConflict, b.Prefix, b.Node)
 	}
 	var holder string
-	meshNodes().walk(t.txn, func(n *MeshNode) bool {
+	meshNodes().walk(t.tables, func(n *MeshNode) bool {
 		if slices.ContainsFunc(n.Blocks, b.Prefix.Overlaps) {
 			holder = n.Node
 		}
@@ -152,10 +152,10 @@ func (t *applier) assignBlock(b NodeBlock) error {
 
 // dropNodeMesh deletes a node's mesh record, including its blocks, and its slices.
 func (t *applier) dropNodeMesh(node string) error {
-	for _, s := range slicesOnNode(t.txn, node) {
-		if err := meshSlices().drop(t.txn, sliceKey(s.Node, s.Network, s.Serial)); err != nil {
+	for _, s := range slicesOnNode(t.tables, node) {
+		if err := meshSlices().drop(t.tables, sliceKey(s.Node, s.Network, s.Serial)); err != nil {
 			return err
 		}
 	}
-	return meshNodes().drop(t.txn, node)
+	return meshNodes().drop(t.tables, node)
 }

@@ -14,14 +14,14 @@ func metas() table[Meta] {
 
 // initialized returns an error unless InitCluster has been applied.
 func (t *applier) initialized() error {
-	if metas().get(t.txn, single) == nil {
+	if metas().get(t.tables, single) == nil {
 		return fmt.Errorf("%w: no cluster was initialized", ErrInvalid)
 	}
 	return nil
 }
 
-func (t *applier) initCluster(c *InitCluster) error {
-	if metas().get(t.txn, single) != nil {
+func (c *InitCluster) apply(t *applier) error {
+	if metas().get(t.tables, single) != nil {
 		return fmt.Errorf("cluster: %w", ErrExists)
 	}
 	m := c.Meta
@@ -43,7 +43,7 @@ func (t *applier) initCluster(c *InitCluster) error {
 	m.InitializedAt = t.now
 	m.CreateIndex, m.ModifyIndex = t.index, t.index
 	t.changed = true
-	if err := metas().put(t.txn, m); err != nil {
+	if err := metas().put(t.tables, m); err != nil {
 		return err
 	}
 	return t.putNode(c.Node)
@@ -64,7 +64,7 @@ func validClusterID(id string) bool {
 // Era describes the period for which the cluster's state is complete.
 type Era struct {
 	ID string // the cluster's id
-	// Since is when the cluster was created, switched to FormatDelivery, or last recovered or restored.
+	// Since is when the cluster was created, switched to FormatRelease3, or last recovered or restored.
 	Since     time.Time
 	Recovered bool
 }

@@ -12,35 +12,35 @@ func nodes() table[Node] {
 	}
 }
 
-func (t *applier) updateNode(c *UpdateNode) error {
+func (c *UpdateNode) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
 	if c.Expect != 0 {
-		if old := nodes().get(t.txn, c.Node.Name); old == nil || old.ModifyIndex != c.Expect {
+		if old := nodes().get(t.tables, c.Node.Name); old == nil || old.ModifyIndex != c.Expect {
 			return fmt.Errorf("%w: node %q has changed since index %d", ErrConflict, c.Node.Name, c.Expect)
 		}
 	}
 	return t.putNode(c.Node)
 }
 
-// admitNode adds a node whose only credential is its join token.
-func (t *applier) admitNode(c *AdmitNode) error {
+// apply adds a node whose only credential is its join token.
+func (c *AdmitNode) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	token := tokens().get(t.txn, c.Token)
+	token := tokens().get(t.tables, c.Token)
 	if token == nil || token.Kind != TokenJoin {
 		return withCode(codeTokenUnknown, fmt.Errorf("%w: there is no join token %q", ErrToken, c.Token))
 	}
-	old := nodes().get(t.txn, c.Node.Name)
+	old := nodes().get(t.tables, c.Node.Name)
 	if token.UsedBy != "" {
 		if token.UsedBy == c.Node.Name && old != nil && old.sameMember(&c.Node) {
 			return nil // a retry after a lost response
 		}
 		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was used by node %s", ErrToken, token.ID, token.UsedBy))
 	}
-	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.txn, token.Node)) {
+	if token.RevokeReason != "" || token.issuerRemoved(nodes().get(t.tables, token.Node)) {
 		return withCode(codeTokenRevoked, fmt.Errorf("%w: token %s", ErrTokenRevoked, token.ID))
 	}
 	if !t.proposed.Before(token.ExpiresAt) {
@@ -56,7 +56,7 @@ func (t *applier) admitNode(c *AdmitNode) error {
 		return err
 	}
 	// A node that replaces a member is a different machine and inherits only the name.
-	if err := nodes().drop(t.txn, c.Node.Name); err != nil {
+	if err := nodes().drop(t.tables, c.Node.Name); err != nil {
 		return err
 	}
 	if err := t.dropNodeMesh(c.Node.Name); err != nil {
@@ -76,7 +76,7 @@ func (t *applier) admitNode(c *AdmitNode) error {
 	}
 	used := *token
 	used.UsedBy, used.Checkpoint, used.ModifyIndex = c.Node.Name, nil, t.index
-	if err := tokens().put(t.txn, used); err != nil {
+	if err := tokens().put(t.tables, used); err != nil {
 		return err
 	}
 	if err := t.forgetRecipient(c.Node.Name); err != nil {
@@ -99,7 +99,7 @@ func (t *applier) checkNewNode(node *Node) error {
 	if node.CertificateKey == ([32]byte{}) {
 		return fmt.Errorf("%w: node %s has no certificate key", ErrInvalid, node.Name)
 	}
-	for _, n := range nodes().list(t.txn, allRecords()) {
+	for _, n := range nodes().list(t.tables, allRecords()) {
 		switch {
 		case n.Name == node.Name:
 		case n.CertificateKey == node.CertificateKey, n.Rotation.NextKey == node.CertificateKey:
@@ -111,18 +111,18 @@ func (t *applier) checkNewNode(node *Node) error {
 	return nil
 }
 
-func (t *applier) removeNode(c *RemoveNode) error {
+func (c *RemoveNode) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if nodes().get(t.txn, c.Name) == nil {
+	if nodes().get(t.tables, c.Name) == nil {
 		return nil
 	}
-	if len(nodes().list(t.txn, allRecords())) == 1 {
+	if len(nodes().list(t.tables, allRecords())) == 1 {
 		return withCode(codeLastNode, fmt.Errorf("%w: node %s is the last one", ErrInvalid, c.Name))
 	}
 	t.changed = true
-	if err := nodes().drop(t.txn, c.Name); err != nil {
+	if err := nodes().drop(t.tables, c.Name); err != nil {
 		return err
 	}
 	if err := t.dropNodeMesh(c.Name); err != nil {
@@ -154,12 +154,12 @@ func (t *applier) putNode(n Node) error {
 		return fmt.Errorf("%w: node %s: state %q", ErrInvalid, n.Name, n.State)
 	}
 	if n.hasTypedFields() {
-		if err := t.needFormat(FormatTypedReasons); err != nil {
+		if err := t.needFormat(formatTypedReasons); err != nil {
 			return err
 		}
 	}
 	n.CreateIndex, n.ModifyIndex, n.Since = t.index, t.index, t.now
-	if old := nodes().get(t.txn, n.Name); old != nil {
+	if old := nodes().get(t.tables, n.Name); old != nil {
 		n.CreateIndex, n.ModifyIndex = old.CreateIndex, old.ModifyIndex
 		if n.State == old.State {
 			n.Since = old.Since
@@ -170,5 +170,29 @@ func (t *applier) putNode(n Node) error {
 		n.ModifyIndex = t.index
 	}
 	t.changed = true
-	return nodes().put(t.txn, n)
+	return nodes().put(t.tables, n)
+}
+
+// Outage returns the reason why the node's replicas cannot be assumed to run, whatever their
+// records show, or "". A restart of jacod is no outage, because it leaves containers running.
+func (n *Node) Outage() string {
+	switch {
+	case n.State == NodeDown:
+		return "node " + n.Name + " is down"
+	case n.Cause == NodeShutdown:
+		return "node " + n.Name + " is shut down"
+	case n.Cause == NodeNoEngine:
+		return "Docker Engine on node " + n.Name + " is not responding"
+	}
+	return ""
+}
+
+// TakesTraffic reports whether requests may be sent to the node's replicas. That includes a node
+// whose engine is not responding, because its containers may still run.
+func (n *Node) TakesTraffic() bool { return n.State.Alive() && n.Cause != NodeShutdown }
+
+// Unreachable reports whether the node has stopped sending heartbeats, and no other node is known
+// to reach it. That is the case for a Down node, and for a Suspect node that is about to become Down.
+func (n *Node) Unreachable() bool {
+	return n.State == NodeDown || n.State == NodeSuspect && n.WithLegacyFields().Cause == NodeSilent
 }

@@ -1,23 +1,20 @@
 package cluster
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // CheckPlan returns the error that applying the plan to this state would produce, or nil. It does
 // not modify the state.
 func (s *Snapshot) CheckPlan(p *ApplyPlan) error {
-	t := &applier{txn: s.tables.begin(), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
-	return t.applyPlan(p)
+	t := &applier{tables: s.tables.begin(), objects: s.objects, index: s.Index() + 1, proposed: s.Time(), now: s.Time()}
+	return p.apply(t)
 }
 
-func (t *applier) applyPlan(p *ApplyPlan) error {
+func (p *ApplyPlan) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
 	if p.hasTypedReasons() {
-		if err := t.needFormat(FormatTypedReasons); err != nil {
+		if err := t.needFormat(formatTypedReasons); err != nil {
 			return err
 		}
 	}
@@ -74,31 +71,31 @@ func (t *applier) expect(e Expectation) error {
 	var present uint64
 	switch e.Kind {
 	case ExpectReplica:
-		if r := replicas().get(t.txn, e.Key); r != nil {
+		if r := replicas().get(t.tables, e.Key); r != nil {
 			present = r.ModifyIndex
 		}
 	case ExpectService:
-		if s := services().get(t.txn, e.Key); s != nil {
+		if s := services().get(t.tables, e.Key); s != nil {
 			present = s.ModifyIndex
 		}
 	case ExpectDeployment:
-		if d := deployments().get(t.txn, e.Key); d != nil {
+		if d := deployments().get(t.tables, e.Key); d != nil {
 			present = d.ModifyIndex
 		}
 	case ExpectNode:
-		if n := nodes().get(t.txn, e.Key); n != nil {
+		if n := nodes().get(t.tables, e.Key); n != nil {
 			present = n.ModifyIndex
 		}
 	case ExpectMesh:
-		if n := meshNodes().get(t.txn, e.Key); n != nil {
+		if n := meshNodes().get(t.tables, e.Key); n != nil {
 			present = n.ModifyIndex
 		}
 	case ExpectVolume:
-		if v := volumes().get(t.txn, e.Key); v != nil {
+		if v := volumes().get(t.tables, e.Key); v != nil {
 			present = v.ModifyIndex
 		}
 	case ExpectHostPath:
-		if h := hostPaths().get(t.txn, e.Key); h != nil {
+		if h := hostPaths().get(t.tables, e.Key); h != nil {
 			present = h.ModifyIndex
 		}
 	default:
@@ -108,9 +105,4 @@ func (t *applier) expect(e Expectation) error {
 		return fmt.Errorf("%w: %s %s is at %d, the plan was made at %d", ErrConflict, e.Kind, e.Key, present, e.ModifyIndex)
 	}
 	return nil
-}
-
-// hasPullCredentials reports whether the plan sets DeploymentStatus.PullCredentials.
-func (c *ApplyPlan) hasPullCredentials() bool {
-	return slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.PullCredentials != "" })
 }

@@ -111,7 +111,7 @@ func TestReportKeepsEveryField(t *testing.T) {
 // computed. Those versions wrote Restarts in plans, but did not store it.
 func TestOlderFormatsDropRestarts(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatServing - 1})
+	r.must(&SetFormat{Format: formatServing - 1})
 	planned := testReplica(1, 1)
 	planned.Restarts = Restarts{Count: 2, Since: start, Reason: "exited with code 7", ExitCode: 7}
 	planned.Stop, planned.Reason, planned.HealthyAt = true, "forged", start

@@ -42,7 +42,7 @@ func (s PortSet) Has(port uint16) bool {
 }
 
 // PortState is a node's report on the ports of a replica that routes use. It is stored from
-// FormatServing on. A port that is neither open nor closed has not been checked, and gets traffic.
+// formatServing on. A port that is neither open nor closed has not been checked, and gets traffic.
 type PortState struct {
 	// Reported distinguishes a report without ports from no report.
 	Reported bool
@@ -76,9 +76,4 @@ func (s PortState) Describe(port uint16) string {
 // hasPorts reports whether a report has a PortState.
 func (c *ReportReplicas) hasPorts() bool {
 	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.Ports != PortState{} })
-}
-
-// hasPorts reports whether a new replica has a PortState. Applying the plan ignores it.
-func (c *ApplyPlan) hasPorts() bool {
-	return slices.ContainsFunc(c.Create, func(r Replica) bool { return r.Ports != PortState{} || !r.PortsAt.IsZero() })
 }

@@ -3,7 +3,7 @@ package cluster
 import "slices"
 
 // The Reason and Failure strings of replicas, services and deployments are for display. Code acts
-// on the typed fields next to them, which the log carries from FormatTypedReasons on.
+// on the typed fields next to them, which the log carries from formatTypedReasons on.
 //
 // A writer always sets both, and calls ForFormat before it proposes the record. A reader calls
 // Code, Rollout.Move or BlamedService, which also understand records without the typed fields.
@@ -23,8 +23,8 @@ const (
 	ServiceVolumeStuck       ServiceReason = "volume-stuck"       // something blocks the move of a volume
 	ServiceRunFailed         ServiceReason = "run-failed"         // the job's last run failed
 	ServiceRunSkipped        ServiceReason = "run-skipped"        // a run was due while the previous run was in progress
-	ServiceCrashLoop         ServiceReason = "crash-loop"         // the replicas of a slot keep crashing; from FormatServing on
-	ServicePortClosed        ServiceReason = "port-closed"        // a routed port refuses connections; from FormatServing on
+	ServiceCrashLoop         ServiceReason = "crash-loop"         // the replicas of a slot keep crashing; from formatServing on
+	ServicePortClosed        ServiceReason = "port-closed"        // a routed port refuses connections; from formatServing on
 	ServiceOther             ServiceReason = "other"              // any reason that code does not act on
 )
 
@@ -39,13 +39,13 @@ const (
 	// claim because of the claim's timestamp. See View.Untimely.
 	ReplicaClockSkew ReplicaReason = "clock-skew"
 	// ReplicaOutOfMemory means that the kernel killed the container because it ran out of memory. It
-	// is written from FormatServing on.
+	// is written from formatServing on.
 	ReplicaOutOfMemory ReplicaReason = "out-of-memory"
 	// ReplicaShutdown means that a shutdown of Docker or the machine stopped the container. It is
-	// written from FormatServing on.
+	// written from formatServing on.
 	ReplicaShutdown ReplicaReason = "shutdown"
 	// ReplicaPullFailed means that the node could not pull the replica's image. It is written from
-	// FormatServing on.
+	// formatServing on.
 	ReplicaPullFailed ReplicaReason = "pull-failed"
 	// ReplicaOther is any reason that code does not act on.
 	ReplicaOther ReplicaReason = "other"
@@ -75,54 +75,14 @@ func (d DeploymentStatus) BlamedService() string {
 	return parseLegacyFailure(d.Failure)
 }
 
-// ForFormat returns the record to write to a log of the given format. Before FormatTypedReasons,
-// the typed fields are cleared and the texts have the spelling that older nodes parse.
-func (s Service) ForFormat(format uint32) Service {
-	if format >= FormatTypedReasons {
-		return s
-	}
-	s.Reason, s.ReasonCode = legacyServiceReason(s.ReasonCode, s.Reason), ""
-	if m := s.Rollout.SlotMove; m != (SlotMove{}) {
-		s.Rollout.Reason, s.Rollout.SlotMove = legacySlotMove(m), SlotMove{}
-	}
-	return s
-}
-
-// ForFormat returns the report to write to a log of the given format; see Service.ForFormat. From
-// FormatTypedReasons on, a reason without a code gets ReplicaOther, so its text is never parsed.
-func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
-	if format < FormatServing {
-		p.StartPeriod = 0
-	}
-	switch {
-	case format < FormatTypedReasons:
-		p.Reason, p.ReasonCode = legacyReplicaReason(p.ReasonCode, p.Reason), ""
-	case p.Reason != "" && p.ReasonCode == "",
-		format < FormatServing && (p.ReasonCode == ReplicaOutOfMemory || p.ReasonCode == ReplicaShutdown || p.ReasonCode == ReplicaPullFailed):
-		p.ReasonCode = ReplicaOther
-	}
-	return p
-}
-
-// ForFormat returns the status to write to a log of the given format; see Service.ForFormat.
-func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
-	if format < FormatServing {
-		d.PullCredentials = ""
-	}
-	if format < FormatTypedReasons && d.FailedService != "" {
-		d.Failure, d.FailedService = legacyFailure(d.FailedService, d.Failure), ""
-	}
-	return d
-}
-
-// hasTypedReasons reports whether the plan has a field that needs FormatTypedReasons.
+// hasTypedReasons reports whether the plan has a field that needs formatTypedReasons.
 func (c *ApplyPlan) hasTypedReasons() bool {
 	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.ReasonCode != "" || s.Rollout.SlotMove != SlotMove{} }) ||
 		slices.ContainsFunc(c.Create, func(r Replica) bool { return r.ReasonCode != "" }) ||
 		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return d.FailedService != "" })
 }
 
-// hasTypedReasons reports whether a report has a field that needs FormatTypedReasons.
+// hasTypedReasons reports whether a report has a field that needs formatTypedReasons.
 func (c *ReportReplicas) hasTypedReasons() bool {
 	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.ReasonCode != "" })
 }

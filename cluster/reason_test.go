@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	untypedFormat = FormatTypedReasons - 1
+	untypedFormat = formatTypedReasons - 1
 	reworded      = "a sentence that no release has written"
 )
 
-// TestServiceReasonCodes reads reasons as the releases before FormatTypedReasons wrote them, and
+// TestServiceReasonCodes reads reasons as the releases before formatTypedReasons wrote them, and
 // checks that a code survives any wording in both formats.
 func TestServiceReasonCodes(t *testing.T) {
 	for text, code := range map[string]ServiceReason{
@@ -40,12 +40,12 @@ func TestServiceReasonCodes(t *testing.T) {
 		if code == "" {
 			continue
 		}
-		for _, format := range []uint32{untypedFormat, FormatTypedReasons} {
+		for _, format := range []uint32{untypedFormat, formatTypedReasons} {
 			if got := (Service{Reason: reworded, ReasonCode: code}).ForFormat(format); got.Code() != code {
 				t.Errorf("format %d: %q has code %q, want %q", format, got.Reason, got.Code(), code)
 			}
 		}
-		if got := (Service{Reason: text, ReasonCode: ServiceOther}).ForFormat(FormatTypedReasons); got.Code() != ServiceOther {
+		if got := (Service{Reason: text, ReasonCode: ServiceOther}).ForFormat(formatTypedReasons); got.Code() != ServiceOther {
 			t.Errorf("the text %q overrides the code", text)
 		}
 	}
@@ -68,12 +68,12 @@ func TestReplicaReasonCodes(t *testing.T) {
 		if code == "" {
 			continue
 		}
-		for _, format := range []uint32{untypedFormat, FormatTypedReasons} {
+		for _, format := range []uint32{untypedFormat, formatTypedReasons} {
 			if got := stored(ReplicaReport{Reason: reworded, ReasonCode: code}, format); got.Code() != code {
 				t.Errorf("format %d: %q has code %q, want %q", format, got.Reason, got.Code(), code)
 			}
 		}
-		if got := stored(ReplicaReport{Reason: text}, FormatTypedReasons); got.Code() != ReplicaOther {
+		if got := stored(ReplicaReport{Reason: text}, formatTypedReasons); got.Code() != ReplicaOther {
 			t.Errorf("the text %q decides the code of a new report: %q", text, got.Code())
 		}
 	}
@@ -100,7 +100,7 @@ func TestReasonCodeFollowsReason(t *testing.T) {
 
 func TestFailedService(t *testing.T) {
 	for _, failure := range []string{"web: slot 1 on n1: 3 starts", reworded} {
-		for _, format := range []uint32{untypedFormat, FormatTypedReasons} {
+		for _, format := range []uint32{untypedFormat, FormatRelease3} {
 			got := DeploymentStatus{Failure: failure, FailedService: "web"}.ForFormat(format)
 			if got.BlamedService() != "web" || failure != reworded && got.Failure != failure {
 				t.Errorf("format %d: %+v blames %q", format, got, got.BlamedService())
@@ -112,7 +112,7 @@ func TestFailedService(t *testing.T) {
 func TestSlotMoveIgnoresWording(t *testing.T) {
 	want := SlotMove{State: Moving, Slot: 2, From: "n1", To: "n2", Why: reworded, ForPressure: true}
 	s := Service{Rollout: Rollout{State: RolloutProgressing, Reason: reworded, SlotMove: want}}
-	typed := s.ForFormat(FormatTypedReasons)
+	typed := s.ForFormat(formatTypedReasons)
 	if diff := cmp.Diff(&want, typed.Rollout.Move()); diff != "" {
 		t.Errorf("typed move (-want +got):\n%s", diff)
 	}
@@ -145,10 +145,10 @@ func TestTypedReasonsNeedFormat(t *testing.T) {
 			r.must(testInit())
 			r.must(&SetFormat{Format: untypedFormat})
 			r.must(&ApplyPlan{Create: []Replica{replica}})
-			if err := r.apply(c).Err; !errors.Is(err, ErrConflict) || FormatOf(c) != FormatTypedReasons {
-				t.Errorf("got %v and format %d, want a conflict and format %d", err, FormatOf(c), FormatTypedReasons)
+			if err := r.apply(c).Err; !errors.Is(err, ErrConflict) || FormatOf(c) != formatTypedReasons {
+				t.Errorf("got %v and format %d, want a conflict and format %d", err, FormatOf(c), formatTypedReasons)
 			}
-			r.must(&SetFormat{Format: FormatTypedReasons})
+			r.must(&SetFormat{Format: formatTypedReasons})
 			r.must(c)
 		})
 	}
@@ -156,9 +156,8 @@ func TestTypedReasonsNeedFormat(t *testing.T) {
 
 func TestAuditShowsClaimTiming(t *testing.T) {
 	timing := ClaimTiming{Claim: 3, Detail: "dated in the future"}
-	var record AuditRecord
-	record.describeEvents([]Event{{Type: EventLeaderMisbehaviour, Message: "other words", Timing: timing}})
-	if record.Message != timing.Message() {
-		t.Errorf("the audit log shows %q, want %q", record.Message, timing.Message())
+	events := &RecordEvents{Events: []Event{{Type: EventLeaderMisbehaviour, Message: "other words", Timing: timing}}}
+	if got := events.describe(&AuditRecord{}); got != timing.Message() {
+		t.Errorf("the audit log shows %q, want %q", got, timing.Message())
 	}
 }

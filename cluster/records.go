@@ -22,7 +22,7 @@ type Records struct {
 // is empty. Tests use it to apply commands in a situation that would take a long log to reach.
 func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 	s := NewState(NewMemoryObjects(), NewMemorySegments())
-	t := &applier{txn: s.current().begin()}
+	t := &applier{tables: s.current().begin()}
 	err := firstError(
 		putAll(t, positions(), []position{{Index: index, Time: at}}), putAll(t, metas(), []Meta{r.Meta}),
 		putAll(t, nodes(), r.Nodes), putAll(t, replicas(), r.Replicas), putAll(t, services(), r.Services),
@@ -33,11 +33,11 @@ func NewMemoryState(r Records, index uint64, at time.Time) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.commit(t.txn)
+	s.commit(t.tables)
 	return s, nil
 }
 
 // putAll returns a function that stores the records in a table.
 func putAll[T any](t *applier, into table[T], records []T) func() error {
-	return inOrder(records, func(v T) error { return into.put(t.txn, v) })
+	return inOrder(records, func(v T) error { return into.put(t.tables, v) })
 }

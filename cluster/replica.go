@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -70,26 +71,26 @@ func (t *applier) createReplica(r Replica) error {
 	if err := checkKey(ServiceKey{r.Deployment, r.Service}); err != nil {
 		return fmt.Errorf("replica %s: %w", r.ID, err)
 	}
-	if replicas().get(t.txn, r.ID) != nil {
+	if replicas().get(t.tables, r.ID) != nil {
 		return fmt.Errorf("replica %s: %w", r.ID, ErrExists)
 	}
-	if nodes().get(t.txn, r.Node) == nil {
+	if nodes().get(t.tables, r.Node) == nil {
 		return fmt.Errorf("%w: replica %s: no node %q", ErrConflict, r.ID, r.Node)
 	}
 	if !r.Due.IsZero() {
-		if err := t.needFormat(FormatJobs); err != nil {
+		if err := t.needFormat(formatJobs); err != nil {
 			return err
 		}
 	}
 	if err := t.beginRun(&r); err != nil {
 		return err
 	}
-	if t.needFormat(FormatServing) != nil {
+	if t.needFormat(formatServing) != nil {
 		// Earlier versions drop this field, and every version must compute the same state.
 		r.Restarts = Restarts{}
 	}
 	t.changed = true
-	return replicas().put(t.txn, Replica{
+	return replicas().put(t.tables, Replica{
 		ID: r.ID, Deployment: r.Deployment, Service: r.Service, Slot: r.Slot, Serial: r.Serial,
 		Node: r.Node, Revision: r.Revision, SpecHash: r.SpecHash, Attempt: r.Attempt, Restarts: r.Restarts,
 		Phase: Assigned, CreatedAt: t.now, CreateIndex: t.index, ModifyIndex: t.index, Due: r.Due, Request: r.Request,
@@ -98,7 +99,7 @@ func (t *applier) createReplica(r Replica) error {
 
 // stopReplica marks a replica to be stopped.
 func (t *applier) stopReplica(id string) error {
-	old := replicas().get(t.txn, id)
+	old := replicas().get(t.tables, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to stop", ErrConflict, id)
 	}
@@ -109,18 +110,18 @@ func (t *applier) stopReplica(id string) error {
 	r.Stop, r.StopIndex = true, t.index
 	r.ModifyIndex = t.index
 	t.changed = true
-	return replicas().put(t.txn, r)
+	return replicas().put(t.tables, r)
 }
 
 // loseReplica marks a replica as Lost because its node is down. A replica in a final phase is left
 // unchanged. If the node has come back since the plan was made, loseReplica returns ErrConflict, so
 // that the node keeps its replicas.
 func (t *applier) loseReplica(id string) error {
-	old := replicas().get(t.txn, id)
+	old := replicas().get(t.tables, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to lose", ErrConflict, id)
 	}
-	if node := nodes().get(t.txn, old.Node); node != nil && node.State != NodeDown {
+	if node := nodes().get(t.tables, old.Node); node != nil && node.State != NodeDown {
 		return fmt.Errorf("%w: replica %s to lose: node %s is %s", ErrConflict, id, node.Name, node.State)
 	}
 	return t.lose(old, "node "+old.Node+" is down")
@@ -128,7 +129,7 @@ func (t *applier) loseReplica(id string) error {
 
 // loseReplicasOf marks all of a node's replicas as Lost, except those in a final phase.
 func (t *applier) loseReplicasOf(node, reason string) error {
-	for _, r := range replicas().list(t.txn, indexed("node", node)) {
+	for _, r := range replicas().list(t.tables, indexed("node", node)) {
 		if err := t.lose(&r, reason); err != nil {
 			return err
 		}
@@ -145,13 +146,13 @@ func (t *applier) lose(old *Replica, reason string) error {
 	t.changed = true
 	return firstError(
 		func() error { return t.markUnclean(r.Node) },
-		func() error { return replicas().put(t.txn, r) },
+		func() error { return replicas().put(t.tables, r) },
 	)
 }
 
 // removeReplica deletes the record of a replica, which must be in a final phase.
 func (t *applier) removeReplica(id string) error {
-	old := replicas().get(t.txn, id)
+	old := replicas().get(t.tables, id)
 	if old == nil {
 		return fmt.Errorf("%w: no replica %s to remove", ErrConflict, id)
 	}
@@ -159,25 +160,25 @@ func (t *applier) removeReplica(id string) error {
 		return fmt.Errorf("%w: replica %s is %s and cannot be removed", ErrConflict, id, old.Phase)
 	}
 	t.changed = true
-	return replicas().drop(t.txn, id)
+	return replicas().drop(t.tables, id)
 }
 
-func (t *applier) reportReplicas(c *ReportReplicas) error {
+func (c *ReportReplicas) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
 	if c.hasTypedReasons() {
-		if err := t.needFormat(FormatTypedReasons); err != nil {
+		if err := t.needFormat(formatTypedReasons); err != nil {
 			return err
 		}
 	}
 	if c.hasPorts() || c.hasStartPeriods() {
-		if err := t.needFormat(FormatServing); err != nil {
+		if err := t.needFormat(formatServing); err != nil {
 			return err
 		}
 	}
 	for _, report := range c.Reports {
-		old := replicas().get(t.txn, report.ID)
+		old := replicas().get(t.tables, report.ID)
 		if old == nil {
 			continue // the replica was removed; the node will see that in the state
 		}
@@ -193,7 +194,7 @@ func (t *applier) reportReplicas(c *ReportReplicas) error {
 		}
 		r.ModifyIndex = t.index
 		t.changed = true
-		if err := replicas().put(t.txn, r); err != nil {
+		if err := replicas().put(t.tables, r); err != nil {
 			return err
 		}
 	}
@@ -279,4 +280,9 @@ func (p Phase) rank() int {
 	default: // the final phases
 		return 5
 	}
+}
+
+// hasStartPeriods reports whether a report has a StartPeriod.
+func (c *ReportReplicas) hasStartPeriods() bool {
+	return slices.ContainsFunc(c.Reports, func(p ReplicaReport) bool { return p.StartPeriod != 0 })
 }

@@ -27,33 +27,33 @@ type MoveRepo struct {
 // Kind implements Command.
 func (*MoveRepo) Kind() CommandKind { return KindMoveRepo }
 
-func (t *applier) moveRepo(c *MoveRepo) error {
+func (c *MoveRepo) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatMoves); err != nil {
+	if err := t.needFormat(formatMoves); err != nil {
 		return err
 	}
 	if c.URL == "" {
 		return fmt.Errorf("%w: a cluster needs a repository", ErrInvalid)
 	}
 	if c.Credential == nil {
-		if err := sealedItems().drop(t.txn, SealedRepoCredential); err != nil {
+		if err := sealedItems().drop(t.tables, SealedRepoCredential); err != nil {
 			return err
 		}
 	} else if c.Credential.Name != SealedRepoCredential {
 		return fmt.Errorf("%w: %q is no credential of a repository", ErrInvalid, c.Credential.Name)
-	} else if err := t.putSealed(&PutSealed{Items: []SealedItem{*c.Credential}}); err != nil {
+	} else if err := (&PutSealed{Items: []SealedItem{*c.Credential}}).apply(t); err != nil {
 		return err
 	}
-	m := *metas().get(t.txn, single)
+	m := *metas().get(t.tables, single)
 	m.Repo = Repo{URL: c.URL, Branch: m.Repo.Branch, KnownHosts: c.KnownHosts}
 	m.ModifyIndex = t.index
 	t.changed = true
-	return metas().put(t.txn, m)
+	return metas().put(t.tables, m)
 }
 
-func (c *MoveRepo) describe() string {
+func (c *MoveRepo) describe(*AuditRecord) string {
 	if c.Credential == nil {
 		return fmt.Sprintf("the repository is fetched from %s, without a credential", c.URL)
 	}

@@ -13,7 +13,7 @@ func TestMoveRepo(t *testing.T) {
 	if err := r.state.Permits(move); !errors.Is(err, ErrFormat) {
 		t.Errorf("before its format is in force: %v, want %v", err, ErrFormat)
 	}
-	r.must(&SetFormat{Format: FormatMoves})
+	r.must(&SetFormat{Format: formatMoves})
 	for what, bad := range map[string]*MoveRepo{
 		"no place":     {Credential: credential},
 		"another name": {URL: move.URL, Credential: &SealedItem{Name: "ca-key", Recipients: []string{"node-1"}, Ciphertext: []byte("x")}},

@@ -1,9 +1,6 @@
 package cluster
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 const (
 	// crashLoopCrashes is the number of consecutive crashes that make a crash loop.
@@ -16,11 +13,11 @@ const (
 )
 
 // EventReplicaCrashed reports that a container exited although it should have kept running or
-// succeeded. Nodes record it from FormatServing on.
+// succeeded. Nodes record it from formatServing on.
 const EventReplicaCrashed EventType = "replica-crashed"
 
 // Restarts summarizes the earlier replicas in a slot that ran the same spec and either exited on
-// their own or were lost with their node. It is stored from FormatServing on.
+// their own or were lost with their node. It is stored from formatServing on.
 type Restarts struct {
 	Count int
 	Since time.Time // when the first of those replicas ended
@@ -101,9 +98,4 @@ func (r *Replica) CrashLoop(now time.Time) (history Restarts, looping bool) {
 		return history, false
 	}
 	return history, history.Streak.IsLoop()
-}
-
-// hasCrashCounts reports whether the plan sets a field of Restarts that needs FormatServing.
-func (c *ApplyPlan) hasCrashCounts() bool {
-	return slices.ContainsFunc(c.Create, func(r Replica) bool { return r.Restarts.OOMKills != 0 || r.Restarts.Streak != CrashStreak{} })
 }

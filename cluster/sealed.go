@@ -13,7 +13,7 @@ func sealedItems() table[SealedItem] {
 	}
 }
 
-func (t *applier) putSealed(c *PutSealed) error {
+func (c *PutSealed) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -27,13 +27,13 @@ func (t *applier) putSealed(c *PutSealed) error {
 		if len(item.Recipients) == 0 || len(item.Ciphertext) == 0 {
 			return fmt.Errorf("%w: sealed item %s is empty or for nobody", ErrInvalid, item.Name)
 		}
-		old := sealedItems().get(t.txn, item.Name)
+		old := sealedItems().get(t.tables, item.Name)
 		if old != nil && bytes.Equal(old.Ciphertext, item.Ciphertext) && slices.Equal(old.Recipients, item.Recipients) {
 			continue
 		}
 		item.ModifyIndex = t.index
 		t.changed = true
-		if err := sealedItems().put(t.txn, item); err != nil {
+		if err := sealedItems().put(t.tables, item); err != nil {
 			return err
 		}
 	}
@@ -44,14 +44,14 @@ func (t *applier) putSealed(c *PutSealed) error {
 // node with that name has a different key and cannot decrypt the items. Removing the name shows
 // that they need to be encrypted again.
 func (t *applier) forgetRecipient(name string) error {
-	for _, item := range sealedItems().list(t.txn, allRecords()) {
+	for _, item := range sealedItems().list(t.tables, allRecords()) {
 		if !slices.Contains(item.Recipients, name) {
 			continue
 		}
 		item.Recipients = slices.DeleteFunc(slices.Clone(item.Recipients), func(r string) bool { return r == name })
 		item.ModifyIndex = t.index
 		t.changed = true
-		if err := sealedItems().put(t.txn, item); err != nil {
+		if err := sealedItems().put(t.tables, item); err != nil {
 			return err
 		}
 	}

@@ -78,7 +78,7 @@ func (t *applier) addSegment(s Segment, body []byte) error {
 	if err := t.putSegment(s, body); err != nil {
 		return err
 	}
-	if t.needFormat(FormatDelivery) != nil {
+	if t.needFormat(FormatRelease3) != nil {
 		return nil // older versions cannot read catalogs
 	}
 	return t.foldSegments(s.Kind)
@@ -88,7 +88,7 @@ func (t *applier) addSegment(s Segment, body []byte) error {
 func (t *applier) putSegment(s Segment, body []byte) (err error) {
 	s.Hash = sha256.Sum256(body)
 	file := body
-	if t.needFormat(FormatDelivery) == nil {
+	if t.needFormat(FormatRelease3) == nil {
 		file, err = PackSegment(body)
 	}
 	if err == nil {
@@ -97,7 +97,7 @@ func (t *applier) putSegment(s Segment, body []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrStorage, s, err)
 	}
-	return segments(s.Kind).put(t.txn, s)
+	return segments(s.Kind).put(t.tables, s)
 }
 
 // zstdMagic starts a compressed file. The bodies of segments start with text.

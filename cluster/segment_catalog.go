@@ -18,11 +18,11 @@ const catalogMagic = "JACO segment catalog 1\n"
 
 // foldSegments moves old records into catalogs until the state holds at most maxSegmentRecords.
 func (t *applier) foldSegments(kind SegmentKind) error {
-	records := segments(kind).list(t.txn, allRecords())
+	records := segments(kind).list(t.tables, allRecords())
 	for len(records) > maxSegmentRecords {
 		folded := records[:catalogRecords]
 		for _, s := range folded {
-			if err := segments(kind).drop(t.txn, numberKey(s.First)); err != nil {
+			if err := segments(kind).drop(t.tables, numberKey(s.First)); err != nil {
 				return err
 			}
 		}
@@ -31,7 +31,7 @@ func (t *applier) foldSegments(kind SegmentKind) error {
 			return err
 		}
 		records = records[catalogRecords-1:]
-		records[0] = *segments(kind).get(t.txn, numberKey(catalog.First))
+		records[0] = *segments(kind).get(t.tables, numberKey(catalog.First))
 	}
 	return nil
 }

@@ -13,15 +13,15 @@ import (
 // addEvidenceSegments adds n small evidence segments to the state, and returns their records.
 func addEvidenceSegments(t *testing.T, r *rig, n int) []Segment {
 	t.Helper()
-	x := &applier{txn: r.state.current().begin(), segments: r.audit}
-	defer r.state.commit(x.txn)
+	x := &applier{tables: r.state.current().begin(), segments: r.audit}
+	defer r.state.commit(x.tables)
 	var added []Segment
 	for range n {
-		number := lastSegment(x.txn, EvidenceSegment).Last + 1
+		number := lastSegment(x.tables, EvidenceSegment).Last + 1
 		if err := x.addSegment(Segment{Kind: EvidenceSegment, First: number, Last: number, Claim: 3 * number}, fmt.Append(nil, "body ", number)); err != nil {
 			t.Fatal(err)
 		}
-		added = append(added, lastSegment(x.txn, EvidenceSegment))
+		added = append(added, lastSegment(x.tables, EvidenceSegment))
 	}
 	return added
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -16,16 +15,9 @@ type DataBranch struct {
 
 func (s *Service) hasGateData() bool { return len(s.GateData) > 0 || s.RerunFrom > 0 }
 
-// hasServingFields reports whether the record sets a field that needs FormatServing.
+// hasServingFields reports whether the record sets a field that needs formatServing.
 func (s Service) hasServingFields() bool {
 	return len(s.Dependencies) > 0 || s.ReplaceBefore > 0 || s.Completes
-}
-
-// hasRollbackData reports whether a plan sets DeploymentStatus.Kept or a migration gate's GateData
-// or RerunFrom.
-func (c *ApplyPlan) hasRollbackData() bool {
-	return slices.ContainsFunc(c.Services, func(s Service) bool { return s.hasGateData() }) ||
-		slices.ContainsFunc(c.Deployments, func(d DeploymentStatus) bool { return len(d.Kept) > 0 })
 }
 
 func services() table[Service] {
@@ -46,23 +38,23 @@ func (t *applier) putService(s Service) error {
 		return err
 	}
 	if s.hasSchedule() {
-		if err := t.needFormat(FormatJobs); err != nil {
+		if err := t.needFormat(formatJobs); err != nil {
 			return err
 		}
 	}
 	if s.hasGateData() {
-		if err := t.needFormat(FormatLineage); err != nil {
+		if err := t.needFormat(formatLineage); err != nil {
 			return err
 		}
 	}
 	if s.hasServingFields() {
-		if err := t.needFormat(FormatServing); err != nil {
+		if err := t.needFormat(formatServing); err != nil {
 			return err
 		}
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
 	var restart RunID
-	if old := services().get(t.txn, serviceKey(s.Deployment, s.Name)); old != nil {
+	if old := services().get(t.tables, serviceKey(s.Deployment, s.Name)); old != nil {
 		restart = old.Request
 		if s.NextSerial < old.NextSerial {
 			return fmt.Errorf("%w: service %s/%s: next serial %d is below %d",
@@ -78,7 +70,7 @@ func (t *applier) putService(s Service) error {
 		return err
 	}
 	t.changed = true
-	return services().put(t.txn, s)
+	return services().put(t.tables, s)
 }
 
 // dropService deletes a service's record. It fails while the service has replicas. Deleting the
@@ -86,11 +78,11 @@ func (t *applier) putService(s Service) error {
 // replicas.
 func (t *applier) dropService(k ServiceKey) error {
 	key := serviceKey(k.Deployment, k.Service)
-	if services().get(t.txn, key) == nil {
+	if services().get(t.tables, key) == nil {
 		return fmt.Errorf("%w: no service %s to drop", ErrConflict, key)
 	}
 	var left *Replica
-	replicas().walk(t.txn, func(r *Replica) bool {
+	replicas().walk(t.tables, func(r *Replica) bool {
 		if r.Service == k.Service {
 			left = r
 		}
@@ -100,5 +92,13 @@ func (t *applier) dropService(k ServiceKey) error {
 		return fmt.Errorf("%w: service %s still has replica %s", ErrConflict, key, left.ID)
 	}
 	t.changed = true
-	return services().drop(t.txn, key)
+	return services().drop(t.tables, key)
 }
+
+// hasSchedule reports whether the record tracks a job's scheduled runs.
+//
+// A job with triggers has one replica per run, and the replica records when the run was due. The
+// plan that creates the replica also advances Service.Decided, so a new leader neither skips nor
+// repeats the run.
+
+func (s *Service) hasSchedule() bool { return !s.Decided.IsZero() || s.Schedule != "" }

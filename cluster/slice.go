@@ -42,10 +42,10 @@ func (t *applier) putSlice(s Slice) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if meshSlices().get(t.txn, sliceKey(s.Node, s.Network, s.Serial)) != nil {
+	if meshSlices().get(t.tables, sliceKey(s.Node, s.Network, s.Serial)) != nil {
 		return fmt.Errorf("%w: slice %d of %s on %s is there", ErrConflict, s.Serial, s.Network, s.Node)
 	}
-	n := meshNodes().get(t.txn, s.Node)
+	n := meshNodes().get(t.tables, s.Node)
 	if n == nil || !n.holds(s.Prefix) {
 		return fmt.Errorf("%w: slice %s of %s lies in no block of node %q", ErrConflict, s.Prefix, s.Network, s.Node)
 	}
@@ -54,7 +54,7 @@ func (t *applier) putSlice(s Slice) error {
 	}
 	// Each block belongs to one node, so only this node's slices can overlap.
 	var other *Slice
-	meshSlices().walk(t.txn, func(o *Slice) bool {
+	meshSlices().walk(t.tables, func(o *Slice) bool {
 		if o.Prefix.Overlaps(s.Prefix) {
 			other = o
 		}
@@ -69,7 +69,7 @@ func (t *applier) putSlice(s Slice) error {
 		return err
 	}
 	s.CreateIndex, s.ModifyIndex = t.index, t.index
-	return meshSlices().put(t.txn, s)
+	return meshSlices().put(t.tables, s)
 }
 
 // check validates the fields of a slice, independently of the state.
@@ -102,12 +102,12 @@ func (n *MeshNode) holds(p netip.Prefix) bool {
 // addresses.
 func (t *applier) dropSlice(k SliceKey) error {
 	key := sliceKey(k.Node, k.Network, k.Serial)
-	s := meshSlices().get(t.txn, key)
+	s := meshSlices().get(t.tables, key)
 	if s == nil {
 		return fmt.Errorf("%w: no slice %d of %s on %s to drop", ErrConflict, k.Serial, k.Network, k.Node)
 	}
 	var user *Replica
-	replicas().walk(t.txn, func(r *Replica) bool {
+	replicas().walk(t.tables, func(r *Replica) bool {
 		if !r.Phase.Final() && s.Prefix.Contains(r.Addresses.In(s.Network)) {
 			user = r
 		}
@@ -116,7 +116,7 @@ func (t *applier) dropSlice(k SliceKey) error {
 	if user != nil {
 		return fmt.Errorf("%w: slice %s of %s on %s holds replica %s", ErrConflict, s.Prefix, s.Network, s.Node, user.ID)
 	}
-	if n := meshNodes().get(t.txn, k.Node); n != nil {
+	if n := meshNodes().get(t.tables, k.Node); n != nil {
 		if n.UncleanSince != 0 {
 			return fmt.Errorf("%w: slice %s of %s on %s may hold replicas that were lost at %d", ErrConflict, s.Prefix, s.Network, s.Node, n.UncleanSince)
 		}
@@ -125,7 +125,7 @@ func (t *applier) dropSlice(k SliceKey) error {
 		}
 	}
 	t.changed = true
-	return meshSlices().drop(t.txn, key)
+	return meshSlices().drop(t.tables, key)
 }
 
 // after returns the first address after the end of a prefix.

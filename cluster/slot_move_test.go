@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSlotMove reads moves as the releases before FormatTypedReasons wrote them, and writes them
+// TestSlotMove reads moves as the releases before formatTypedReasons wrote them, and writes them
 // back for those releases.
 func TestSlotMove(t *testing.T) {
 	for _, tt := range []struct {

@@ -57,7 +57,7 @@ func (l *loader) load(r io.Reader) error {
 // version can read its format. It returns the snapshot's segment records.
 func CheckSnapshot(r io.Reader) ([]Segment, error) {
 	var found []Segment
-	decoder, format := decoder{}, FormatFirst
+	decoder, format := decoder{}, FormatRelease1
 	err := readRecords(r, func(kind recordKind, body []byte) error {
 		switch kind {
 		case recordMeta:

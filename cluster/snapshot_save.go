@@ -46,16 +46,16 @@ const (
 	recordCertificate       recordKind = 17
 	recordCertificateLock   recordKind = 18
 	recordCertificateWriter recordKind = 19
-	// From FormatVolumes on.
+	// From formatVolumes on.
 	recordVolume    recordKind = 20
 	recordInventory recordKind = 21
-	// From FormatJobs on.
+	// From formatJobs on.
 	recordRunRequest recordKind = 22
-	// From FormatBackups on.
+	// From formatBackups on.
 	recordBackup recordKind = 23
-	// From FormatLineage on.
+	// From formatLineage on.
 	recordBackupResult recordKind = 24
-	// From FormatChanges on.
+	// From FormatRelease4 on.
 	recordHostPath recordKind = 25
 	recordEnd      recordKind = 255
 )

@@ -85,7 +85,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	if t.now.Before(last.Time) {
 		t.now = last.Time
 	}
-	t.txn = before.begin()
+	t.tables = before.begin()
 	if err == nil {
 		err = t.apply(entry)
 	}
@@ -94,13 +94,13 @@ func (s *State) Apply(index uint64, data []byte) Result {
 		return result
 	}
 	if err != nil {
-		t.txn, t.changed = before.begin(), false
+		t.tables, t.changed = before.begin(), false
 	}
 	if auditErr := t.record(entry, data, err); auditErr != nil {
 		result.Err = auditErr
 		return result
 	}
-	s.commit(t.txn)
+	s.commit(t.tables)
 	_, retires := entry.Command.(*RetireEvidence)
 	result.Err, result.Changed, result.Retired = err, t.changed, retires && t.changed
 	return result

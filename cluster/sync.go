@@ -14,7 +14,7 @@ func syncs() table[Sync] {
 	}
 }
 
-func (t *applier) setSync(c *SetSync) error {
+func (c *SetSync) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -24,26 +24,18 @@ func (t *applier) setSync(c *SetSync) error {
 		return fmt.Errorf("%w: state %q of the repository is not recorded", ErrInvalid, c.State)
 	}
 	s := Sync{State: c.State, Reason: c.Reason, Head: c.Head, WaitsFor: c.WaitsFor, Unsigned: c.Unsigned, Since: t.now, ModifyIndex: t.index}
-	if old := syncs().get(t.txn, single); old != nil && old.State == s.State {
+	if old := syncs().get(t.tables, single); old != nil && old.State == s.State {
 		s.Since = old.Since
 		if c.Repeats(*old) {
 			return nil
 		}
 	}
 	t.changed = true
-	return syncs().put(t.txn, s)
+	return syncs().put(t.tables, s)
 }
 
 // Repeats reports whether the command would leave the stored sync state as it is.
 func (c *SetSync) Repeats(stored Sync) bool {
 	return stored.State == c.State && stored.Reason == c.Reason && stored.Head == c.Head &&
 		slices.EqualFunc(stored.Unsigned, c.Unsigned, func(a, b signing.Pending) bool { return a.Reason == b.Reason && a.Command == b.Command })
-}
-
-// format returns the lowest format that can store c.
-func (c *SetSync) format() uint32 {
-	if len(c.Unsigned) > 0 || c.WaitsFor != nil && (len(c.WaitsFor.Unsigned) > 0 || c.WaitsFor.Invalid) {
-		return FormatChanges
-	}
-	return FormatFirst
 }

@@ -24,7 +24,7 @@ type TagRequest struct {
 	Deployment string // empty in a refusal if the signer has no rights for the deployment
 	Job        string // only for a run tag
 	// Volumes lists the volumes that had x-jaco-backup when a backup tag was accepted. It is
-	// written from FormatLineage on.
+	// written from formatLineage on.
 	Volumes  []string
 	Signer   string
 	SignedAt time.Time // the tag's timestamp
@@ -44,18 +44,6 @@ type TagRequest struct {
 // Waits reports whether the run, backup or action can still begin.
 func (q *TagRequest) Waits(now time.Time) bool {
 	return q.Refused == "" && q.Replica == "" && q.BeganAt.IsZero() && !now.After(q.SignedAt.Add(RunRequestAge))
-}
-
-// FormatOfAction returns the lowest log format that can store an accepted request for an action.
-func FormatOfAction(action signing.Action) uint32 {
-	switch action {
-	case signing.ActionRun:
-		return FormatJobs
-	case signing.ActionBackup:
-		return FormatLineage
-	default:
-		return FormatDelivery
-	}
 }
 
 // KindRequestRun is the kind of RequestRun.
@@ -83,7 +71,7 @@ func tagRequests() table[TagRequest] {
 	}
 }
 
-func (t *applier) requestRun(c *RequestRun) error {
+func (c *RequestRun) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
@@ -94,7 +82,7 @@ func (t *applier) requestRun(c *RequestRun) error {
 	if q.ID == (RunID{}) || q.Tag == "" {
 		return fmt.Errorf("%w: a request for a run needs an id and a tag", ErrInvalid)
 	}
-	if tagRequests().get(t.txn, string(q.ID[:])) != nil {
+	if tagRequests().get(t.tables, string(q.ID[:])) != nil {
 		return nil
 	}
 	if q.Refused == "" {
@@ -113,7 +101,7 @@ func (t *applier) requestRun(c *RequestRun) error {
 	}
 	q.Replica, q.CreatedAt, q.CreateIndex, q.ModifyIndex = "", t.now, t.index, t.index
 	t.changed = true
-	return tagRequests().put(t.txn, q)
+	return tagRequests().put(t.tables, q)
 }
 
 // beginRun records r as the run for its request, if it has one. A request gets a second run only if
@@ -122,7 +110,7 @@ func (t *applier) beginRun(r *Replica) error {
 	if r.Request == (RunID{}) {
 		return nil
 	}
-	known := tagRequests().get(t.txn, string(r.Request[:]))
+	known := tagRequests().get(t.tables, string(r.Request[:]))
 	if known != nil && known.Refused == "" && known.hasActionDetails() {
 		return t.beginActionReplica(r, *known)
 	}
@@ -130,13 +118,13 @@ func (t *applier) beginRun(r *Replica) error {
 		return fmt.Errorf("%w: replica %s: nobody asked for this run of %s/%s", ErrConflict, r.ID, r.Deployment, r.Service)
 	}
 	if known.Replica != "" {
-		if before := replicas().get(t.txn, known.Replica); before == nil || before.Phase != Lost && before.Phase != Rejected {
+		if before := replicas().get(t.tables, known.Replica); before == nil || before.Phase != Lost && before.Phase != Rejected {
 			return fmt.Errorf("%w: replica %s: %s is the run of %s", ErrConflict, r.ID, known.Replica, known.Tag)
 		}
 	}
 	q := *known
 	q.Replica, q.ModifyIndex = r.ID, t.index
-	return tagRequests().put(t.txn, q)
+	return tagRequests().put(t.tables, q)
 }
 
 // TagRequest returns the run request with the given id.
@@ -152,21 +140,20 @@ func (s *Snapshot) TagRequests() []TagRequest {
 	return all
 }
 
-func (r *AuditRecord) describeRequest(q *TagRequest) {
+func (c *RequestRun) describe(r *AuditRecord) string {
+	q := &c.Request
 	r.Deployment, r.Service = q.Deployment, q.Job
 	if q.IsBackup() {
-		r.describeBackupRequest(q)
-		return
+		return r.describeBackupRequest(q)
 	}
 	if q.Action() != "" {
-		r.describeAction(q)
-		return
+		return r.describeAction(q)
 	}
-	r.Message = fmt.Sprintf("%s requested a run of %s/%s with the tag %s", q.Signer, q.Deployment, q.Job, q.Tag)
 	if q.Refused != "" {
 		r.Type = string(EventRunRefused)
-		r.Message = fmt.Sprintf("the run tag %s was refused: %s", q.Tag, q.Refused)
+		return fmt.Sprintf("the run tag %s was refused: %s", q.Tag, q.Refused)
 	}
+	return fmt.Sprintf("%s requested a run of %s/%s with the tag %s", q.Signer, q.Deployment, q.Job, q.Tag)
 }
 
 func (w *encoder) runRequest(v TagRequest) *jacov1.RunRequest {

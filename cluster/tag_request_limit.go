@@ -7,7 +7,7 @@ import (
 )
 
 // maxRunRequests limits the accepted requests in the state, and maxRefusedRuns limits the refused
-// requests. From FormatChanges on, the limits apply to each signer.
+// requests. From FormatRelease4 on, the limits apply to each signer.
 const (
 	maxRunRequests = 1000
 	maxRefusedRuns = 100
@@ -23,10 +23,10 @@ func (t *applier) makeRoomForRequest(q *TagRequest) (store bool, err error) {
 	if err := t.dropFutureRequests(q); err != nil {
 		return false, err
 	}
-	if t.needFormat(FormatChanges) != nil {
+	if t.needFormat(FormatRelease4) != nil {
 		return true, t.evictOldRequests(q)
 	}
-	all := tagRequests().list(t.txn, allRecords())
+	all := tagRequests().list(t.tables, allRecords())
 	slices.SortFunc(all, compareSignedAt)
 	taken, refused := requestGroup{limit: maxRunRequests}, requestGroup{limit: maxRefusedRuns}
 	groupOf := func(r *TagRequest) *requestGroup {
@@ -64,7 +64,7 @@ func (t *applier) makeRoomForRequest(q *TagRequest) (store bool, err error) {
 // dropFutureRequests drops the accepted requests that are dated so far after q that an honest node
 // cannot have accepted both. Otherwise a dishonest leader could use up the limit permanently.
 func (t *applier) dropFutureRequests(q *TagRequest) error {
-	for _, known := range tagRequests().list(t.txn, allRecords()) {
+	for _, known := range tagRequests().list(t.tables, allRecords()) {
 		if q.Refused == "" && known.Refused == "" && known.SignedAt.Sub(q.SignedAt) > 2*RunRequestAge {
 			if err := t.dropRequest(&known); err != nil {
 				return err
@@ -100,7 +100,7 @@ func compareSignedAt(a, b TagRequest) int {
 	return cmp.Or(a.SignedAt.Compare(b.SignedAt), cmp.Compare(a.CreateIndex, b.CreateIndex))
 }
 
-// evictOldRequests is makeRoomForRequest for the formats before FormatChanges. If the limit for
+// evictOldRequests is makeRoomForRequest for the formats before FormatRelease4. If the limit for
 // accepted or for refused requests is reached, it drops the oldest request of that kind.
 //
 // A dropped request must not be served again if its tag is pushed again. Accepted requests are
@@ -108,7 +108,7 @@ func compareSignedAt(a, b TagRequest) int {
 // is refused unless it is newer than the oldest accepted request.
 func (t *applier) evictOldRequests(q *TagRequest) error {
 	var taken, refused []TagRequest
-	for _, known := range tagRequests().list(t.txn, allRecords()) {
+	for _, known := range tagRequests().list(t.tables, allRecords()) {
 		if known.Refused != "" {
 			refused = append(refused, known)
 		} else {

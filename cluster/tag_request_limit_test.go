@@ -12,7 +12,7 @@ import (
 func TestForgottenTagStaysRefused(t *testing.T) {
 	for refusal, limit := range map[string]int{"": maxRunRequests, "refused": maxRefusedRuns} {
 		r := initialized(t)
-		r.must(&SetFormat{Format: FormatChanges})
+		r.must(&SetFormat{Format: FormatRelease4})
 		request := func(number int, signer, refusal string) (TagRequest, bool) {
 			c := asked(number, time.Duration(number-2*limit)*time.Second)
 			c.Request.Signer, c.Request.Refused = signer, refusal
@@ -42,7 +42,7 @@ func TestForgottenTagStaysRefused(t *testing.T) {
 
 func TestExpiredRequestsMakeRoom(t *testing.T) {
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatChanges})
+	r.must(&SetFormat{Format: FormatRelease4})
 	for i := range 2 * maxRefusedRuns {
 		c := asked(i, -3*RunRequestAge)
 		c.Request.Signer, c.Request.Refused = c.Request.Tag, "refused"
@@ -54,7 +54,7 @@ func TestExpiredRequestsMakeRoom(t *testing.T) {
 }
 
 func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
-	for _, format := range []uint32{FormatDelivery, FormatChanges} {
+	for _, format := range []uint32{FormatRelease3, FormatRelease4} {
 		r := initialized(t)
 		r.must(&SetFormat{Format: format})
 		cancels := map[RunID]bool{}
@@ -73,7 +73,7 @@ func TestRecoveryCancelsRunsAndBackups(t *testing.T) {
 		cancels[backup.Request.ID] = true
 		r.must(&RecordEvents{Events: []Event{{Type: EventRecovered, Node: "node-1", Epoch: 1}}})
 		for _, q := range r.state.Read().TagRequests() {
-			if (q.Refused != "") != (cancels[q.ID] && format == FormatChanges) {
+			if (q.Refused != "") != (cancels[q.ID] && format == FormatRelease4) {
 				t.Errorf("format %d, tag %s: refused %q", format, q.Tag, q.Refused)
 			}
 		}

@@ -27,11 +27,11 @@ type Token struct {
 	// Checkpoint is the verified state that a joining node starts from (verifier.Checkpoint). The
 	// token's text contains the checkpoint's SHA-256. Only join tokens have a checkpoint.
 	Checkpoint []byte
-	// CheckpointHash replaces Checkpoint from FormatDelivery on. It is the SHA-256 of the checkpoint,
+	// CheckpointHash replaces Checkpoint from FormatRelease3 on. It is the SHA-256 of the checkpoint,
 	// which the issuing node and the voters store in a file.
 	CheckpointHash [32]byte
 
-	// The next four fields are empty in tokens issued before FormatRevocation.
+	// The next four fields are empty in tokens issued before formatRevocation.
 	Name     string // "" if the operator chose none; see DisplayName
 	Owner    string // a signer in trust.yaml; "" if no signer owns the token
 	Node     string // the node through which the token was issued
@@ -75,7 +75,7 @@ func (k *Token) DisplayName() string {
 	return cmp.Or(k.Name, fmt.Sprintf("%s-%.8s", k.Kind, k.ID))
 }
 
-// hasDetails reports whether the token has fields that need FormatRevocation.
+// hasDetails reports whether the token has fields that need formatRevocation.
 func (k *Token) hasDetails() bool {
 	return k.Name != "" || k.Owner != "" || k.Node != "" || k.RevokeReason != "" || !k.IssuedAt.IsZero() || !k.RevokedAt.IsZero()
 }
@@ -124,7 +124,8 @@ type PutToken struct {
 func (*PutToken) Kind() CommandKind { return KindPutToken }
 
 // describe returns the message of the command's audit record.
-func (c *PutToken) describe() string {
+func (c *PutToken) describe(r *AuditRecord) string {
+	r.Node = c.Token.Node
 	k := &c.Token
 	text := fmt.Sprintf("%s token %s issued, valid until %s", k.Kind, k.ID, k.ExpiresAt.UTC().Format(time.RFC3339))
 	switch {
@@ -136,13 +137,13 @@ func (c *PutToken) describe() string {
 	return fmt.Sprintf("%s, with the name %s and the owner %s", text, k.DisplayName(), k.Owner)
 }
 
-func (t *applier) putToken(c *PutToken) error {
+func (c *PutToken) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
 	k := c.Token
 	hashed := k.CheckpointHash != [32]byte{}
-	if err := t.needFormat(FormatDelivery); hashed && err != nil {
+	if err := t.needFormat(FormatRelease3); hashed && err != nil {
 		return err
 	}
 	switch {
@@ -158,7 +159,7 @@ func (t *applier) putToken(c *PutToken) error {
 		return fmt.Errorf("%w: token %s has a checkpoint of %d bytes", ErrInvalid, k.ID, len(k.Checkpoint))
 	case k.Kind == TokenRead && (hashed || len(k.Checkpoint) > 0):
 		return fmt.Errorf("%w: token %s to read has a checkpoint", ErrInvalid, k.ID)
-	case tokens().get(t.txn, k.ID) != nil:
+	case tokens().get(t.tables, k.ID) != nil:
 		return fmt.Errorf("token %s: %w", k.ID, ErrExists)
 	}
 	if k.hasDetails() {
@@ -170,21 +171,21 @@ func (t *applier) putToken(c *PutToken) error {
 		}
 		k.IssuedAt = t.now
 	}
-	for _, old := range tokens().list(t.txn, allRecords()) {
+	for _, old := range tokens().list(t.tables, allRecords()) {
 		if !t.proposed.Before(old.ExpiresAt) {
-			if err := tokens().drop(t.txn, old.ID); err != nil {
+			if err := tokens().drop(t.tables, old.ID); err != nil {
 				return err
 			}
 		}
 	}
 	k.UsedBy, k.CreateIndex, k.ModifyIndex = "", t.index, t.index
 	t.changed = true
-	return tokens().put(t.txn, k)
+	return tokens().put(t.tables, k)
 }
 
-// checkTokenDetails validates the fields that FormatRevocation added, and enforces MaxTokensPerNode.
+// checkTokenDetails validates the fields that formatRevocation added, and enforces MaxTokensPerNode.
 func (t *applier) checkTokenDetails(k *Token) error {
-	if err := t.needFormat(FormatRevocation); err != nil {
+	if err := t.needFormat(formatRevocation); err != nil {
 		return err
 	}
 	switch {
@@ -194,11 +195,11 @@ func (t *applier) checkTokenDetails(k *Token) error {
 		return fmt.Errorf("%w: token %s has a malformed owner", ErrInvalid, k.ID)
 	case k.RevokeReason != "" || !k.RevokedAt.IsZero():
 		return fmt.Errorf("%w: token %s is already revoked", ErrInvalid, k.ID)
-	case nodes().get(t.txn, k.Node) == nil:
+	case nodes().get(t.tables, k.Node) == nil:
 		return fmt.Errorf("%w: token %s is issued through a node that is not a member", ErrConflict, k.ID)
 	}
 	active := 0
-	for _, other := range tokens().list(t.txn, allRecords()) {
+	for _, other := range tokens().list(t.tables, allRecords()) {
 		if other.State(t.proposed) != TokenActive {
 			continue
 		}
@@ -218,14 +219,82 @@ func (t *applier) checkTokenDetails(k *Token) error {
 // pruneInactiveTokens deletes a node's oldest inactive tokens, so that at most MaxTokensPerNode of
 // them remain.
 func (t *applier) pruneInactiveTokens(node string) error {
-	inactive := slices.DeleteFunc(tokens().list(t.txn, allRecords()), func(k Token) bool {
+	inactive := slices.DeleteFunc(tokens().list(t.tables, allRecords()), func(k Token) bool {
 		return k.Node != node || k.State(t.proposed) == TokenActive
 	})
 	slices.SortStableFunc(inactive, func(a, b Token) int { return cmp.Compare(b.ModifyIndex, a.ModifyIndex) })
 	for i := MaxTokensPerNode; i < len(inactive); i++ {
-		if err := tokens().drop(t.txn, inactive[i].ID); err != nil {
+		if err := tokens().drop(t.tables, inactive[i].ID); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// ErrTokenRevoked is returned for a revoked token. It wraps ErrToken.
+var ErrTokenRevoked = fmt.Errorf("%w: revoked", ErrToken)
+
+// KindRevokeToken is the kind of RevokeToken.
+const KindRevokeToken CommandKind = "token-revoked"
+
+// maxRevokeReason limits RevokeToken.Reason, in bytes.
+const maxRevokeReason = 1024
+
+// RevokeToken revokes a token. Revoking it again changes nothing. It needs formatRevocation. Apply
+// returns ErrInvalid if the reason is missing or too long, and ErrConflict if the token does not
+// exist or was used.
+type RevokeToken struct {
+	ID     string
+	Name   string // the token's display name, for the audit log
+	Reason string
+}
+
+// Kind implements Command.
+func (*RevokeToken) Kind() CommandKind { return KindRevokeToken }
+
+func (c *RevokeToken) apply(t *applier) error {
+	if err := t.initialized(); err != nil {
+		return err
+	}
+	if err := t.needFormat(formatRevocation); err != nil {
+		return err
+	}
+	stored := tokens().get(t.tables, c.ID)
+	switch {
+	case c.Reason == "" || len(c.Reason) > maxRevokeReason:
+		return fmt.Errorf("%w: the reason for revoking a token has %d bytes", ErrInvalid, len(c.Reason))
+	case stored == nil:
+		return fmt.Errorf("%w: token %q does not exist", ErrConflict, c.ID)
+	case stored.UsedBy != "":
+		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was already used by node %s: remove that node in cluster.yaml instead", ErrConflict, c.ID, stored.UsedBy))
+	case stored.RevokeReason != "":
+		return nil
+	}
+	k := *stored
+	k.RevokedAt, k.RevokeReason, k.Checkpoint, k.ModifyIndex = t.now, c.Reason, nil, t.index
+	t.changed = true
+	return tokens().put(t.tables, k)
+}
+
+// issuerRemoved reports whether k is a join token whose issuing node was removed or replaced. The
+// parameter member is the current member with the name k.Node, or nil.
+func (k *Token) issuerRemoved(member *Node) bool {
+	return k.Kind == TokenJoin && k.Node != "" && (member == nil || member.CreateIndex > k.CreateIndex)
+}
+
+// FindToken returns the token with the given ID or name, or nil. If several tokens share the name,
+// it returns the newest, because only that token can be active.
+func (s *Snapshot) FindToken(nameOrID string) *Token {
+	var newest *Token
+	for _, k := range s.Tokens() {
+		if (k.ID == nameOrID || k.DisplayName() == nameOrID) && (newest == nil || k.CreateIndex > newest.CreateIndex) {
+			newest = &k
+		}
+	}
+	return newest
+}
+
+// IssuerRemoved reports whether the node that issued a token has left the cluster since.
+func (s *Snapshot) IssuerRemoved(k *Token) bool {
+	return k.issuerRemoved(nodes().get(s.tables, k.Node))
 }

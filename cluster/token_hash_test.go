@@ -19,7 +19,7 @@ func TestTokenWithCheckpointHash(t *testing.T) {
 	wantRefusal(r, join, ErrConflict)
 	r.must(&PutToken{Token: joinToken(goodToken, join.Token.ExpiresAt)})
 
-	r.must(&SetFormat{Format: FormatDelivery})
+	r.must(&SetFormat{Format: FormatRelease3})
 	wantRefusal(r, hashed(TokenJoin, []byte("checkpoint")), ErrInvalid)
 	wantRefusal(r, hashed(TokenRead, nil), ErrInvalid)
 	r.must(join)

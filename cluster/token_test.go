@@ -11,7 +11,7 @@ import (
 func tokenRig(t *testing.T) *rig {
 	t.Helper()
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatRevocation})
+	r.must(&SetFormat{Format: formatRevocation})
 	return r
 }
 
@@ -45,7 +45,7 @@ func TestNamedTokensNeedTheirLogFormat(t *testing.T) {
 		}
 		wantRefusal(r, c, ErrConflict)
 	}
-	r.must(&SetFormat{Format: FormatRevocation})
+	r.must(&SetFormat{Format: formatRevocation})
 	r.must(revokeCommand(old))
 	wantRefusal(r, newcomer(nil), ErrTokenRevoked)
 }

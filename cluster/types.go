@@ -18,18 +18,18 @@ type Meta struct {
 	// Anchor is the pinned commit from which all accepted commits descend.
 	Anchor signing.Hash
 	// Environments lists the environments that were pinned at init, for verifying bundles. Nodes use
-	// their own pin (View.Environments). It is written from FormatDelivery on.
+	// their own pin (View.Environments). It is written from FormatRelease3 on.
 	Environments []string
 	// Pool is the range from which all mesh addresses are allocated. The default is DefaultPool.
 	Pool netip.Prefix
-	// Format is the log format in force, as set by SetFormat. 0 means FormatFirst.
+	// Format is the log format in force, as set by SetFormat. 0 means FormatRelease1.
 	Format uint32
 	// InitializedAt is the time of the InitCluster entry.
 	InitializedAt time.Time
-	// ActionsFrom is the time of the switch to FormatDelivery, or of the last recovery since then.
+	// ActionsFrom is the time of the switch to FormatRelease3, or of the last recovery since then.
 	// Read it with ActionsValidFrom.
 	ActionsFrom time.Time
-	// Recovered is set by a recovery or a restore, from FormatChanges on.
+	// Recovered is set by a recovery or a restore, from FormatRelease4 on.
 	Recovered bool
 
 	CreateIndex uint64
@@ -62,7 +62,7 @@ type Node struct {
 	Since    time.Time // when State last changed
 	Reason   string    // explains State; for display
 	// Cause and ClockWarning are the facts in Reason that code acts on. They are stored from
-	// FormatTypedReasons on, so call WithLegacyFields before reading them.
+	// formatTypedReasons on, so call WithLegacyFields before reading them.
 	Cause        NodeCause
 	ClockWarning string // empty if the node's clock agrees with the others
 	Version      string // the node's jacod version
@@ -239,7 +239,7 @@ type Replica struct {
 	CreatedAt time.Time
 	Restarts  Restarts
 	// Due is the time for which a job's run was scheduled, or at which it was requested. Request
-	// identifies the TagRequest of a requested run. Both are written from FormatJobs on. Request is
+	// identifies the TagRequest of a requested run. Both are written from formatJobs on. Request is
 	// also set for a one-off command, and for the replicas that a restart or retry tag starts.
 	Due     time.Time
 	Request RunID
@@ -247,7 +247,7 @@ type Replica struct {
 	// The fields below come from the node's reports.
 	Phase       Phase
 	Reason      string        // explains Phase, for display; has the last log lines after a failed start
-	ReasonCode  ReplicaReason // empty before FormatTypedReasons; read it with Code
+	ReasonCode  ReplicaReason // empty before formatTypedReasons; read it with Code
 	ContainerID string
 	ImageDigest string // repo digest of the running image, or its id if it has no digest
 	Address     string // address in the replica's first network
@@ -262,7 +262,7 @@ type Replica struct {
 	Ports   PortState
 	PortsAt time.Time
 	// StartPeriod is the start period of the container's healthcheck, which may come from the image.
-	// It is written from FormatServing on.
+	// It is written from formatServing on.
 	StartPeriod time.Duration
 
 	CreateIndex uint64
@@ -278,29 +278,29 @@ type Service struct {
 	Rollout    Rollout
 	// Reason explains why the service lacks replicas, for example "no node: 2 lack label ssd=true".
 	Reason string
-	// ReasonCode classifies Reason. It is empty in records from before FormatTypedReasons, so read
+	// ReasonCode classifies Reason. It is empty in records from before formatTypedReasons, so read
 	// it with Code.
 	ReasonCode ServiceReason
 	// Decided is the time up to which the scheduler has handled a job's scheduled runs, and
-	// Schedule is the schedule that it used. Both are written from FormatJobs on.
+	// Schedule is the schedule that it used. Both are written from formatJobs on.
 	Decided  time.Time
 	Schedule string
 	// GateData identifies the volume data on which a migration gate (a job that must succeed before
 	// the other services start) last ran. When that data is replaced, the job must run again.
 	// RerunFrom is then the serial of the first run on the new data, and is reset to 0 once a run
-	// on that data succeeds. Both fields are written from FormatLineage on.
+	// on that data succeeds. Both fields are written from formatLineage on.
 	GateData  []DataBranch
 	RerunFrom uint64
 	// Dependencies has a digest of each dependency with restart: true, as the service's replicas saw
 	// it. When a digest changes, the replicas with a serial below ReplaceBefore are replaced. Both
-	// fields are written from FormatServing on.
+	// fields are written from formatServing on.
 	Dependencies  []DependencyDigest
 	ReplaceBefore uint64
 	// Completes is set if the service is not declared as a job, but has run to completion like one.
-	// It is written from FormatServing on.
+	// It is written from formatServing on.
 	Completes bool
 	// Request identifies the restart tag that raised ReplaceBefore, until the restart has finished.
-	// It is written from FormatDelivery on.
+	// It is written from FormatRelease3 on.
 	Request RunID
 
 	CreateIndex uint64
@@ -336,7 +336,7 @@ type Rollout struct {
 	// became healthy.
 	StepAt time.Time
 	// SlotMove is the current or last move of a replica to another node. It is zero in records from
-	// before FormatTypedReasons, so read it with Move.
+	// before formatTypedReasons, so read it with Move.
 	SlotMove SlotMove
 }
 
@@ -349,19 +349,19 @@ type DeploymentStatus struct {
 	ConvergedAt time.Time
 	// RolledBack is the last revision that was rolled back, and Failure is the reason. While
 	// RolledBack is the newest revision, its RollbackTarget runs instead. Both are written from
-	// FormatRollback on.
+	// formatRollback on.
 	RolledBack signing.Hash
 	Failure    string
 	// FailedService is the service whose failure caused the rollback. It is empty in records from
-	// before FormatTypedReasons, so read it with BlamedService.
+	// before formatTypedReasons, so read it with BlamedService.
 	FailedService string
 	// PullCredentials is set if that service failed because its image could not be pulled. It is the
-	// result of View.PullCredentials at that time, and is written from FormatServing on.
+	// result of View.PullCredentials at that time, and is written from formatServing on.
 	PullCredentials string
 	// Kept lists, sorted by name, the services that a rollback must not return to Converged. It is
-	// written from FormatLineage on.
+	// written from formatLineage on.
 	Kept []KeptService
-	// Request identifies the last retry tag that took effect. It is written from FormatDelivery on.
+	// Request identifies the last retry tag that took effect. It is written from FormatRelease3 on.
 	Request RunID
 
 	CreateIndex uint64
@@ -390,4 +390,12 @@ const (
 type Actor struct {
 	Kind ActorKind
 	Name string // a node's name, or an operator such as "uid:1000@node-1"
+}
+
+// LogEnd is the last entry of a node's log, committed or not.
+type LogEnd struct {
+	Index uint64 `json:"index"`
+	Term  uint64 `json:"term"`
+	// Time is when the leader appended the entry, or zero if that is unknown.
+	Time time.Time `json:"time"`
 }

@@ -129,7 +129,7 @@ type ReportVolumes struct {
 	// Removed lists the engine names of volumes that the node removed as instructed by a signed
 	// commit. Their records are deleted.
 	Removed []string
-	// Paths holds checks of host paths, from FormatChanges on. Complete does not apply to them.
+	// Paths holds checks of host paths, from FormatRelease4 on. Complete does not apply to them.
 	Paths []PathReport
 }
 
@@ -144,14 +144,14 @@ type VolumeReport struct {
 	Target     string
 	Size       int64 // 0 if not measured
 	// Generation is the copy's generation (see VolumeCopy), and Partial is true if the copy is
-	// incomplete. Both are reported from FormatCopies on.
+	// incomplete. Both are reported from formatCopies on.
 	Generation uint64
 	Partial    bool
 	// Restored is set for a volume that a failover restored; see VolumeCopy. It is reported from
-	// FormatFailover on.
+	// FormatRelease2 on.
 	Restored time.Time
 	// Parent and AsOf are the name and time of the backup that the volume was just restored
-	// from. They are reported from FormatLineage on.
+	// from. They are reported from formatLineage on.
 	Parent string
 	AsOf   time.Time
 }
@@ -196,21 +196,21 @@ func (v *Volume) check() error {
 
 // putVolume creates or replaces a volume's record. An identical record changes nothing.
 func (t *applier) putVolume(v Volume) error {
-	if err := t.needFormat(FormatVolumes); err != nil {
+	if err := t.needFormat(formatVolumes); err != nil {
 		return err
 	}
 	if v.IsCopy() || v.VolumeCopy != (VolumeCopy{}) {
-		if err := t.needFormat(FormatCopies); err != nil {
+		if err := t.needFormat(formatCopies); err != nil {
 			return err
 		}
 	}
 	if v.Fenced || !v.Restored.IsZero() {
-		if err := t.needFormat(FormatFailover); err != nil {
+		if err := t.needFormat(FormatRelease2); err != nil {
 			return err
 		}
 	}
 	if v.Lineage != (Lineage{}) {
-		if err := t.needFormat(FormatLineage); err != nil {
+		if err := t.needFormat(formatLineage); err != nil {
 			return err
 		}
 	}
@@ -218,7 +218,7 @@ func (t *applier) putVolume(v Volume) error {
 		return err
 	}
 	v.CreatedAt, v.Since, v.CreateIndex, v.ModifyIndex = t.now, t.now, t.index, t.index
-	if old := volumes().get(t.txn, VolumeKey(v.Node, v.DockerName)); old != nil {
+	if old := volumes().get(t.tables, VolumeKey(v.Node, v.DockerName)); old != nil {
 		v.CreatedAt, v.CreateIndex, v.ModifyIndex = old.CreatedAt, old.CreateIndex, old.ModifyIndex
 		if v.State == old.State {
 			v.Since = old.Since
@@ -229,17 +229,17 @@ func (t *applier) putVolume(v Volume) error {
 		v.ModifyIndex = t.index
 	}
 	t.changed = true
-	return volumes().put(t.txn, v)
+	return volumes().put(t.tables, v)
 }
 
-func (t *applier) reportVolumes(c *ReportVolumes) error {
+func (c *ReportVolumes) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
 	if len(c.Volumes)+len(c.Removed) > MaxVolumeReports {
 		return fmt.Errorf("%w: node %s tells of %d volumes at once", ErrInvalid, c.Node, len(c.Volumes)+len(c.Removed))
 	}
-	if nodes().get(t.txn, c.Node) == nil {
+	if nodes().get(t.tables, c.Node) == nil {
 		return fmt.Errorf("%w: no node %q to have volumes", ErrConflict, c.Node)
 	}
 	told := make(map[string]bool, len(c.Volumes))
@@ -285,7 +285,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	if !c.Complete {
 		v.UsedAt = t.now
 	}
-	if inventories().get(t.txn, c.Node) != nil {
+	if inventories().get(t.tables, c.Node) != nil {
 		v.GiveUpIndex = t.index // the volume is new, so no earlier Give-Up refers to it
 	}
 	if lineage {
@@ -294,7 +294,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 			v.Origin = OriginEmpty
 		}
 	}
-	old := volumes().get(t.txn, VolumeKey(c.Node, r.DockerName))
+	old := volumes().get(t.tables, VolumeKey(c.Node, r.DockerName))
 	if old != nil {
 		v = *old
 	}
@@ -303,7 +303,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 		// cluster never used the copy before, it still counts as unused.
 		v.Lineage = Lineage{Origin: OriginFound, Written: !v.Found(), Path: v.Path}
 	}
-	if t.needFormat(FormatChanges) == nil && r.Generation > v.Generation {
+	if t.needFormat(FormatRelease4) == nil && r.Generation > v.Generation {
 		v.GivenUp = signing.Hash{} // after a recovery: a move has replaced the data that was given up
 	}
 	planned := v.State == VolumePlanned
@@ -316,7 +316,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 	default:
 		v.State = VolumePresent
 	}
-	// From FormatLineage on, a report cannot change the history of a recorded copy.
+	// From formatLineage on, a report cannot change the history of a recorded copy.
 	if old == nil || !lineage {
 		v.Generation = max(v.Generation, r.Generation)
 	}
@@ -339,7 +339,7 @@ func (t *applier) reported(c *ReportVolumes, r *VolumeReport) Volume {
 //   - A copy in progress is left unchanged.
 //   - A planned volume is left unchanged, unless it was discarded.
 func (t *applier) markVolumesMissing(node string, told map[string]bool) error {
-	for _, v := range volumes().list(t.txn, indexed("node", node)) {
+	for _, v := range volumes().list(t.tables, indexed("node", node)) {
 		var err error
 		switch {
 		case told[v.DockerName] || v.State == VolumePlanned && v.GivenUp.IsZero() || v.IsFollowing():
@@ -362,28 +362,28 @@ func (t *applier) markVolumesMissing(node string, told map[string]bool) error {
 
 func (t *applier) forgetVolume(node, engine string) error {
 	key := VolumeKey(node, engine)
-	if volumes().get(t.txn, key) == nil {
+	if volumes().get(t.tables, key) == nil {
 		return nil
 	}
 	t.changed = true
-	return volumes().drop(t.txn, key)
+	return volumes().drop(t.tables, key)
 }
 
 // putInventory records that a node has reported all its volumes. Only the first such report changes
 // the state.
 func (t *applier) putInventory(node string) error {
-	if inventories().get(t.txn, node) != nil {
+	if inventories().get(t.tables, node) != nil {
 		return nil
 	}
 	t.changed = true
-	return inventories().put(t.txn, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
+	return inventories().put(t.tables, Inventory{Node: node, At: t.now, ModifyIndex: t.index})
 }
 
 // dropNodeVolumes clears a node's Inventory, its checks of host paths and the Fenced flag of its
 // volumes. It is called when the node is removed or replaced by another machine. The volume records
 // remain until a new node of that name reports its volumes.
 func (t *applier) dropNodeVolumes(node string) error {
-	for _, v := range volumes().list(t.txn, indexed("node", node)) {
+	for _, v := range volumes().list(t.tables, indexed("node", node)) {
 		if !v.Fenced {
 			continue
 		}
@@ -395,7 +395,7 @@ func (t *applier) dropNodeVolumes(node string) error {
 	if err := t.dropNodePaths(node); err != nil {
 		return err
 	}
-	return inventories().drop(t.txn, node)
+	return inventories().drop(t.tables, node)
 }
 
 // Volumes lists the volumes of all nodes, by node and name.
@@ -440,7 +440,8 @@ func (s *Snapshot) UnnamedElsewhere(r Replica, target string) string {
 func (s *Snapshot) Inventories() []Inventory { return inventories().list(s.tables, allRecords()) }
 
 // describe returns the message of the command's audit record.
-func (c *ReportVolumes) describe() string {
+func (c *ReportVolumes) describe(r *AuditRecord) string {
+	r.Node = c.Node
 	if len(c.Paths) > 0 && len(c.Volumes)+len(c.Removed) == 0 && !c.Complete {
 		return describePaths(c.Node, c.Paths)
 	}

@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // CopyStep is the progress of copying a volume from one node to another.
@@ -66,17 +69,17 @@ type ReportCopy struct {
 // Kind implements Command.
 func (*ReportCopy) Kind() CommandKind { return KindReportCopy }
 
-func (t *applier) reportCopy(c *ReportCopy) error {
+func (c *ReportCopy) apply(t *applier) error {
 	if err := t.initialized(); err != nil {
 		return err
 	}
-	if err := t.needFormat(FormatCopies); err != nil {
+	if err := t.needFormat(formatCopies); err != nil {
 		return err
 	}
 	if c.Step != CopyRuns && c.Step != CopyReady && c.Step != CopyWhole || c.Copied < 0 || c.Size < 0 || len(c.Problem) > MaxCopyProblem {
 		return fmt.Errorf("%w: copy of volume %s: step %q, %d of %d bytes", ErrInvalid, c.DockerName, c.Step, c.Copied, c.Size)
 	}
-	v := volumes().get(t.txn, VolumeKey(c.Node, c.DockerName))
+	v := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName))
 	switch {
 	case v == nil || !v.IsFollowing() || v.Generation != c.Generation:
 		return fmt.Errorf("%w: node %s gets no copy %d of volume %s", ErrConflict, c.Node, c.Generation, c.DockerName)
@@ -92,7 +95,8 @@ func (t *applier) reportCopy(c *ReportCopy) error {
 }
 
 // describe returns the message of the command's audit record.
-func (c *ReportCopy) describe() string {
+func (c *ReportCopy) describe(r *AuditRecord) string {
+	r.Node = c.Node
 	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, SizeText(c.Copied), SizeText(c.Size), c.DockerName)
 	switch {
 	case c.Problem != "":
@@ -103,4 +107,54 @@ func (c *ReportCopy) describe() string {
 		return text + ", and the copy is complete"
 	}
 	return text
+}
+
+// KindReportFencing is the kind of ReportFencing.
+const KindReportFencing CommandKind = "fencing-reported"
+
+// ReportFencing is a node's promise to stop the containers that write to the listed volumes once it
+// has been out of contact with the cluster for desired.FenceAfter. The promise lets the cluster
+// fail those volumes over to another node after that time. It is valid until the node's next
+// report.
+//
+// Apply returns ErrInvalid for more than MaxVolumeReports volumes, and ErrConflict if the node is
+// not a member.
+type ReportFencing struct {
+	Node    string
+	Volumes []string // engine names; volumes that are not recorded on the node are ignored
+}
+
+// Kind implements Command.
+func (*ReportFencing) Kind() CommandKind { return KindReportFencing }
+
+func (c *ReportFencing) apply(t *applier) error {
+	if err := t.initialized(); err != nil {
+		return err
+	}
+	if err := t.needFormat(FormatRelease2); err != nil {
+		return err
+	}
+	if len(c.Volumes) > MaxVolumeReports {
+		return fmt.Errorf("%w: node %s tells of %d volumes at once", ErrInvalid, c.Node, len(c.Volumes))
+	}
+	if nodes().get(t.tables, c.Node) == nil {
+		return fmt.Errorf("%w: no node %q to have volumes", ErrConflict, c.Node)
+	}
+	fenced := slices.Sorted(slices.Values(c.Volumes))
+	for _, v := range volumes().list(t.tables, indexed("node", c.Node)) {
+		_, v.Fenced = slices.BinarySearch(fenced, v.DockerName)
+		if err := t.putVolume(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describe returns the message of the command's audit record.
+func (c *ReportFencing) describe(r *AuditRecord) string {
+	r.Node = c.Node
+	if len(c.Volumes) == 0 {
+		return fmt.Sprintf("node %s no longer fences any volume when it loses contact with the cluster", c.Node)
+	}
+	return fmt.Sprintf("node %s will stop the containers that write to %s if it loses contact with the cluster for %s", c.Node, ListNames(c.Volumes), desired.FenceAfter)
 }

@@ -58,24 +58,24 @@ func TestReportFencing(t *testing.T) {
 }
 
 // TestFormatOfFailover checks that the failover fields of a volume cannot be written before
-// FormatFailover.
+// FormatRelease2.
 func TestFormatOfFailover(t *testing.T) {
 	restored := Volume{Node: "node-1", DockerName: "jaco_shop_data", State: VolumePlanned, VolumeCopy: VolumeCopy{Restored: start}}
 	for name, c := range map[string]struct {
 		volume Volume
 		want   uint32
 	}{
-		"planned":  {Volume{State: VolumePlanned}, FormatVolumes},
-		"a copy":   {Volume{State: VolumeCopying}, FormatCopies},
-		"fenced":   {Volume{State: VolumePresent, Fenced: true}, FormatFailover},
-		"restored": {restored, FormatFailover},
+		"planned":  {Volume{State: VolumePlanned}, formatVolumes},
+		"a copy":   {Volume{State: VolumeCopying}, formatCopies},
+		"fenced":   {Volume{State: VolumePresent, Fenced: true}, FormatRelease2},
+		"restored": {restored, FormatRelease2},
 	} {
 		if got := FormatOf(&ApplyPlan{Volumes: []Volume{c.volume}}); got != c.want {
 			t.Errorf("%s: format %d, want %d", name, got, c.want)
 		}
 	}
 	s := initialized(t)
-	s.must(&SetFormat{Format: FormatCopies})
+	s.must(&SetFormat{Format: formatCopies})
 	if err := s.apply(&ApplyPlan{Volumes: []Volume{restored}}).Err; !errors.Is(err, ErrConflict) {
 		t.Errorf("written before its format is in force: %v", err)
 	}

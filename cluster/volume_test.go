@@ -11,11 +11,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// withVolumes returns an initialized cluster at FormatVolumes.
+// withVolumes returns an initialized cluster at formatVolumes.
 func withVolumes(t *testing.T) *rig {
 	t.Helper()
 	r := initialized(t)
-	r.must(&SetFormat{Format: FormatVolumes})
+	r.must(&SetFormat{Format: formatVolumes})
 	return r
 }
 
@@ -40,19 +40,19 @@ func TestVolumesNeedTheirFormat(t *testing.T) {
 	report := &ReportVolumes{Node: "node-1", Volumes: []VolumeReport{{DockerName: "data"}}}
 	plan := &ApplyPlan{Volumes: []Volume{{Node: "node-1", DockerName: "data", State: VolumePlanned}}}
 	for _, c := range []Command{report, plan} {
-		if FormatOf(c) != FormatVolumes {
+		if FormatOf(c) != formatVolumes {
 			t.Errorf("%s is of format %d", c.Kind(), FormatOf(c))
 		}
 		if result := r.apply(c); !errors.Is(result.Err, ErrConflict) {
 			t.Errorf("%s: %v", c.Kind(), result.Err)
 		}
 	}
-	if FormatOf(&ApplyPlan{}) != FormatFirst || r.state.Read().Format() != FormatFirst {
+	if FormatOf(&ApplyPlan{}) != FormatRelease1 || r.state.Read().Format() != FormatRelease1 {
 		t.Error("a plan without volumes is of the first format")
 	}
-	r.must(&SetFormat{Format: FormatVolumes})
-	r.must(&SetFormat{Format: FormatFirst}) // the format never decreases
-	if got := r.state.Read().Format(); got != FormatVolumes {
+	r.must(&SetFormat{Format: formatVolumes})
+	r.must(&SetFormat{Format: FormatRelease1}) // the format never decreases
+	if got := r.state.Read().Format(); got != formatVolumes {
 		t.Errorf("format %d", got)
 	}
 	r.must(report)

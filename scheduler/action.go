@@ -124,7 +124,7 @@ func (p *pass) rolloutRequest(s *service, sl *slot, spec *desired.Service) clust
 // resumes the rollout. It returns "" if a tag cannot do that.
 func (p *pass) resumeAdvice(s *service) string {
 	a := p.accepted.Deployments[s.key.Deployment]
-	if p.in.Format < cluster.FormatDelivery || a.Revision != s.accepted.Revision {
+	if p.in.Format < cluster.FormatRelease3 || a.Revision != s.accepted.Revision {
 		return ""
 	}
 	return "; to retry it, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)

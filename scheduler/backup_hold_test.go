@@ -197,7 +197,7 @@ func TestBeforeUpdateAboveARollbackFloor(t *testing.T) {
 func TestBeforeUpdateDuringAnUpgrade(t *testing.T) {
 	m := newHoldSim(t)
 	m.commit("v2", "v1", "v1")
-	m.volumes.format = cluster.FormatFailover
+	m.volumes.format = cluster.FormatRelease2
 	m.expectHealth(status.HealthDegraded, "upgrade every node")
 }
 

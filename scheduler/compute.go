@@ -45,13 +45,13 @@ type Input struct {
 	Mesh   []cluster.MeshNode
 	Slices []cluster.Slice
 	// Volumes are the records of volume copies. Inventories lists the nodes that have reported all
-	// their volumes. Both are empty before cluster.FormatVolumes.
+	// their volumes. Both are empty before cluster.FormatRelease2.
 	Volumes     []cluster.Volume
 	Inventories []cluster.Inventory
-	// HostPaths are the records of host paths. It is empty before cluster.FormatChanges.
+	// HostPaths are the records of host paths. It is empty before cluster.FormatRelease4.
 	HostPaths []cluster.HostPath
 	// Format is the version of the raft log's entries; 0 means the first version. Rolling back a
-	// failed revision requires at least cluster.FormatRollback.
+	// failed revision requires at least cluster.FormatRelease2.
 	Format uint32
 	// Preview disables job runs by schedule or request, rebalancing, and waiting for backups. A
 	// preview sets it, so that it shows only the effects of a commit.

@@ -10,7 +10,7 @@ import (
 // for the time at which the loop can end. Only replicas of the current spec count, so the rollout of
 // a fix is not Degraded. A paused rollout has its own reason.
 func (p *pass) addCrashLoopReason(s *service) {
-	if p.in.Format < cluster.FormatServing || s.rec.Rollout.State == cluster.RolloutPaused {
+	if p.in.Format < cluster.FormatRelease3 || s.rec.Rollout.State == cluster.RolloutPaused {
 		return
 	}
 	for i := range s.slots {

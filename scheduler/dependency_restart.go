@@ -46,7 +46,7 @@ func (s *service) outdated(r *cluster.Replica) bool { return r.Serial < s.rec.Re
 // indexRestartDependencies compares each service's restart dependencies with its record, and updates
 // the digests that need no restart.
 func (p *pass) indexRestartDependencies() {
-	if p.in.Format < cluster.FormatServing {
+	if p.in.Format < cluster.FormatRelease3 {
 		return
 	}
 	for _, s := range p.services {

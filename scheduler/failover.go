@@ -123,7 +123,7 @@ func (p *pass) failoverOf(l *failoverGroup, d *volumeCopy) *desired.Volume {
 // returns "" if the failover can start.
 func (p *pass) failoverBlocker(l *failoverGroup) string {
 	const blocked = "failover cannot start, because "
-	if p.in.Format < cluster.FormatFailover {
+	if p.in.Format < cluster.FormatRelease2 {
 		return blocked + "not all nodes run a version of jacod that supports it (see jaco status nodes)"
 	}
 	for _, d := range l.sets {

@@ -139,7 +139,7 @@ func TestOldGiveUpInNewCluster(t *testing.T) {
 // stays ignored after its node goes down, even without volume records.
 func TestGiveUpBeforeNodeWentDown(t *testing.T) {
 	m := newSim(t, "n1", "n2")
-	m.volumes.format = cluster.FormatFirst
+	m.volumes.format = cluster.FormatRelease1
 	m.accept("shop", svc("db", "v1", 1, volume("data")))
 	m.settled(t)
 	m.giveUp("n1", "jaco_shop_data")

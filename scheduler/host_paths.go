@@ -12,7 +12,7 @@ import (
 // hostPaths indexes the records of host paths, and the services that mount them, during a pass. It
 // records which slots write where. host_path_home.go derives each slot's node from that.
 //
-// Before cluster.FormatChanges the log has no such records, and the writers are inferred from the
+// Before cluster.FormatRelease4 the log has no such records, and the writers are inferred from the
 // replicas in every pass.
 type hostPaths struct {
 	in     *Input
@@ -260,7 +260,7 @@ func (r *pathRecord) removeWriters(matches func(cluster.PathWriter) bool) {
 // record adds the changed records to the plan.
 func (h *hostPaths) record(out *builder) {
 	for _, r := range h.used {
-		if r.changed && h.in.Format >= cluster.FormatChanges {
+		if r.changed && h.in.Format >= cluster.FormatRelease4 {
 			out.plan.HostPaths = append(out.plan.HostPaths, r.HostPath)
 			out.expect[expectKey{cluster.ExpectHostPath, r.Key()}] = r.ModifyIndex
 		}

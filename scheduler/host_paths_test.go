@@ -45,7 +45,7 @@ func newPathSim(t failer, filled ...string) *sim {
 
 // checkPaths makes each Ready node report the writable host paths of the view, as its agent would.
 func (m *sim) checkPaths() {
-	if m.volumes.format < cluster.FormatChanges {
+	if m.volumes.format < cluster.FormatRelease4 {
 		return
 	}
 	wanted := map[string]bool{}
@@ -419,9 +419,9 @@ func TestExemptHostPaths(t *testing.T) {
 // An earlier version has spread the services. The scheduler of that version ignored host paths, as this
 // one ignores shared paths.
 func TestUpgradeKeepsServicesWithHostPaths(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatDelivery, cluster.FormatChanges} {
+	for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease4} {
 		m := newPathSim(t)
-		m.volumes.format, m.view.Cluster.SharedPaths = cluster.FormatDelivery, []string{"/srv"}
+		m.volumes.format, m.view.Cluster.SharedPaths = cluster.FormatRelease3, []string{"/srv"}
 		m.accept("shop", svc("app", "v1", 2, writes("/srv/app")), svc("backup", "v1", 1, reads("/srv/app")), svc("worker", "v1", 1, writes("/srv/app/tmp")))
 		const spread = "app@n1 app@n2 backup@n3 worker@n1"
 		m.wantPlacement(t, spread)

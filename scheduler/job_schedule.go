@@ -54,7 +54,7 @@ func (p *pass) runJob(s *service) {
 		}
 		return
 	}
-	if p.in.Format < cluster.FormatJobs && !p.in.Preview {
+	if p.in.Format < cluster.FormatRelease2 && !p.in.Preview {
 		s.addReason(reasonGate, otherReason("waiting until all nodes run a version of jacod that supports scheduled and requested jobs"))
 		return
 	}

@@ -61,7 +61,7 @@ func (p *pass) findKept() {
 	for key, of := range replicas {
 		p.updateKept(key, statuses[key.Deployment].Converged, of, unnamed[key])
 	}
-	if p.in.Format >= cluster.FormatLineage {
+	if p.in.Format >= cluster.FormatRelease3 {
 		p.applyKept()
 	}
 }

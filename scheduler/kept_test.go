@@ -342,7 +342,7 @@ func TestRolloutPausesWithoutKeptSpec(t *testing.T) {
 	})
 	t.Run("an older node cannot read the record", func(t *testing.T) {
 		m := newRollbackSim(t, "n1")
-		m.volumes.format = cluster.FormatFailover
+		m.volumes.format = cluster.FormatRelease2
 		m.commit("", dbService("v1"), frontend("v1"))
 		m.run()
 		m.fate["v2-web"] = exitsAfterStart

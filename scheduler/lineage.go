@@ -9,7 +9,7 @@ import (
 
 // hasLineage reports whether the log format can record the lineage of a volume copy: where it came
 // from, and whether it was written to since.
-func (p *pass) hasLineage() bool { return p.in.Format >= cluster.FormatLineage }
+func (p *pass) hasLineage() bool { return p.in.Format >= cluster.FormatRelease3 }
 
 // newBranch returns the ID for a new branch, which is one history of writes to a volume. It returns
 // 0 if the log format cannot record branches. IDs grow with the log index, so that a backup never
@@ -36,7 +36,7 @@ func (p *pass) setLineage(d *volumeCopy, l cluster.Lineage) {
 }
 
 // assignBranches assigns a branch ID (see newBranch) to each volume copy that holds data and has no
-// ID yet. Those copies were discovered by a node, or predate FormatLineage.
+// ID yet. Those copies were discovered by a node, or predate FormatRelease3.
 func (p *pass) assignBranches() {
 	lacksBranch := func(v cluster.Volume) bool { return v.State == cluster.VolumePresent && v.Branch == 0 }
 	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {

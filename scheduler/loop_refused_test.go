@@ -29,7 +29,7 @@ func TestRefusedPlanBlocksOnlyItsDeployment(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				l := newFakeLog(t)
 				for _, c := range []cluster.Command{
-					&cluster.SetFormat{Format: cluster.FormatLineage},
+					&cluster.SetFormat{Format: cluster.FormatRelease3},
 					&cluster.ReportVolumes{Node: "n1", Complete: true, Volumes: []cluster.VolumeReport{{DockerName: shopData}}},
 				} {
 					if err := l.apply(c); err != nil {

@@ -294,7 +294,7 @@ func TestUpgradeAndMoveRunNoGate(t *testing.T) {
 	for _, step := range []struct {
 		format uint32
 		node   string
-	}{{cluster.FormatFailover, "n1"}, {cluster.FormatLineage, "n1"}, {cluster.FormatLineage, "n2"}} {
+	}{{cluster.FormatRelease2, "n1"}, {cluster.FormatRelease3, "n1"}, {cluster.FormatRelease3, "n2"}} {
 		m.volumes.format = step.format
 		m.accept("shop", dbService("v1"), gateService("v1"), gated("v1"))
 		m.options("shop", desired.Volume{Name: "data", Node: step.node})
@@ -302,7 +302,7 @@ func TestUpgradeAndMoveRunNoGate(t *testing.T) {
 			t.Fatal(err)
 		}
 		recorded := m.services["shop/migrate"].GateData != nil
-		if m.startsOf("v1-migrate") != 1 || m.get(t, "shop", "db", 1).Node != step.node || recorded != (step.format == cluster.FormatLineage) {
+		if m.startsOf("v1-migrate") != 1 || m.get(t, "shop", "db", 1).Node != step.node || recorded != (step.format == cluster.FormatRelease3) {
 			t.Fatalf("%+v: created %v, recorded %+v", step, m.created, m.services["shop/migrate"])
 		}
 	}

@@ -30,7 +30,7 @@ func mayBeOneShot(d *desired.Deployment, spec *desired.Service) bool {
 // recordCompletion updates Completes in the record of s from the newest replica that has ended. A
 // manual stop clears the field, so a service that has become a server blocks only one update.
 func (p *pass) recordCompletion(s *service) {
-	if s.spec.Job || p.in.Format < cluster.FormatServing {
+	if s.spec.Job || p.in.Format < cluster.FormatRelease3 {
 		return
 	}
 	var last *cluster.Replica

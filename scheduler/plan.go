@@ -268,7 +268,7 @@ func degradation(name string, was, is cluster.Service) string {
 }
 
 // sameRecord reports whether two service records are equal in the fields that the scheduler writes.
-// A record from before cluster.FormatTypedReasons equals the same record with a typed reason code.
+// A record from before cluster.FormatRelease3 equals the same record with a typed reason code.
 // Raising the log format therefore rewrites only the records whose reason text has a legacy prefix
 // to drop.
 func sameRecord(a, b cluster.Service) bool {

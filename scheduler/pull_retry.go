@@ -90,7 +90,7 @@ func (p *pass) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) str
 		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")
 	}
 	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
-	byTag := p.in.Format >= cluster.FormatDelivery && a.CanRetry(d)
+	byTag := p.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case byTag && d.PullCredentials != "":
 		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)

@@ -142,7 +142,7 @@ func (m *sim) reword() {
 	}
 }
 
-// TestDecisionsIgnoreWording checks that only typed fields count from FormatTypedReasons on.
+// TestDecisionsIgnoreWording checks that only typed fields count from FormatRelease3 on.
 func TestDecisionsIgnoreWording(t *testing.T) {
 	type decisions struct {
 		Health []DeploymentHealth
@@ -156,7 +156,7 @@ func TestDecisionsIgnoreWording(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run := func(change func(*sim)) decisions {
 				m := newSim(t, "n1", "n2", "n3")
-				m.volumes.format = cluster.FormatTypedReasons
+				m.volumes.format = cluster.FormatRelease3
 				tt.setUp(t, m)
 				if got := m.services["shop/web"].ReasonCode; got != tt.code {
 					t.Errorf("recorded code %q, want %q", got, tt.code)
@@ -181,18 +181,18 @@ func TestRaisingFormatKeepsMeaning(t *testing.T) {
 	for name, tt := range reasonScenarios {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
-			m.volumes.format = cluster.FormatTypedReasons - 1
+			m.volumes.format = cluster.FormatRelease2
 			tt.setUp(t, m)
 			was, before := *m.services["shop/web"], Health(m.input())
 			if got := was.Code(); got != tt.code {
 				t.Errorf("code %q, want %q", got, tt.code)
 			}
-			m.volumes.format = cluster.FormatTypedReasons
+			m.volumes.format = cluster.FormatRelease3
 			result, is := m.plan(), *m.services["shop/web"]
 			if len(result.Events) > 0 || slices.ContainsFunc(result.Decisions, func(d Decision) bool { return d.Action != ActionWait }) {
 				t.Errorf("the new format caused work:\n%s", result)
 			}
-			if !sameRecord(was, is.ForFormat(cluster.FormatTypedReasons-1)) {
+			if !sameRecord(was, is.ForFormat(cluster.FormatRelease2)) {
 				t.Errorf("the record changed from %+v to %+v", was, is)
 			}
 			if result := m.plan(); result.Plan != nil {
@@ -211,17 +211,17 @@ func TestWording(t *testing.T) {
 	var all strings.Builder
 	for _, name := range sortedKeys(reasonScenarios) {
 		fmt.Fprintf(&all, "== %s\n", name)
-		for _, format := range []uint32{cluster.FormatTypedReasons, cluster.FormatTypedReasons - 1} {
+		for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease2} {
 			m := newSim(t, "n1", "n2", "n3")
 			m.volumes.format = format
 			reasonScenarios[name].setUp(t, m)
 			s := m.services["shop/web"]
 			for _, text := range [][2]string{{"service", s.Reason}, {"rollout", s.Rollout.Reason}, {"deployment", Health(m.input())[0].Reason}} {
-				if text[1] != "" && (text[0] != "deployment" || format == cluster.FormatTypedReasons) {
+				if text[1] != "" && (text[0] != "deployment" || format == cluster.FormatRelease3) {
 					fmt.Fprintf(&all, "format %d, %s: %s\n", format, text[0], text[1])
 				}
 			}
-			if format == cluster.FormatTypedReasons {
+			if format == cluster.FormatRelease3 {
 				for _, e := range m.emitted {
 					fmt.Fprintf(&all, "event %s: %s\n", e.Type, e.Message)
 				}
@@ -234,7 +234,7 @@ func TestWording(t *testing.T) {
 // TestAwaitingInventoryIsNoFault checks that the short wait for a new node's list of volumes does
 // not degrade a service.
 func TestAwaitingInventoryIsNoFault(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatTypedReasons - 1, cluster.FormatTypedReasons} {
+	for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
 		m := newSim(t, "n1")
 		m.volumes.format = format
 		m.accept("shop", svc("web", "v1", 1))
@@ -258,7 +258,7 @@ func TestJobEventsIgnoreWording(t *testing.T) {
 		"failed runs":  {exit: 3, want: cluster.EventJobFailed},
 		"skipped runs": {takes: 18 * time.Minute, want: cluster.EventJobLeftOut},
 	} {
-		for _, format := range []uint32{cluster.FormatTypedReasons - 1, cluster.FormatTypedReasons} {
+		for _, format := range []uint32{cluster.FormatRelease2, cluster.FormatRelease3} {
 			t.Run(fmt.Sprintf("%s in format %d", name, format), func(t *testing.T) {
 				m := newJobSim(t, svc("backup", "v1", 1, every("*/5 * * * *")))
 				m.volumes.format, m.takes, m.exit = format, tt.takes, tt.exit

@@ -226,7 +226,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		Due:        v.due,
 		Request:    cmp.Or(v.request, p.rolloutRequest(s, sl, spec)),
 	}
-	if v.isRestart && p.in.Format >= cluster.FormatServing {
+	if v.isRestart && p.in.Format >= cluster.FormatRelease3 {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
 	s.recordRerun(r.Serial)

@@ -166,7 +166,7 @@ func TestRestartHistory(t *testing.T) {
 // TestRestartHistoryWaits checks that the history is not written before the log format supports it.
 func TestRestartHistoryWaits(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatServing - 1
+	m.volumes.format = cluster.FormatRelease2
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.now = m.now.Add(time.Hour)

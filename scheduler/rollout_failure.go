@@ -94,11 +94,11 @@ func (p *pass) pauseIfFailing(s *service) {
 func (p *pass) rollBack(s *service, why string) {
 	a := p.accepted.Deployments[s.key.Deployment].Find(s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
-	if p.in.Format < cluster.FormatRollback || i < 0 || p.writesStatus(a.Name) {
+	if p.in.Format < cluster.FormatRelease2 || i < 0 || p.writesStatus(a.Name) {
 		return
 	}
 	status := p.in.Deployments[i]
-	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatLineage && len(p.kept[a.Name]) > 0 {
+	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatRelease3 && len(p.kept[a.Name]) > 0 {
 		return
 	}
 	status.RolledBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why

@@ -27,7 +27,7 @@ func (s *service) closedPort(r *cluster.Replica) uint16 { return s.accepted.Clos
 // uncheckedPort returns a routed port on which the node of r has not reported yet, or 0. Only a
 // revision that has not converged waits for these reports.
 func (p *pass) uncheckedPort(s *service, r *cluster.Replica) uint16 {
-	if s.converged || p.in.Format < cluster.FormatServing {
+	if s.converged || p.in.Format < cluster.FormatRelease3 {
 		return 0
 	}
 	for _, port := range s.accepted.RoutedPorts(s.key.Service) {

@@ -190,14 +190,14 @@ func TestPortInSharedNetwork(t *testing.T) {
 	m.wantRuns("v2-app:1 v2-web:1")
 }
 
-// TestUnreportedPorts covers replicas from before the upgrade to cluster.FormatServing.
+// TestUnreportedPorts covers replicas from before the upgrade to cluster.FormatRelease3.
 func TestUnreportedPorts(t *testing.T) {
 	m := &portSim{sim: newSim(t, "n1"), t: t}
-	m.volumes.format = cluster.FormatTypedReasons
+	m.volumes.format = cluster.FormatRelease3
 	m.push(80, svc("web", "v1", 1))
 	m.run(time.Minute)
 	m.wantHealth(status.HealthHealthy, "")
-	m.volumes.format = cluster.FormatServing
+	m.volumes.format = cluster.FormatRelease3
 	m.run(2 * portTimeout)
 	m.wantHealth(status.HealthHealthy, "")
 }

@@ -39,7 +39,7 @@ func TestScaleDownKeepsReachableReplicas(t *testing.T) {
 // locate its volume must not be mistaken for one that was stopped for an update.
 func TestScaledAwayStaysAway(t *testing.T) {
 	m := newSim(t, "n1", "n2", "n3", "n4")
-	m.volumes.format = cluster.FormatFirst
+	m.volumes.format = cluster.FormatRelease1
 	m.accept("shop", svc("db", "v1", 3, volume("data")))
 	m.settled(t)
 	m.fate["v1-db"] = turnsUnhealthy

@@ -89,7 +89,7 @@ func newLatestSim(t failer, nodes ...string) *sim {
 	return m
 }
 
-// newSim returns a cluster with the log format cluster.FormatVolumes. In that format, a failed
+// newSim returns a cluster with the log format cluster.FormatRelease2. In that format, a failed
 // rollout pauses instead of rolling back, and stored reasons have their legacy prefixes.
 func newSim(t failer, nodes ...string) *sim {
 	m := &sim{t: t,

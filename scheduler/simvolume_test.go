@@ -19,14 +19,14 @@ type simVolumes struct {
 }
 
 func newSimVolumes() simVolumes {
-	return simVolumes{format: cluster.FormatVolumes, records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
+	return simVolumes{format: cluster.FormatRelease2, records: map[string]*cluster.Volume{}, inventoried: map[string]bool{}, disks: map[string]bool{}}
 }
 
 // takeInventories makes every Ready member report its volumes if it has not done so.
 func (v *simVolumes) takeInventories(m *sim) {
 	var reports []cluster.Command
 	for _, name := range sortedKeys(m.nodes) {
-		if v.format >= cluster.FormatVolumes && !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
+		if v.format >= cluster.FormatRelease2 && !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
 			reports = append(reports, v.inventory(name))
 		}
 	}
@@ -37,7 +37,7 @@ func (v *simVolumes) takeInventories(m *sim) {
 
 // reportAll reports all volumes of a node, if the log format allows that.
 func (v *simVolumes) reportAll(m *sim, node string) {
-	if v.format >= cluster.FormatVolumes {
+	if v.format >= cluster.FormatRelease2 {
 		m.must(v.inventory(node))
 	}
 }

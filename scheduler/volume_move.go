@@ -274,7 +274,7 @@ func movingReason(volume, node, progress string) reason {
 func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 	to := p.node(m.to)
 	switch {
-	case p.in.Format < cluster.FormatCopies:
+	case p.in.Format < cluster.FormatRelease2:
 		return "not all nodes run a version of jacod that can copy volumes (see jaco status nodes)"
 	case to == nil:
 		return "that node is not a cluster member; correct x-jaco-node"

@@ -433,7 +433,7 @@ func TestUnnamedVolumeIsNoLongerDeclared(t *testing.T) {
 // volume. The new replica, which waits for the old replica's volume, must be stopped.
 func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	m := newSim(t, "n1")
-	m.volumes.format = cluster.FormatFirst
+	m.volumes.format = cluster.FormatRelease1
 	m.accept("shop", svc("db", "v1", 1))
 	m.settled(t)
 	next := svc("db", "v2", 1)
@@ -445,7 +445,7 @@ func TestUnnamedVolumeEndsStartFirst(t *testing.T) {
 	if got := len(m.places()); got != 2 {
 		t.Fatalf("%d replicas run, want the old one and the new one", got)
 	}
-	m.volumes.format = cluster.FormatVolumes
+	m.volumes.format = cluster.FormatRelease2
 	m.found("n1", "x", "db", 1)
 	v := m.volumes.records["n1/x"]
 	v.Deployment, v.Target = "shop", "/data"

@@ -99,7 +99,7 @@ type volumePass struct {
 // then completes or cancels failovers and moves, and applies the Give-Up trailers of commits.
 func (p *pass) indexVolumes() {
 	v := &p.volumes
-	v.hasRecords = p.in.Format >= cluster.FormatVolumes
+	v.hasRecords = p.in.Format >= cluster.FormatRelease2
 	v.copies, v.unnamed, v.inventoried = map[string][]*volumeCopy{}, map[cluster.ServiceKey][]*volumeCopy{}, map[string]bool{}
 	for _, i := range p.in.Inventories {
 		v.inventoried[i.Node] = true

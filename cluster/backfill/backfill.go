@@ -195,7 +195,7 @@ func (k *Keeper) restore(ctx context.Context, s cluster.Segment) (size int, err 
 
 // store saves an intact file, compressed if the log format allows it.
 func (k *Keeper) store(s cluster.Segment, file []byte) (err error) {
-	if k.config.State.Read().Format() >= cluster.FormatDelivery {
+	if k.config.State.Read().Format() >= cluster.FormatRelease3 {
 		if file, err = cluster.PackSegment(file); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ type surveyor struct {
 }
 
 func (v *surveyor) update(k *Keeper, snapshot *cluster.Snapshot) {
-	if compress := snapshot.Format() >= cluster.FormatDelivery; compress != v.compress {
+	if compress := snapshot.Format() >= cluster.FormatRelease3; compress != v.compress {
 		*v = surveyor{scrub: v.scrub, compress: compress}
 	}
 	for _, kind := range kinds {

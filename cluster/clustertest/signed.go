@@ -170,7 +170,7 @@ func NewSignedRig(t testing.TB, init *cluster.InitCluster) *SignedRig {
 
 // AllowRetirement raises the log format so that evidence can be retired, and adds ten claims.
 func (r *SignedRig) AllowRetirement() *SignedRig {
-	r.Must(&cluster.SetFormat{Format: cluster.FormatDelivery})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	for i := range 10 {
 		r.Push(fmt.Sprint("shop:", i+4))
 	}

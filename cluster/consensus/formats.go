@@ -24,7 +24,7 @@ func (f *formats) recordEntries(entries []*raft.Log) error {
 		if entry.Type != raft.LogCommand {
 			continue
 		}
-		if format := cluster.RaisesFormat(entry.Data); format > cluster.FormatFirst {
+		if format := cluster.RaisesFormat(entry.Data); format > cluster.FormatRelease1 {
 			if err := f.raise(format); err != nil {
 				return fmt.Errorf("record log format %d for entry %d: %w", format, entry.Index, err)
 			}
@@ -77,7 +77,7 @@ func (s *formatSink) flushHead(format uint32) error {
 		s.formats.halt(err)
 		return err
 	}
-	if format > cluster.FormatFirst {
+	if format > cluster.FormatRelease1 {
 		if err := s.formats.raise(format); err != nil {
 			return fmt.Errorf("record log format %d for a snapshot: %w", format, err)
 		}
@@ -91,7 +91,7 @@ func (s *formatSink) flushHead(format uint32) error {
 // Close implements io.Closer.
 func (s *formatSink) Close() error {
 	if !s.flushed { // too short to be a snapshot, which Load will report
-		if err := s.flushHead(cluster.FormatFirst); err != nil {
+		if err := s.flushHead(cluster.FormatRelease1); err != nil {
 			return err
 		}
 	}

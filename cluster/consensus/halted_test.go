@@ -113,7 +113,7 @@ func TestLogWithoutItsSnapshotIsDamaged(t *testing.T) {
 // A new format is recorded in the directory before the entry that activates it is stored. If
 // recording fails, the entry is not stored.
 func TestFormatIsRecordedBeforeItsFirstEntry(t *testing.T) {
-	data, err := cluster.Encode(cluster.Entry{Time: epoch, Command: &cluster.SetFormat{Format: cluster.FormatVolumes}})
+	data, err := cluster.Encode(cluster.Entry{Time: epoch, Command: &cluster.SetFormat{Format: cluster.FormatRelease2}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestFormatIsRecordedBeforeItsFirstEntry(t *testing.T) {
 	if err := g.StoreLogs([]*raft.Log{before, raises}); err != nil {
 		t.Error(err)
 	}
-	if len(noted) != 2 || noted[1] != cluster.FormatVolumes {
+	if len(noted) != 2 || noted[1] != cluster.FormatRelease2 {
 		t.Errorf("recorded formats %v", noted)
 	}
 }

@@ -20,6 +20,7 @@ func (c *Consensus) Propose(ctx context.Context, actor cluster.Actor, command cl
 	if err := c.Halted(); err != nil {
 		return cluster.Result{}, fmt.Errorf("propose %s: %w", command.Kind(), err)
 	}
+	command = c.fsm.state.Downgrade(command)
 	if err := c.fsm.state.Permits(command); err != nil {
 		return cluster.Result{}, fmt.Errorf("propose %w", err)
 	}

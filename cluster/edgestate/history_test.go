@@ -44,7 +44,7 @@ func pick[T any](h *history, list ...T) (element T) {
 func newHistory(t *testing.T, seed uint64) *history {
 	t.Helper()
 	h := &history{Rig: edgeRig(t), Rand: rand.New(rand.NewPCG(seed, 0)), view: &verified.View{Claim: 1, Deployments: map[string]*verified.Accepted{}}}
-	h.Must(&cluster.SetFormat{Format: pick(h, cluster.FormatLogins-1, cluster.FormatNewest)})
+	h.Must(&cluster.SetFormat{Format: pick(h, cluster.FormatRelease2, cluster.FormatNewest)})
 	for range 20 {
 		h.commit()
 		h.addSlice()

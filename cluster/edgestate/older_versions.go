@@ -6,7 +6,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// Versions before cluster.FormatLogins do not support `auth` on routes. An old edge process ignores
+// Versions before cluster.FormatRelease3 do not support `auth` on routes. An old edge process ignores
 // the field, so it receives no backends for the affected routes. An old jacod refuses the file and
 // keeps the previous revision's routes, so the other nodes' firewalls refuse its connections.
 
@@ -76,7 +76,7 @@ func (s *Stored) Restore() *State {
 // cannot enforce logins. The state does not record a member's abilities, so every ingress node with
 // another version than this node is treated as old.
 func (b *builder) markOldIngress(e *State) {
-	if b.snapshot.Format() >= cluster.FormatLogins {
+	if b.snapshot.Format() >= cluster.FormatRelease3 {
 		return
 	}
 	self, _ := b.snapshot.Node(b.node)

@@ -113,7 +113,7 @@ func TestOldIngressIsMarked(t *testing.T) {
 	old.Version = "5095a4cb"
 	r.Must(&cluster.UpdateNode{Node: old})
 	expect("two versions", "node-2", "web")
-	r.Must(&cluster.SetFormat{Format: cluster.FormatLogins})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	expect("two versions with logins")
 }
 

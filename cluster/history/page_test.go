@@ -29,7 +29,7 @@ type shop struct {
 
 func newShop(t *testing.T) *shop {
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	return &shop{Rig: r, tags: map[signing.Hash]int{}}
 }
 

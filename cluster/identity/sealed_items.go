@@ -103,7 +103,7 @@ func (i *Identity) UnitKey(s *cluster.Snapshot, unit string) (*UnitKey, error) {
 func UnitKeysOf(s *cluster.Snapshot, v *verified.View, node string) map[string]bool {
 	units := s.DeploymentsOn(node)
 	delete(units, ClusterUnit)
-	if s.Format() < cluster.FormatRevocation {
+	if s.Format() < cluster.FormatRelease3 {
 		units[ClusterUnit] = true
 	}
 	if v != nil && v.Cluster.IngressNode(node) {

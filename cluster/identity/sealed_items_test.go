@@ -137,7 +137,7 @@ func TestUnitKeysOf(t *testing.T) {
 	want("node-2", view, "cluster shop")
 	s.apply(&cluster.ReportReplicas{Node: "node-2", Reports: []cluster.ReplicaReport{{ID: replicaID(), Phase: cluster.Failed}}})
 	want("node-2", view, "cluster") // a replica that no longer runs does not count
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	want("node-1", view, "blog")
 	want("node-2", view, "")
 	blog.RouteSecrets, blog.PasswordFiles = nil, []desired.RouteSecret{{Name: "users"}}

@@ -85,7 +85,7 @@ type Heartbeat struct {
 	// no version is requested.
 	Upgrade *UpgradeStatus `json:"upgrade,omitempty"`
 	// Format is the newest log format that the node can read. It is 0 for versions that read only
-	// FormatFirst.
+	// FormatRelease1.
 	Format uint32 `json:"format,omitempty"`
 	// Features is read by leaders whose version predates the Format field.
 	Features []string `json:"features,omitempty"`
@@ -98,11 +98,11 @@ type HistoryGaps struct {
 }
 
 // FeatureCertificates is always sent in Heartbeat.Features. If it is missing, a leader that knows
-// only FormatFirst does not accept certificates.
+// only FormatRelease1 does not accept certificates.
 const FeatureCertificates = "certificates"
 
 // NewestFormat returns the newest log format that the node can read.
-func (h *Heartbeat) NewestFormat() uint32 { return max(h.Format, cluster.FormatFirst) }
+func (h *Heartbeat) NewestFormat() uint32 { return max(h.Format, cluster.FormatRelease1) }
 
 // LeaderStatus is the leader's in-memory state, which is not in the raft log. It is unavailable
 // while the cluster has no leader.

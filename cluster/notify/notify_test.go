@@ -440,7 +440,7 @@ func TestQueueIsBounded(t *testing.T) {
 
 // TestDeliveryEvents checks that a new leader reads back what was delivered, in old and new log formats.
 func TestDeliveryEvents(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatTypedReasons} {
+	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease3} {
 		r := newRig(t, nil)
 		r.apply(&cluster.SetFormat{Format: format})
 		want := deliveries{}

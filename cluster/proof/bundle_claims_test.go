@@ -95,7 +95,7 @@ func TestWrongClockOfOneNode(t *testing.T) {
 	report("node-1", "claim 3 was made when it says: the clock was wrong")
 	disputed(false)
 
-	r.Must(&cluster.SetFormat{Format: cluster.FormatTypedReasons})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	reportTyped := func(timely bool) {
 		r.Must(&cluster.RecordEvents{Events: []cluster.Event{{
 			Type: cluster.EventLeaderMisbehaviour, Node: "node-1", Revision: r.At.Commit, Message: "other words", Timing: cluster.ClaimTiming{Claim: 3, Timely: timely},

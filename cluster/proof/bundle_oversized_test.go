@@ -31,7 +31,7 @@ func TestBundleWithSizeProof(t *testing.T) {
 	if err := r.State.Permits(put); !errors.Is(err, cluster.ErrFormat) {
 		t.Errorf("in format %d: error %v, want ErrFormat", r.State.Read().Format(), err)
 	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatDelivery})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Must(put)
 	r.Claim(tip)
 	r.Push("shop:4")

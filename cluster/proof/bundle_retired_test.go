@@ -49,11 +49,11 @@ func TestMissingSegmentIsNotAMissingObject(t *testing.T) {
 	}
 }
 
-// TestOutcomesAcrossUpgrade replays a log with refusals before and after FormatTypedReasons.
+// TestOutcomesAcrossUpgrade replays a log with refusals before and after FormatRelease3.
 func TestOutcomesAcrossUpgrade(t *testing.T) {
 	r := newSignedRig(t)
 	r.Apply(&cluster.RecordEvents{})
-	r.Must(&cluster.SetFormat{Format: cluster.FormatTypedReasons})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Apply(&cluster.RecordEvents{})
 	var outcomes []string
 	for entry, err := range r.State.Read().AuditEntries(false) {

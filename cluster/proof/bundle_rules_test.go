@@ -22,11 +22,11 @@ func TestBundleRules(t *testing.T) {
 			files["trust.yaml"] = strings.Replace(files["trust.yaml"], "rules:\n", "rules:\n  - {paths: [cluster.yaml], signers: [bob]}\n", 1)
 			r.PushFiles(files)
 			if raiseFirst {
-				r.Must(&cluster.SetFormat{Format: cluster.FormatRevocation})
+				r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 			}
 			files["cluster.yaml"] = "backup: {targets: {mine: {path: /tmp/elsewhere}}}\n"
 			r.PushFiles(files) // signed by root: pending bob's approval under the old rules, approved under the new rules
-			r.Must(&cluster.SetFormat{Format: cluster.FormatRevocation})
+			r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 			_, err := VerifyBundle(bytes.NewReader(r.bundle()), r.options())
 			var failed *VerificationError
 			if errors.As(err, &failed) != raiseFirst {
@@ -42,7 +42,7 @@ func TestBundleReportsReapproval(t *testing.T) {
 	r.PushFiles(files)
 	files["trust.yaml"] = twoPeople(t)
 	r.PushFiles(files)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	tags := []signing.Hash{r.signedTag("approve/shop/1", r.At.Commit, clustertest.Key("bob"))}
 	r.Must(&cluster.PutObjects{Objects: r.History.Taken()})
 	r.claimTags(tags, tags)

@@ -168,14 +168,14 @@ func (r *JoinRequest) withFormat(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, formatHeader, strconv.FormatUint(uint64(r.Format), 10))
 }
 
-// formatOf returns the log format in a call's metadata. The default is cluster.FormatFirst.
+// formatOf returns the log format in a call's metadata. The default is cluster.FormatRelease1.
 func formatOf(ctx context.Context) uint32 {
 	if values := metadata.ValueFromIncomingContext(ctx, formatHeader); len(values) == 1 {
 		if format, err := strconv.ParseUint(values[0], 10, 32); err == nil {
-			return max(uint32(format), cluster.FormatFirst)
+			return max(uint32(format), cluster.FormatRelease1)
 		}
 	}
-	return cluster.FormatFirst
+	return cluster.FormatRelease1
 }
 
 // joinRequest decodes and validates the result of JoinRequest.message.

@@ -95,12 +95,12 @@ type PeerSecrets interface {
 type IssueTokenRequest struct {
 	Kind cluster.TokenKind
 	TTL  time.Duration
-	// Name and Owner are optional, and need cluster.FormatRevocation.
+	// Name and Owner are optional, and need cluster.FormatRelease3.
 	Name, Owner string
 	// Checkpoint is the requesting node's verified state, which the joining node will start from.
 	// It is set only for join tokens.
 	Checkpoint []byte
-	// CheckpointHash replaces Checkpoint from cluster.FormatDelivery on.
+	// CheckpointHash replaces Checkpoint from cluster.FormatRelease3 on.
 	CheckpointHash [32]byte
 	// Operator is the requesting user as shown in the audit log, such as "uid:1000@node-1".
 	Operator string

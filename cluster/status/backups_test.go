@@ -28,7 +28,7 @@ func TestBackupStatusFollowsVolume(t *testing.T) {
 		{"record of another volume", "shop", "own", "", nil},
 	} {
 		s := clustertest.Initialized(t)
-		s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+		s.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 		s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: test.recordEngine}}, Complete: true})
 		report := backupReport(s, "node-1", test.recordEngine, test.recordOf)
 		report.Backup.Warnings = []cluster.BackupWarning{{Kind: cluster.BackupNotVerified, Message: "no space"}, {Kind: cluster.BackupShrank, Message: "it shrank", Remedy: "restore it"}}
@@ -179,7 +179,7 @@ func TestBackupRequestStatus(t *testing.T) {
 
 func TestQueuedBackupNamesTheBackupAhead(t *testing.T) {
 	s := clustertest.Initialized(t)
-	s.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	s.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	s.Must(&cluster.ReportVolumes{Node: "node-1", Volumes: []cluster.VolumeReport{{DockerName: "jaco_a_data"}, {DockerName: "jaco_b_data"}}, Complete: true})
 	view := &verified.View{Deployments: map[string]*verified.Accepted{}}
 	view.Cluster.Backup = &desired.Backup{Targets: []desired.BackupTarget{{Name: "main", Path: "/b"}}}

@@ -44,7 +44,7 @@ func sealedAs(name string) cluster.SealedItem {
 func tokenRig(t *testing.T) *clustertest.Rig {
 	t.Helper()
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	return r
 }
 
@@ -87,10 +87,10 @@ func shopRevision(n byte, previous *verified.Accepted, change func(d *desired.De
 	return &verified.Accepted{Name: "shop", Revision: signing.Hash{n}, Desired: d, Previous: previous}
 }
 
-// withVolumes returns an initialized cluster at FormatVolumes.
+// withVolumes returns an initialized cluster at FormatRelease2.
 func withVolumes(t *testing.T) *clustertest.Rig {
 	t.Helper()
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatVolumes})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 	return r
 }

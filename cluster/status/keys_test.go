@@ -27,7 +27,7 @@ func TestKeysStatus(t *testing.T) {
 	view.KeyRequests.Secret = 1
 	wantWarnings("upgrade the remaining nodes")
 
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Must(&cluster.RotateSecret{Step: cluster.RotationBegin, Generation: 2, Items: []cluster.SealedItem{sealedAs(cluster.SealedUnitSecret)}})
 	r.Must(&cluster.RotateSecret{Step: cluster.RotationProgress, Generation: 2, Stale: cluster.StaleSecrets{Count: 2, Files: []cluster.StaleFile{
 		{Path: "cluster.yaml", Field: "registries.example.password", Recipient: "age1new", OldRecipients: []string{"age1old"}},

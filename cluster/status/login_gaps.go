@@ -102,12 +102,12 @@ func loginGaps(in Input, nodes []Node) []loginGap {
 // hasOldJacod reports whether a node's jacod may predate logins. Without a usable heartbeat, any
 // other version than the answering node's is treated as old.
 func hasOldJacod(in Input, n *Node) bool {
-	if in.Snapshot.Format() >= cluster.FormatLogins || n.Name == in.Soft.Node {
+	if in.Snapshot.Format() >= cluster.FormatRelease3 || n.Name == in.Soft.Node {
 		return false
 	}
 	own, _ := lastHeartbeat(in, in.Soft.Node) // the oldest leaders drop the format from all heartbeats
 	if last, heard := lastHeartbeat(in, n.Name); heard && own.Format != 0 && last.Version == n.Version {
-		return last.NewestFormat() < cluster.FormatLogins
+		return last.NewestFormat() < cluster.FormatRelease3
 	}
 	return n.Version != in.Soft.Version
 }

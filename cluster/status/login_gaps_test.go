@@ -36,7 +36,7 @@ func loginInput(t *testing.T, format uint32, version string, beat liveness.Heart
 }
 
 func TestLoginGaps(t *testing.T) {
-	const oldJacod, oldEdge, old, current = "`nodes.node-2.ingress: false`", "restart jacod-edge` on node-2", cluster.FormatFailover, cluster.FormatNewest
+	const oldJacod, oldEdge, old, current = "`nodes.node-2.ingress: false`", "restart jacod-edge` on node-2", cluster.FormatRelease2, cluster.FormatNewest
 	noIngress := func(in *Input) {
 		in.View.Cluster.Nodes = map[string]desired.NodeSettings{"node-2": {Ingress: new(false)}}
 	}

@@ -448,9 +448,9 @@ func TestStatusOfUpgrade(t *testing.T) {
 }
 
 // TestNodeFieldsInEveryFormat checks that the leader records a node once in every format, and that
-// the state has typed fields only from FormatTypedReasons on.
+// the state has typed fields only from FormatRelease3 on.
 func TestNodeFieldsInEveryFormat(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatRevocation, cluster.FormatTypedReasons} {
+	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease2, cluster.FormatRelease3} {
 		r := clustertest.Initialized(t)
 		r.Must(&cluster.SetFormat{Format: format})
 		tracker, err := liveness.NewMonitor(livenessConfig("node-1"), clustertest.Start)
@@ -463,14 +463,14 @@ func TestNodeFieldsInEveryFormat(t *testing.T) {
 			t.Fatalf("format %d: updates %+v", format, updates)
 		}
 		update := &cluster.UpdateNode{Node: updates[0]}
-		if format < cluster.FormatTypedReasons {
+		if format < cluster.FormatRelease3 {
 			if err := r.Apply(update).Err; !errors.Is(err, cluster.ErrConflict) {
 				t.Errorf("format %d: typed fields were applied: %v", format, err)
 			}
 		}
 		r.Must(r.State.Downgrade(update))
 		stored, _ := r.State.Read().Node("node-2")
-		if (stored != stored.WithoutTypedFields()) != (format == cluster.FormatTypedReasons) || stored.WithLegacyFields().Cause != cluster.NodeStopping {
+		if (stored != stored.WithoutTypedFields()) != (format == cluster.FormatRelease3) || stored.WithLegacyFields().Cause != cluster.NodeStopping {
 			t.Errorf("format %d: stored %+v", format, stored)
 		}
 		if again := tracker.Assess(clustertest.Start, r.State.Read().Nodes()).Updates; len(again) > 0 {

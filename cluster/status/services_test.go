@@ -19,7 +19,7 @@ func TestStatusOfHeldDeployment(t *testing.T) {
 		d.Services = append(d.Services, desired.Service{Name: "migrate", Job: true, Replicas: 1})
 	})
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	r.Must(&cluster.ApplyPlan{
 		Deployments: []cluster.DeploymentStatus{status},
 		Services: []cluster.Service{
@@ -48,7 +48,7 @@ func TestStatusOfHeldDeployment(t *testing.T) {
 func TestReplicaImage(t *testing.T) {
 	v, status := heldShop(nil, func(*desired.Deployment) {})
 	r := clustertest.Initialized(t)
-	r.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	plan := &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{status}, Services: []cluster.Service{{Deployment: "shop", Name: "web", NextSerial: 4}}}
 	for i, spec := range []string{"web1", "web2", "forgotten"} {
 		serial := uint64(i + 1)

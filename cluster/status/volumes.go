@@ -75,7 +75,7 @@ type VolumeInput struct {
 	Volumes  []cluster.Volume
 	// Deployments is used to determine which revisions were rolled back.
 	Deployments []cluster.DeploymentStatus
-	// Format is the log format. Before FormatVolumes the log has no volume records, so volumes are
+	// Format is the log format. Before FormatRelease2 the log has no volume records, so volumes are
 	// inferred from replicas.
 	Format uint32
 	// Backups and Era are used for the advice on lost volumes, as of Now.
@@ -84,10 +84,10 @@ type VolumeInput struct {
 	Now     time.Time
 }
 
-// volumes returns the recorded volumes or, before FormatVolumes, the volumes inferred from
+// volumes returns the recorded volumes or, before FormatRelease2, the volumes inferred from
 // replicas.
 func (in *VolumeInput) volumes() []cluster.Volume {
-	if in.Format >= cluster.FormatVolumes {
+	if in.Format >= cluster.FormatRelease2 {
 		return in.Volumes
 	}
 	found := map[string]cluster.Volume{}
@@ -223,7 +223,7 @@ func (u *volumeUses) statuses() []Volume {
 			s.Size = &v.Size
 		}
 		if v.FailingOver() && v.State == cluster.VolumeSuperseded {
-			s.State = cluster.VolumePresent // before FormatLineage, the log records a failover in progress as superseded
+			s.State = cluster.VolumePresent // before FormatRelease3, the log records a failover in progress as superseded
 		}
 		if !v.Restored.IsZero() && !v.FailingOver() && v.State != cluster.VolumePlanned {
 			s.RestoredFrom = &v.Restored

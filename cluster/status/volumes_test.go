@@ -148,7 +148,7 @@ func TestNodeWithVolumes(t *testing.T) {
 			r := clustertest.Initialized(t)
 			replicaAt(r, 1, 1, "2", cluster.ReplicaReport{Phase: cluster.Running})
 			if test.volumes != nil {
-				r.Must(&cluster.SetFormat{Format: cluster.FormatVolumes})
+				r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 			}
 			for _, engine := range test.volumes {
 				r.Must(&cluster.ApplyPlan{Volumes: []cluster.Volume{{Node: "node-1", DockerName: engine, State: cluster.VolumePresent}}})

@@ -51,7 +51,7 @@ func (w *Witness) IsOwn(changed time.Time) bool {
 // another copy, because the new copy then belongs to a failover or to one more replica.
 func (w *Witness) Applies(deployment string, v *desired.Volume) bool {
 	engine := v.EngineName(deployment)
-	return w.Format >= cluster.FormatChanges && !v.External && (v.Backup != nil || v.Restores()) &&
+	return w.Format >= cluster.FormatRelease4 && !v.External && (v.Backup != nil || v.Restores()) &&
 		!slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool {
 			return o.DockerName == engine && (o.State == cluster.VolumePresent && o.PinsService() && !o.Found() && w.IsMember(o.Node) || o.FailingOver())
 		})
@@ -417,7 +417,7 @@ func passwordAdvice(record *cluster.Backup) string {
 func (w *Witness) unknownBackups(v *desired.Volume, record *cluster.Backup) string {
 	l := record.Listing
 	switch {
-	case w.Format < cluster.FormatChanges || v.Backup == nil || l.At.After(w.Cluster.Since):
+	case w.Format < cluster.FormatRelease4 || v.Backup == nil || l.At.After(w.Cluster.Since):
 		return ""
 	case l.Problem == "":
 		return "JACO is reading the backup target"

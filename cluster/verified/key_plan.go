@@ -18,7 +18,7 @@ const (
 type KeyPlan struct {
 	Action     KeyAction
 	Generation uint32
-	// NeedsUpgrade is set while the cluster's log format is older than FormatRevocation.
+	// NeedsUpgrade is set while the cluster's log format is older than FormatRelease3.
 	NeedsUpgrade bool
 	// Leaving lists the nodes that cluster.yaml marks as removed but that are still members. No new
 	// key is created while these nodes could receive it.
@@ -57,7 +57,7 @@ func PlanKeys(s *cluster.Snapshot, v *View) KeyPlan {
 	default:
 		return KeyPlan{}
 	}
-	plan.NeedsUpgrade = s.Format() < cluster.FormatRevocation
+	plan.NeedsUpgrade = s.Format() < cluster.FormatRelease3
 	members := s.Nodes()
 	for _, node := range members {
 		if v.Removes(node.Name, members) {

@@ -134,13 +134,13 @@ func TestRollbackRecordsNeedFormat(t *testing.T) {
 	plans := []*cluster.ApplyPlan{{Deployments: []cluster.DeploymentStatus{status}}, {Services: []cluster.Service{gate}}}
 	r := clustertest.NewRig(t)
 	r.Must(clustertest.Init())
-	r.Must(&cluster.SetFormat{Format: cluster.FormatFailover})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 	for _, plan := range plans {
-		if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatLineage {
+		if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRelease3 {
 			t.Errorf("in format 8: %v, format %d", err, cluster.FormatOf(plan))
 		}
 	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatLineage})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	for _, plan := range plans {
 		r.Must(plan)
 	}

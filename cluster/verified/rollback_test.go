@@ -46,15 +46,15 @@ func TestInForce(t *testing.T) {
 	}
 }
 
-// TestTakenBackFormat checks that a rollback cannot be recorded before FormatRollback.
+// TestTakenBackFormat checks that a rollback cannot be recorded before FormatRelease2.
 func TestTakenBackFormat(t *testing.T) {
 	r := clustertest.NewRig(t)
 	r.Must(clustertest.Init())
 	plan := &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", RolledBack: signing.Hash{1}, Failure: "web: it crashed"}}}
-	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRollback {
+	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRelease2 {
 		t.Errorf("in the first format: %v, format %d", err, cluster.FormatOf(plan))
 	}
-	r.Must(&cluster.SetFormat{Format: cluster.FormatRollback})
+	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 	r.Must(plan)
 	if got, _ := r.State.Read().DeploymentStatus("shop"); got.RolledBack != (signing.Hash{1}) || got.Failure != "web: it crashed" {
 		t.Errorf("recorded %+v", got)

@@ -20,7 +20,7 @@ func overBudget(image string) map[string]string {
 func TestBudgetSparesRunningRevisions(t *testing.T) {
 	b := newBench(t).withOldRules()
 	b.claim(b.commit(b.alice, overBudget("web:1")), nil)
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatChanges})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease4})
 	b.open()
 	b.claim(b.commit(b.alice, overBudget("web:2")), nil)
 	if shop := b.View().Deployments["shop"]; b.image("shop") != "web:1" || shop.Invalid == nil || !strings.Contains(shop.Invalid.Reason, "budget") {

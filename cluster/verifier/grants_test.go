@@ -77,7 +77,7 @@ func TestCheckpointOfMixedCluster(t *testing.T) {
 	if bytes.Contains(b.checkpoint(), []byte(`"privileges"`)) {
 		t.Error("the checkpoint of an older format has privileges")
 	}
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRevocation})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
 	if n := bytes.Count(b.checkpoint(), []byte(`"privileges"`)); n != 3 {
 		t.Errorf("the checkpoint has the privileges of %d revisions, want 3", n)
 	}

@@ -30,7 +30,7 @@ func TestOversizedFileAffectsOnlyItsUnit(t *testing.T) {
 		{"deployed file", "deployments/shop/data", cluster.FormatNewest},
 		{"optional file", "deployments/shop/.env", cluster.FormatNewest},
 		{"cluster.yaml", "cluster.yaml", cluster.FormatNewest},
-		{"cluster.yaml without guarded sections", "cluster.yaml", cluster.FormatFirst},
+		{"cluster.yaml without guarded sections", "cluster.yaml", cluster.FormatRelease1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b := newBench(t)

@@ -52,7 +52,7 @@ func (b *bench) delegate() (bob *rig.Key) {
 
 func (b *bench) raiseFormat() {
 	b.t.Helper()
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRevocation})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
 	b.verifyAll()
 }
 

@@ -23,7 +23,7 @@ import (
 // the rest of the record. A new units file is on disk before trust.json refers to it, and the old
 // file is removed afterwards.
 const (
-	splitVersion    = int(cluster.FormatDelivery)
+	splitVersion    = int(cluster.FormatRelease3)
 	unitsFilePrefix = "units-"
 	// minSplitEntries is the number of entries that trust.json may always hold. A small fleet has no
 	// units file.

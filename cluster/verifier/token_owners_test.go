@@ -28,7 +28,7 @@ signers:
 func (b *bench) issueToken(owner string) string {
 	s := b.state.Read()
 	id := fmt.Sprintf("%016x", s.Index())
-	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRevocation})
+	b.apply(b.now, &cluster.SetFormat{Format: cluster.FormatRelease3})
 	b.apply(b.now, &cluster.PutToken{Token: cluster.Token{
 		ID: id, Kind: cluster.TokenRead, Hash: [32]byte{1}, ExpiresAt: b.now.Add(time.Hour), Owner: owner, Node: s.Nodes()[0].Name,
 	}})
@@ -91,7 +91,7 @@ func TestCompromisedKeyRevokesTokens(t *testing.T) {
 func TestCheckpointHasOwnersOnlyInTheirFormat(t *testing.T) {
 	b, _ := withTeam(t)
 	if strings.Contains(string(b.checkpoint()), `"owners"`) {
-		t.Error("the checkpoint has owners before FormatRevocation")
+		t.Error("the checkpoint has owners before FormatRelease3")
 	}
 	b.issueToken("bob")
 	if !strings.Contains(string(b.checkpoint()), `"owners"`) {

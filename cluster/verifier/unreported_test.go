@@ -46,7 +46,7 @@ func TestMissingReports(t *testing.T) {
 // TestUnreportedFindsEveryReport stores the report for each kind of journal entry in a real state,
 // and checks that the report then no longer counts as missing.
 func TestUnreportedFindsEveryReport(t *testing.T) {
-	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatNewest} {
+	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatNewest} {
 		for _, reason := range []signing.Reason{
 			signing.ReasonUnsigned, ReasonEvidence, ReasonDigest, ReasonPartial, ReasonClock, ReasonClockRight,
 			ReasonHistory, ReasonForeign, ReasonAssignment, ReasonReanchored,

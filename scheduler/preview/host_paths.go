@@ -108,7 +108,7 @@ func leftNode(m status.PathMount, old []status.PathMount, data []cluster.HostPat
 // uncheckedPaths returns a warning for each path of a new revision that no service has written to yet.
 // The nodes check such a path only after the push, so the simulation cannot know its node.
 func uncheckedPaths(a *verified.Accepted, before scheduler.Input, settings *desired.Cluster) []string {
-	if a.Desired == nil || a.Claim <= before.View.Claim || before.Format < cluster.FormatChanges {
+	if a.Desired == nil || a.Claim <= before.View.Claim || before.Format < cluster.FormatRelease4 {
 		return nil
 	}
 	var warnings []string

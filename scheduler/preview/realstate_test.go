@@ -55,7 +55,7 @@ func newRealCluster(t *testing.T, file string) *realCluster {
 		Meta: cluster.Meta{ID: "0123456789abcdef", Name: "jaco", CA: []byte("ca"), Anchor: [20]byte{1}, Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main"}},
 		Node: cluster.Node{Name: "n1", Address: "10.0.0.1:7000", State: cluster.NodeReady, CPU: 4e9, Memory: 8 << 30},
 	})
-	c.apply(&cluster.SetFormat{Format: cluster.FormatLineage})
+	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	c.apply(&cluster.ReportMesh{Node: "n1", PublicKey: sha256.Sum256([]byte("n1")), Port: 51820, Mode: "kernel"})
 	c.apply(&cluster.ReportVolumes{Node: "n1", Complete: true})
 	c.push(file)

@@ -108,7 +108,7 @@ func (p *planner) orphans(view *verified.View) map[string]bool {
 		newest.Deployments[name] = &verified.Accepted{Name: name, Desired: a.Desired}
 	}
 	out := map[string]bool{}
-	for _, v := range status.Volumes(status.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatVolumes}) {
+	for _, v := range status.Volumes(status.VolumeInput{View: newest, Volumes: p.State.Volumes, Format: cluster.FormatRelease2}) {
 		out[cluster.VolumeKey(v.Node, v.Engine)] = v.Orphan
 	}
 	return out

@@ -166,7 +166,7 @@ func (p *planner) leftVolumes() {
 			if p.State != nil {
 				if last := l.LastUsed(p.State.Volumes); last != nil && p.isMember(last.Node) {
 					l.DockerName = last.DockerName
-				} else if p.State.Format >= cluster.FormatVolumes {
+				} else if p.State.Format >= cluster.FormatRelease2 {
 					continue // the simulation shows whether the service waits
 				}
 			}

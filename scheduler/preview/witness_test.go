@@ -18,7 +18,7 @@ func backedUpDatabase(settings ...string) string {
 func newWitnessCluster(t *testing.T) *realCluster {
 	t.Helper()
 	c := newRealCluster(t, backedUpDatabase())
-	c.apply(&cluster.SetFormat{Format: cluster.FormatChanges})
+	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	c.backUp()
 	return c
 }
@@ -115,7 +115,7 @@ func TestGiveUpDoesNotStartEmpty(t *testing.T) {
 
 func TestGiveUpFromBeforeRecoveryIsIgnored(t *testing.T) {
 	c := newRealCluster(t, database(1, ""))
-	c.apply(&cluster.SetFormat{Format: cluster.FormatChanges})
+	c.apply(&cluster.SetFormat{Format: cluster.FormatRelease4})
 	c.push(database(0, ""))
 	signed := c.now
 	c.now = c.now.Add(time.Hour)

@@ -15,7 +15,7 @@ import (
 // FormatFile records the highest log format that the data directory may contain. The file is
 // written before any data in that format, and read before any other file. An older jacod therefore
 // never acts on data that it only partly understands. A directory without the file is in
-// cluster.FormatFirst.
+// cluster.FormatRelease1.
 const FormatFile = "format.json"
 
 // Format is the content of FormatFile.
@@ -26,7 +26,7 @@ type Format struct {
 
 // LoadFormat reads the data directory's format.
 func LoadFormat(dataDir, version string) (Format, error) {
-	f := Format{Format: cluster.FormatFirst}
+	f := Format{Format: cluster.FormatRelease1}
 	path := filepath.Join(dataDir, FormatFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +35,7 @@ func LoadFormat(dataDir, version string) (Format, error) {
 	if err != nil {
 		return f, fmt.Errorf("read the data directory's format: %w", err)
 	}
-	if err := json.Unmarshal(data, &f); err != nil || f.Format < cluster.FormatFirst {
+	if err := json.Unmarshal(data, &f); err != nil || f.Format < cluster.FormatRelease1 {
 		return f, fmt.Errorf("%s is damaged: remove the file, unless a jacod newer than %s has run on this node; containers keep running", path, version)
 	}
 	return f, nil

@@ -300,7 +300,7 @@ func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
 // Volumes implements agent.Reporter. It drops the report while the cluster's log format does not
 // support volume reports. Until the format is raised, the replica records show where the data is.
 func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
-	if r.member.state.Read().Format() < cluster.FormatOf(report) {
+	if r.member.state.Permits(report) != nil {
 		return nil
 	}
 	return r.member.propose(ctx, report)

@@ -157,7 +157,7 @@ func (m *member) publishAddressChange(ctx context.Context, change *liveness.Addr
 	}
 	// An older leader would take the report for a heartbeat. The format comes from the data
 	// directory, because the state of a restarted node is empty until a leader reaches the node.
-	if data, err := datadir.LoadFormat(m.config.DataDir, m.config.Version); err != nil || data.Format < cluster.FormatServing {
+	if data, err := datadir.LoadFormat(m.config.DataDir, m.config.Version); err != nil || data.Format < cluster.FormatRelease3 {
 		return
 	}
 	for _, peer := range m.knownMembers() {

@@ -103,7 +103,7 @@ func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backup
 // by the grant.
 func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant verified.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
 	if !a.Isolated() {
-		return fmt.Errorf("%w: this voter has not applied log format %d yet", cluster.ErrConflict, cluster.FormatRevocation)
+		return fmt.Errorf("%w: this voter has not applied log format %d yet", cluster.ErrConflict, cluster.FormatRelease3)
 	}
 	r, err := a.locate(ctx, t, request.Series.Name, true)
 	if err != nil {

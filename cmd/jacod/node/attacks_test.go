@@ -109,7 +109,7 @@ func TestAttacks(t *testing.T) {
 		t.Errorf("%d cases: want 60 at least", len(names))
 	}
 	for _, name := range names {
-		for _, format := range []uint32{cluster.FormatNewest, cluster.FormatDelivery} {
+		for _, format := range []uint32{cluster.FormatNewest, cluster.FormatRelease3} {
 			t.Run(fmt.Sprintf("%s/format %d", name, format), func(t *testing.T) {
 				t.Parallel()
 				steps := readAttack(t, name).stepsUnder(cluster.RulesOf(format))

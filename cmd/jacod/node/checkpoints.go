@@ -24,7 +24,7 @@ import (
 const checkpointCopyTimeout = 20 * time.Second
 
 // checkpoints manages this node's copies of the checkpoints of join tokens. From
-// cluster.FormatDelivery on, the raft log holds only a checkpoint's hash. The issuing node and the
+// cluster.FormatRelease3 on, the raft log holds only a checkpoint's hash. The issuing node and the
 // voters store the checkpoint while its token is active. No copy is trusted, because the token's
 // text contains the hash.
 type checkpoints struct {

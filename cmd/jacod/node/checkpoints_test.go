@@ -121,7 +121,7 @@ func TestCheckpointFiles(t *testing.T) {
 	voter.stop(t)
 }
 
-// Tokens from before cluster.FormatDelivery hold their checkpoints.
+// Tokens from before cluster.FormatRelease3 hold their checkpoints.
 func TestJoinWithInlineCheckpoint(t *testing.T) {
 	voter, worker := startTokenCluster(t)
 	m := voter.daemon.member.Load()

@@ -48,7 +48,7 @@ func (m *member) grantsOf(node string) verified.SecretGrants {
 
 // isolatesSecrets reports whether non-voters get only the secrets that they need. Before log format
 // 10, older members still expect the key of cluster.yaml and one repository per target.
-func (m *member) isolatesSecrets() bool { return m.state.Read().Format() >= cluster.FormatRevocation }
+func (m *member) isolatesSecrets() bool { return m.state.Read().Format() >= cluster.FormatRelease3 }
 
 // key returns the key that decrypts the values in cluster.yaml, or errVotersOnly.
 func (s *clusterSecrets) key(ctx context.Context) (*identity.UnitKey, error) {

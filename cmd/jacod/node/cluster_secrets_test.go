@@ -26,7 +26,7 @@ func TestClusterSecretsStayOnVoters(t *testing.T) {
 	key, err := peerService{s.one}.UnitKey(t.Context(), "n2", identity.ClusterUnit)
 	check(t, err)
 	s.two.units.known[identity.ClusterUnit] = key
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 
 	encrypt := func(secret string) string {
 		encrypted, err := stage.Encrypt(key.Recipient(), []byte(secret))

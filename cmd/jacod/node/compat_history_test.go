@@ -79,16 +79,16 @@ func sealReleasedAudit(t *testing.T, n *testNode) {
 		})
 	}
 	check(t, proposers.Wait())
-	if m.state.Read().Format() < cluster.FormatMoves {
-		check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatMoves}))
+	if m.state.Read().Format() < cluster.FormatRelease2 {
+		check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatRelease2}))
 	}
 	check(t, m.proposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
-	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatDelivery && len(files) != 1 {
+	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatRelease3 && len(files) != 1 {
 		t.Fatalf("uncompressed segments: %q", files)
 	}
 }
 
-// plainSegments returns the uncompressed audit segments, which formats before FormatDelivery write.
+// plainSegments returns the uncompressed audit segments, which formats before FormatRelease3 write.
 func plainSegments(t *testing.T, n *testNode) []string {
 	return rig.Must[[]string](t)(filepath.Glob(filepath.Join(n.config.DataDir, "audit", "*.audit")))
 }

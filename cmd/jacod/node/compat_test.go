@@ -163,7 +163,7 @@ func TestDataOf813dd17(t *testing.T) {
 func checkVolumes(t *testing.T, m *member) {
 	t.Helper()
 	before := m.state.Read()
-	if volumes := before.Volumes(); before.Format() != cluster.FormatFirst || len(volumes) != 0 {
+	if volumes := before.Volumes(); before.Format() != cluster.FormatRelease1 || len(volumes) != 0 {
 		t.Errorf("format %d with volumes %+v", before.Format(), volumes)
 	}
 	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
@@ -258,7 +258,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
 	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
-	if releasedFormat >= cluster.FormatLineage {
+	if releasedFormat >= cluster.FormatRelease3 {
 		backups[0].DockerName = "jaco_store_data"
 	}
 	stop()

@@ -9,14 +9,14 @@ import (
 )
 
 // TestProposalsFitTheFormat checks that every way to propose typed fields works before and after
-// cluster.FormatTypedReasons, and stores the fields only in that format.
+// cluster.FormatRelease3, and stores the fields only in that format.
 func TestProposalsFitTheFormat(t *testing.T) {
 	m, stop := openStores(t, filepath.Join(unpackData(t), "data"))
 	defer stop()
 	ctx := t.Context()
 	timing := cluster.ClaimTiming{Claim: 1, Timely: true}
 	sent := cluster.Notification{Receiver: "ops", Subject: "drift", Value: "1"}
-	for _, format := range []uint32{cluster.FormatFirst, cluster.FormatTypedReasons} {
+	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease3} {
 		check(t, m.proposeAsLeader(ctx, &cluster.SetFormat{Format: format}))
 		before := m.state.Read().AuditHead().Number
 

@@ -30,7 +30,7 @@ func (m *member) auditExecs(ctx context.Context) error {
 // recordExecs proposes events about docker exec. It fails while an older node could be the leader,
 // because that node would refuse the event type.
 func (m *member) recordExecs(ctx context.Context, events []cluster.Event) error {
-	if m.state.Read().Format() < cluster.FormatDelivery {
+	if m.state.Read().Format() < cluster.FormatRelease3 {
 		return fmt.Errorf("%w: the events wait until all nodes are upgraded", cluster.ErrFormat)
 	}
 	return m.recordEvents(ctx, events)

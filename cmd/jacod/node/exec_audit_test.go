@@ -11,7 +11,7 @@ import (
 // an older leader, and that a current leader accepts the event from a worker.
 func TestExecsWaitForUpgrade(t *testing.T) {
 	r := newGuardRig(t)
-	r.apply(guardGenesis(), &cluster.SetFormat{Format: cluster.FormatDelivery - 1})
+	r.apply(guardGenesis(), &cluster.SetFormat{Format: cluster.FormatRelease2})
 	events := []cluster.Event{{Type: cluster.EventManualExec, Node: "worker"}}
 	if err := r.member.recordExecs(t.Context(), events); !errors.Is(err, cluster.ErrFormat) {
 		t.Errorf("got error %v, want ErrFormat", err)

@@ -74,7 +74,7 @@ func (m *member) proposeTo(ctx context.Context, leader string, command cluster.C
 // proposeAsLeader proposes a command without forwarding it. It fails unless this node is the
 // leader.
 func (m *member) proposeAsLeader(ctx context.Context, command cluster.Command) error {
-	_, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(command))
+	_, err := m.consensus.Propose(ctx, m.actor(), command)
 	return err
 }
 

@@ -46,7 +46,7 @@ func TestOlderNodeIsNotAdmitted(t *testing.T) {
 	leader := &term{member: r.member, assessing: make(chan struct{}, 1)}
 	r.member.config.Version = "2"
 	r.apply(guardGenesis())
-	older := &rpc.JoinRequest{Name: "n2", Version: "813dd17", Format: cluster.FormatFirst}
+	older := &rpc.JoinRequest{Name: "n2", Version: "813dd17", Format: cluster.FormatRelease1}
 	check(t, leader.checkJoinFormat(older))
 	r.apply(&cluster.SetFormat{Format: cluster.FormatNewest})
 	if err := leader.checkJoinFormat(older); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "install jacod 2") {

@@ -49,7 +49,7 @@ func (m *member) recordAsLeader(ctx context.Context, events []cluster.Event) (ui
 	for i := range events {
 		events[i].Node = m.info.Node
 	}
-	result, err := m.consensus.Propose(ctx, m.actor(), m.state.Downgrade(&cluster.RecordEvents{Events: events}))
+	result, err := m.consensus.Propose(ctx, m.actor(), &cluster.RecordEvents{Events: events})
 	return result.Index, err
 }
 

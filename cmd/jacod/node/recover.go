@@ -306,6 +306,6 @@ func (m *member) recordRecovered(ctx context.Context, order *datadir.Recovery, l
 	}
 	event := cluster.Event{Type: cluster.EventRecovered, Node: m.info.Node, Epoch: order.Epoch, Message: cluster.RecoveredMessage(order.Epoch, message)}
 	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: order.Operator + "@" + m.info.Node}
-	_, err := m.consensus.Propose(ctx, actor, m.state.Downgrade(&cluster.RecordEvents{Events: []cluster.Event{event}}))
+	_, err := m.consensus.Propose(ctx, actor, &cluster.RecordEvents{Events: []cluster.Event{event}})
 	return err
 }

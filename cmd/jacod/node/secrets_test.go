@@ -169,7 +169,7 @@ func TestRetiredSecretLeavesTheCache(t *testing.T) {
 	item, err := identity.SealUnitSecret(rand.Reader, voters)
 	check(t, err)
 	s.apply(&cluster.PutSealed{Items: []cluster.SealedItem{item}})
-	s.apply(&cluster.SetFormat{Format: cluster.FormatRevocation})
+	s.apply(&cluster.SetFormat{Format: cluster.FormatRelease3})
 	key := func() *identity.UnitKey { return rig.Must[*identity.UnitKey](t)(m.units.key(t.Context(), "shop")) }
 	old := key().Recipient()
 

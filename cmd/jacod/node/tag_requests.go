@@ -34,7 +34,7 @@ var errPredates = errors.New("the tag predates the cluster's creation, upgrade, 
 // RequestRun implements gitsync.Log. It records a signed tag of any kind as accepted or refused.
 func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, error) {
 	m, snapshot := l.member, l.member.state.Read()
-	if snapshot.Format() < cluster.FormatJobs || m.verifier.View() == nil {
+	if snapshot.Format() < cluster.FormatRelease2 || m.verifier.View() == nil {
 		return false, nil
 	}
 	tag, err := signing.DecodeRequestTag(ref.Content)
@@ -55,7 +55,7 @@ func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, err
 		if request.Deployment == "" {
 			request = cluster.TagRequest{ID: unauthorizedID(tag, ref.Signer), Tag: tag.Name, Signer: ref.Signer, SignedAt: tag.Time}
 		}
-		if snapshot.Format() < cluster.FormatDelivery {
+		if snapshot.Format() < cluster.FormatRelease3 {
 			request.ActionDetails = cluster.ActionDetails{}
 		}
 		request.Refused = err.Error()
@@ -97,7 +97,7 @@ func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot
 		return q, err
 	case ref.Ignored:
 		return q, fmt.Errorf("trust.yaml did not list the key of %s when the tag was pushed: push a new tag", q.Signer)
-	case snapshot.Format() < cluster.FormatOfAction(tag.Action):
+	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
 	}
 	if err := checkRecorded(snapshot, tag.Time, m.clock(), ref.Earlier); err != nil {

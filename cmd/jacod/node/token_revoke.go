@@ -22,7 +22,7 @@ func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID st
 	var revoked *rpc.RevokedToken
 	err := m.askLeader(ctx, "revoke a token", func(leader string) (err error) {
 		switch {
-		case m.state.Read().Format() < cluster.FormatRevocation:
+		case m.state.Read().Format() < cluster.FormatRelease3:
 			return errTokenFormat
 		case leader == m.info.Node:
 			revoked, err = m.revoke(ctx, leader, operator, nameOrID)

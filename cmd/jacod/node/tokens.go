@@ -23,7 +23,7 @@ const tokenRequestTimeout = 10 * time.Second
 
 // errTokenFormat is returned while a cluster is being upgraded from a version without named tokens.
 var errTokenFormat = fmt.Errorf("token names, owners and revocation need log format %d, and %w: "+
-	"upgrade all nodes first (`jaco status nodes` shows their versions)", cluster.FormatRevocation, cluster.ErrFormat)
+	"upgrade all nodes first (`jaco status nodes` shows their versions)", cluster.FormatRelease3, cluster.ErrFormat)
 
 // askLeader passes the leader's name to the callback, and retries while the leadership changes.
 func (m *member) askLeader(ctx context.Context, action string, request func(leader string) error) error {
@@ -52,14 +52,14 @@ func (d admissionService) IssueToken(ctx context.Context, operator string, wante
 	switch {
 	case err != nil:
 		return nil, err
-	case m.state.Read().Format() >= cluster.FormatDelivery:
+	case m.state.Read().Format() >= cluster.FormatRelease3:
 		return m.checkpoints.issue(ctx, checkpoint, func(hash [32]byte) (*rpc.IssuedToken, error) {
 			request.CheckpointHash = hash
 			return m.requestToken(ctx, request, wanted.Login)
 		})
 	case len(checkpoint) > cluster.MaxInlineCheckpointBytes:
 		return nil, fmt.Errorf("a checkpoint of %d bytes needs log format %d, and %w: upgrade all nodes first (`jaco status nodes` shows their versions)",
-			len(checkpoint), cluster.FormatDelivery, cluster.ErrFormat)
+			len(checkpoint), cluster.FormatRelease3, cluster.ErrFormat)
 	}
 	request.Checkpoint = checkpoint
 	return m.requestToken(ctx, request, wanted.Login)
@@ -74,7 +74,7 @@ func (m *member) requestToken(ctx context.Context, request rpc.IssueTokenRequest
 	var issued *rpc.IssuedToken
 	err := m.askLeader(ctx, "issue a token", func(leader string) (err error) {
 		// An older leader would silently ignore the name and the owner.
-		switch named := m.state.Read().Format() >= cluster.FormatRevocation; {
+		switch named := m.state.Read().Format() >= cluster.FormatRelease3; {
 		case !named && request.Name+owner != "":
 			return errTokenFormat
 		case m.verifier.View() == nil:
@@ -155,7 +155,7 @@ func (m *member) issue(ctx context.Context, node string, request rpc.IssueTokenR
 		Checkpoint: request.Checkpoint, CheckpointHash: request.CheckpointHash,
 		ExpiresAt: m.clock().Add(request.TTL).UTC().Truncate(time.Second),
 	}
-	if m.state.Read().Format() >= cluster.FormatRevocation {
+	if m.state.Read().Format() >= cluster.FormatRelease3 {
 		stored.Node = node
 	}
 	actor := cluster.Actor{Kind: cluster.ActorOperator, Name: request.Operator}

@@ -244,7 +244,7 @@ func (p *process) EnsureVolume(ctx context.Context, v engine.Volume) error {
 func (m *machine) makeLocked(v engine.Volume) *volume {
 	m.w.born++
 	made := &volume{Volume: v, born: m.w.born, asked: time.Now(), target: v.Labels[engine.LabelTarget],
-		unrecorded: m.w.cluster.state.Read().Format() < cluster.FormatVolumes}
+		unrecorded: m.w.cluster.state.Read().Format() < cluster.FormatRelease2}
 	m.volumes[v.Name] = made
 	m.w.say(m.name, "volume ", v.Name, " is created")
 	return made
@@ -421,7 +421,7 @@ func (p *process) Destroy(ctx context.Context, id string) error { return p.Remov
 func (m *machine) removeLocked(c *container) {
 	m.endLocked(c, 137)
 	for _, mount := range c.Mounts { // without volume records, only its container links an anonymous volume to a slot
-		if v := m.volumes[mount.Volume]; v != nil && isEngineNamed(v.Name) && m.w.cluster.state.Read().Format() < cluster.FormatVolumes {
+		if v := m.volumes[mount.Volume]; v != nil && isEngineNamed(v.Name) && m.w.cluster.state.Read().Format() < cluster.FormatRelease2 {
 			v.abandoned = true
 		}
 	}

@@ -241,7 +241,7 @@ func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
 	}
 	p.n.w.mu.Lock()
 	for i := range plan.Create {
-		if p.n.planned < cluster.FormatVolumes {
+		if p.n.planned < cluster.FormatRelease2 {
 			p.n.w.cluster.unaware[plan.Create[i].ID] = true
 		}
 	}
@@ -265,7 +265,7 @@ func (reporter) BackupChoice(context.Context, *cluster.ReportBackupChoice) error
 func (reporter) Fencing(context.Context, *cluster.ReportFencing) error { return nil }
 
 func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
-	if agentState(r).Read().Format() < cluster.FormatVolumes {
+	if agentState(r).Read().Format() < cluster.FormatRelease2 {
 		return nil
 	}
 	return r.n.propose(ctx, report)

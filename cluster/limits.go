@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/jaco-sh/jaco/desired/limit"
@@ -85,4 +86,38 @@ func (s *Snapshot) checkPoolLimit(ws *limit.Warnings) {
 		Of: "address blocks", Max: int64(plan.blocks()),
 		Remedy: "Each node needs a block, and another for about every 250 networks. The pool cannot grow, so remove unused nodes and networks.",
 	}, "the address pool "+plan.pool.String(), blocks)
+}
+
+// Limits on the volume records of one node. The leader enforces them before it appends a report.
+const (
+	maxNodeVolumes     = 2 * MaxVolumeReports // leaves room for the records of missing volumes
+	maxNodeVolumeBytes = 16 << 20             // total size of names and paths
+)
+
+// CheckVolumeRoom returns an error that wraps ErrInvalid if a report adds volume records beyond
+// the limits for one node. A report that adds no record always passes.
+func (s *Snapshot) CheckVolumeRoom(c *ReportVolumes) error {
+	if err := s.checkPathRoom(c); err != nil {
+		return err
+	}
+	count, size := 0, 0
+	for i := range c.Volumes {
+		if r := &c.Volumes[i]; volumes().get(s.tables, VolumeKey(c.Node, r.DockerName)) == nil {
+			count++
+			size += len(r.DockerName) + len(r.Deployment) + len(r.Name) + len(r.Service) + len(r.Target)
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	volumes().walk(s.tables, func(v *Volume) bool {
+		count++
+		size += len(v.DockerName) + len(v.Deployment) + len(v.Name) + len(v.Service) + len(v.Target)
+		return true
+	}, indexed("node", c.Node))
+	if count > maxNodeVolumes || size > maxNodeVolumeBytes {
+		return fmt.Errorf("%w: node %s would have %d volume records with %d bytes of names; the limits are %d and %d: discard unused volumes (jaco status volumes)",
+			ErrInvalid, c.Node, count, size, maxNodeVolumes, maxNodeVolumeBytes)
+	}
+	return nil
 }

@@ -1,0 +1,55 @@
+package cluster
+
+// Downgrade returns c in a form that every member can read. Before FormatRelease3, it returns a copy
+// without the fields that only add detail, such as reason codes. The texts then carry the same facts.
+// Every proposal passes through Downgrade, except for the records that have a method ForFormat.
+func (s *State) Downgrade(c Command) Command {
+	format := s.Read().Format()
+	if format >= FormatRelease3 {
+		return c
+	}
+	switch c := c.(type) {
+	case *UpdateNode:
+		return &UpdateNode{Node: c.Node.WithoutTypedFields(), Expect: c.Expect}
+	case *RecordEvents:
+		return &RecordEvents{Events: each(c.Events, Event.withoutTypedFields)}
+	case *ReportBackup:
+		return &ReportBackup{Node: c.Node, DockerName: c.DockerName, Backup: c.Backup.withoutDetails()}
+	}
+	return c
+}
+
+// ForFormat returns the record as a log of the given format stores it. The scheduler compares the
+// result with the stored record, so that an idle cluster writes nothing.
+func (s Service) ForFormat(format uint32) Service {
+	if format >= FormatRelease3 {
+		return s
+	}
+	s.Reason, s.ReasonCode = legacyServiceReason(s.ReasonCode, s.Reason), ""
+	if m := s.Rollout.SlotMove; m != (SlotMove{}) {
+		s.Rollout.Reason, s.Rollout.SlotMove = legacySlotMove(m), SlotMove{}
+	}
+	return s
+}
+
+// ForFormat is like Service.ForFormat, for the agent. From FormatRelease3 on, a reason without a code
+// gets ReplicaOther, so its text is never parsed.
+func (p ReplicaReport) ForFormat(format uint32) ReplicaReport {
+	if format < FormatRelease3 {
+		p.Reason, p.ReasonCode, p.StartPeriod = legacyReplicaReason(p.ReasonCode, p.Reason), "", 0
+	} else if p.Reason != "" && p.ReasonCode == "" {
+		p.ReasonCode = ReplicaOther
+	}
+	return p
+}
+
+// ForFormat is like Service.ForFormat.
+func (d DeploymentStatus) ForFormat(format uint32) DeploymentStatus {
+	if format >= FormatRelease3 {
+		return d
+	}
+	if d.PullCredentials = ""; d.FailedService != "" {
+		d.Failure, d.FailedService = legacyFailure(d.FailedService, d.Failure), ""
+	}
+	return d
+}
