@@ -104,7 +104,7 @@ demo: ## Demonstrate a signed push, an unsigned push and the audit trail on one 
 picture: ## Save screenshots of a fleet of ten applications in tmp/dashboard, and update the README's picture
 	build/deps.sh test-all
 	JACO_REQUIRE_RIG=1 $(GO) run ./tests/harness/rig/cmd/suite -run '^TestFleet$$' dashboard
-	cp tmp/dashboard/readme.png docs/dashboard.png
+	cp tmp/dashboard/readme.png docs/operate/dashboard.png
 
 .PHONY: e2e
 e2e: ## Run end-to-end suites on real Docker Engines (SUITE=name selects one, SHORT=-short runs fewer rounds)

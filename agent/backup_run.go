@@ -126,7 +126,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 	if h.incomplete != nil {
 		b.Warnings = append(b.Warnings, cluster.BackupWarning{
 			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + problemText(h.incomplete),
-			Remedy: "they cannot be restored or deleted until that is fixed; see docs/backup-keys.md",
+			Remedy: "they cannot be restored or deleted until that is fixed; see docs/operate/troubleshooting.md#older-backups-cannot-be-read",
 		})
 	}
 	b.Proved = time.Time{} // recomputed, because an earlier release may have deleted the verified backup

@@ -101,7 +101,7 @@ func (h *backupHistory) checkGaps(saved *BackupInfo) []cluster.BackupWarning {
 	}
 	warning := cluster.BackupWarning{
 		Kind: cluster.BackupLacksHistory, Message: "the backup lacks a part of the cluster's history, because no node has an intact copy",
-		Remedy: "repair the history as described in docs/history.md",
+		Remedy: "repair the history as described in docs/security/audit.md#incomplete-or-damaged-history",
 	}
 	if fuller := fullerBackups(h.own); len(fuller) > 0 {
 		warning.Baseline = fuller[0].At

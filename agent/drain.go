@@ -32,7 +32,7 @@ type drainPolicy struct {
 }
 
 // drainPolicyOf returns how to drain r's traffic. It returns false if r has no traffic, or if
-// waiting would delay its replacement. See "Stopping" in docs/design/scheduler.md.
+// waiting would delay its replacement. See "Stopping" in docs/develop/design/scheduler.md.
 func (d *differ) drainPolicyOf(r cluster.Replica, c *engine.Container) (drainPolicy, bool) {
 	if c.Status != engine.StatusRunning || r.HealthyAt.IsZero() || d.memory[r.ID].drained == c.ID || d.view == nil {
 		return drainPolicy{}, false

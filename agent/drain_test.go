@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// TestDrainPolicy checks the table under "Stopping" in docs/design/scheduler.md.
+// TestDrainPolicy checks the table under "Stopping" in docs/develop/design/scheduler.md.
 func TestDrainPolicy(t *testing.T) {
 	full, requests := drainPolicy{waitForDNS: true}, drainPolicy{}
 	second := time.Second

@@ -10,7 +10,7 @@ die() { printf 'sign: %s\n' "$*" >&2; exit 1; }
 
 key=${1:?usage: build/sign.sh KEY}
 signers=build/release_signers
-[ -s "$signers" ] || die "$signers lists no key; see docs/release.md to create one"
+[ -s "$signers" ] || die "$signers lists no key; see docs/develop/release.md to create one"
 [ -s dist/SHA256SUMS ] || die "dist/SHA256SUMS is missing: run make packages"
 
 rm -f dist/SHA256SUMS.sig

@@ -30,7 +30,7 @@ func (s *Snapshot) ActionRevision(v *View, q *RunRequest, tagged []signing.Hash)
 		}
 		return signing.Hash{}, fmt.Errorf("deployment %s has no service named %s (available: %s)", q.Deployment, q.Service, strings.Join(names, ", "))
 	case q.Action() == signing.ActionRestart && spec.Job:
-		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/jobs.md for how to run it again", q.Deployment, q.Service)
+		return signing.Hash{}, fmt.Errorf("%s/%s is a job and cannot be restarted: see docs/deploy/jobs.md for how to run it again", q.Deployment, q.Service)
 	case q.Action() == signing.ActionRestart:
 		return newest.Revision, nil
 	}

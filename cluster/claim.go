@@ -14,7 +14,7 @@ import (
 const MaxClaimTags = 1000
 
 // ClockTolerance is the maximum difference between a claim's timestamp and the clock of a node that
-// receives the claim live, as opposed to replaying it. See docs/design/time.md.
+// receives the claim live, as opposed to replaying it. See docs/develop/design/time.md.
 const ClockTolerance = 5 * time.Minute
 
 // recentClaims is the number of recent claims that Date considers.

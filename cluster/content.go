@@ -16,7 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Limits on the content of one unit, and on the trust files; see docs/fleet.md. Package desired
+// Limits on the content of one unit, and on the trust files; see docs/deploy/fleet-repository.md. Package desired
 // applies the same limits, and refuses to compile a deployment that exceeds them. Before
 // signing.RulesFleetSize, they also apply to all content together.
 const (

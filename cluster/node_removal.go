@@ -8,7 +8,7 @@ import (
 
 // LastNodeAdvice explains why a removal of all nodes has no effect.
 const LastNodeAdvice = "`availability: removed` would remove the cluster's last node: delete that line, " +
-	"and follow docs/install.md#uninstall to stop using JACO"
+	"and follow docs/start/install.md#uninstall to stop using JACO"
 
 // RemovesAll reports whether cluster.yaml marks every member as removed.
 func RemovesAll(settings *desired.Cluster, members []Node) bool {

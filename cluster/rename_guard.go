@@ -311,7 +311,7 @@ func (l LeftVolume) Advice(view *View) string {
 	case folder == l.Deployment && l.BeganEmpty:
 		return text + empty
 	case folder == l.Deployment:
-		return text + "set " + empty + "; the old data belongs to another environment (docs/environments.md)"
+		return text + "set " + empty + "; the old data belongs to another environment (docs/deploy/environments.md)"
 	}
 	var granted []string
 	if a := view.Deployments[l.Deployment]; a != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files and the tables of docs/compose.md")
+var update = flag.Bool("update", false, "rewrite the golden files and the tables of docs/reference/compose.md")
 
 // TestCompile compiles each case in testdata/compile. The directory in/ holds a deployment named
 // shop. The expected result is in want.json, or the expected error in want.err.

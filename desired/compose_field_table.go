@@ -2,7 +2,7 @@ package desired
 
 import "slices"
 
-// fieldSection is a part of the field table that has its own heading in docs/compose.md.
+// fieldSection is a part of the field table that has its own heading in docs/reference/compose.md.
 type fieldSection struct {
 	title  string
 	fields []field
@@ -65,7 +65,7 @@ func serviceFields() []field {
 		{path: s + ".depends_on.*", verdict: honoured},
 		{path: s + ".depends_on.*.condition", verdict: honoured, note: "applies to the first replica of each new version, and to the retry of a failed job; a `service_completed_successfully` dependency runs once for each of its own versions"},
 		{path: s + ".depends_on.*.required", verdict: honoured},
-		{path: s + ".depends_on.*.restart", verdict: honoured, note: "[replaces the service](rollouts.md#clients-that-cache-addresses) after the dependency was updated or got another address; no effect on a job"},
+		{path: s + ".depends_on.*.restart", verdict: honoured, note: "[replaces the service](../deploy/rollouts.md#clients-that-cache-addresses) after the dependency was updated or got another address; no effect on a job"},
 		{path: s + ".restart", verdict: honoured, note: "`no`, `always`, `unless-stopped`, `on-failure[:max]`; `deploy.restart_policy` takes precedence; if neither is set, a replica that exits is replaced"},
 		{path: s + ".scale", verdict: honoured, note: "same as `deploy.replicas`"},
 		{path: s + ".profiles", verdict: honoured, note: "the service runs only if one of its profiles is listed in `COMPOSE_PROFILES` in the environment file, or in `profiles` in `jaco.yaml`"},
@@ -99,7 +99,7 @@ func serviceFields() []field {
 		{path: s + ".labels.*", verdict: honoured},
 		{path: s + ".label_file", verdict: honoured, note: "inside the deployment's folder; `labels` takes precedence"},
 		{path: s + ".annotations", verdict: honoured},
-		{path: s + ".annotations.*", verdict: honoured, note: "keys that a runtime interprets need `allow: annotation:KEY`, see [Annotations](privileges.md#annotations)"},
+		{path: s + ".annotations.*", verdict: honoured, note: "keys that a runtime interprets need `allow: annotation:KEY`, see [Annotations](../approve/privileges.md#annotations)"},
 	}
 }
 
@@ -108,7 +108,7 @@ func processFields() []field {
 	return []field{
 		{path: s + ".command", verdict: honoured, check: checkCommand},
 		{path: s + ".entrypoint", verdict: honoured, check: checkCommand},
-		{path: s + ".environment", verdict: honoured, note: "values may be [templates](swarm.md); a variable without a value is read from the environment file, never from the host"},
+		{path: s + ".environment", verdict: honoured, note: "values may be [templates](templates.md); a variable without a value is read from the environment file, never from the host"},
 		{path: s + ".environment.*", verdict: honoured},
 		{path: s + ".env_file", verdict: honoured, note: "inside the deployment's folder; `*.sops.env` needs `allow: env-secrets`"},
 		{path: s + ".env_file.[].path", verdict: honoured},
@@ -118,14 +118,14 @@ func processFields() []field {
 		{path: s + ".user", verdict: honoured},
 		{path: s + ".group_add", verdict: honoured},
 		{path: s + ".umask", verdict: notPlanned, note: "set it in the entrypoint"},
-		{path: s + ".hostname", verdict: honoured, note: "may be a [template](swarm.md); dropped if it is a name of another service, because the container could not resolve that service"},
+		{path: s + ".hostname", verdict: honoured, note: "may be a [template](templates.md); dropped if it is a name of another service, because the container could not resolve that service"},
 		{path: s + ".domainname", verdict: honoured},
 		{path: s + ".init", verdict: honoured},
 		{path: s + ".stop_signal", verdict: honoured},
 		{path: s + ".stop_grace_period", verdict: honoured, note: "default 10s", check: checkDuration},
 		{path: s + ".x-jaco-drain", verdict: honoured, note: "how long a replica keeps serving after it stops receiving new clients; at most 10m", check: checkDrain},
-		{path: s + ".x-jaco-timeout", verdict: honoured, note: "the [time limit](jobs.md#limit-the-time-of-a-run) for each run of a job or one-shot service, such as `10m`"},
-		{path: s + ".x-jaco-update", verdict: honoured, note: "checks for newer images and applies them by a signed commit; see [images.md](images.md)"},
+		{path: s + ".x-jaco-timeout", verdict: honoured, note: "the [time limit](../deploy/jobs.md#limit-the-time-of-a-run) for each run of a job or one-shot service, such as `10m`"},
+		{path: s + ".x-jaco-update", verdict: honoured, note: "checks for newer images and applies them by a signed commit; see [Update images](../deploy/image-updates.md)"},
 		{path: s + ".x-jaco-update.tag", verdict: honoured, note: "a version range such as `semver:^1.4`, `digest` to keep the tag and follow its newest image, `set` to take the tag from CI, or `manual` to take the tag from `images.env` without the bot"},
 		{path: s + ".tty", verdict: honoured, lenient: true, check: checkFlag, note: "a change applies only to replicas that start later"},
 		{path: s + ".stdin_open", verdict: honoured, lenient: true, check: checkFlag, note: "standard input stays open but receives no data; a change applies only to replicas that start later"},
@@ -375,7 +375,7 @@ func volumeFields() []field {
 		{path: v + ".x-jaco-from", verdict: honoured, note: "`OLD/data`: takes over the volume `data` of the deployment OLD; `none`: starts empty"},
 		{path: v + ".x-jaco-shared", verdict: honoured, note: "`true`: several replicas of one service may write to it on one node"},
 		{path: v + ".x-jaco-home", verdict: honoured, note: "the node whose copy is used when several nodes have the volume"},
-		{path: v + ".x-jaco-node", verdict: honoured, note: "moves the data to this node; see [data.md](data.md#move-a-volume)"},
+		{path: v + ".x-jaco-node", verdict: honoured, note: "moves the data to this node; see [Volumes](../data/volumes.md#move-a-volume)"},
 		{path: v + ".name", verdict: honoured, note: "needs `allow: volume:NAME`"},
 		{path: v + ".external", verdict: honoured, note: "must exist on the node; needs `allow: volume:NAME`"},
 		{path: v + ".external.name", verdict: honoured, note: "same as `name` with `external: true`"},

@@ -17,7 +17,7 @@ const (
 )
 
 // field is one row in the table of Compose fields. The table determines which fields Compile
-// accepts, and is printed in docs/compose.md.
+// accepts, and is printed in docs/reference/compose.md.
 type field struct {
 	// path locates the field, in compose-go's notation: "*" stands for a user-defined name and "[]"
 	// for a list item.

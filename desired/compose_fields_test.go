@@ -153,12 +153,12 @@ func writeField(path string) (text, name string) {
 }
 
 const (
-	docsFile   = "../docs/compose.md"
+	docsFile   = "../docs/reference/compose.md"
 	docsBegin  = "<!-- fields: written by `go test ./desired -run TestDocs -update` -->\n"
 	docsEnding = "<!-- end of fields -->\n"
 )
 
-// TestDocs checks that docs/compose.md matches the field table. With -update it rewrites the page's
+// TestDocs checks that docs/reference/compose.md matches the field table. With -update it rewrites the page's
 // tables.
 func TestDocs(t *testing.T) {
 	data, err := os.ReadFile(docsFile)

@@ -8,7 +8,7 @@
 //     environment. Nodes that read the same bytes get the same values, hashes and problems, in the
 //     same order.
 //   - The schema is closed. Every field is honoured, ignored with a note, or refused with its name
-//     and line. The table in compose_field_table.go drives both this check and docs/compose.md.
+//     and line. The table in compose_field_table.go drives both this check and docs/reference/compose.md.
 //   - Refused fields never reach compose-go. Each file is parsed once, and compose-go receives the
 //     checked tree, so a second parser cannot interpret the file differently.
 //   - Input is untrusted. Each limit in limits.go is checked before the work that it bounds, and

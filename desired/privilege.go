@@ -170,7 +170,7 @@ func (d *Deployment) gateTakeOver(n Need, o Options, rep *report) {
 	}
 	advice := "or " + d.grantAdvice(o.Privileges)
 	if d.isMisplaced(n) {
-		advice = "all environments share this file: move the line to an override file of the environment that needs the data (docs/environments.md)"
+		advice = "all environments share this file: move the line to an override file of the environment that needs the data (docs/deploy/environments.md)"
 	}
 	rep.forFile(n.File).addWithAdvicef(n.Line, n.Field, advice, "refused: %s, %s", n.Why, problem)
 }

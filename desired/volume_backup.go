@@ -66,7 +66,7 @@ const (
 func backupFields() []field {
 	const backup = "volumes.*.x-jaco-backup"
 	rows := []field{
-		{path: backup, verdict: honoured, note: "scheduled backups, verified by restoring them; see [backup.md](backup.md)"},
+		{path: backup, verdict: honoured, note: "scheduled backups, verified by restoring them; see [Backups](../data/backups.md)"},
 	}
 	for _, row := range [][2]string{
 		{"to", "a target in `cluster.yaml`; optional if there is only one"},
@@ -78,7 +78,7 @@ func backupFields() []field {
 		{"pause", "`true`: containers that write to the volume are paused while files are read"},
 		{"keep", "default `{last: 5, daily: 7, weekly: 4, monthly: 6}`"}, {"keep.last", ""}, {"keep.hourly", ""}, {"keep.daily", ""},
 		{"keep.weekly", ""}, {"keep.monthly", ""}, {"keep.yearly", ""},
-		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [backup-on-demand.md](backup-on-demand.md)"},
+		{"before_update", "`true`: a rollout that could change the data waits for a backup; see [Backups on demand](../data/backups.md#backups-on-demand)"},
 		{"keep_on_demand", "how long a backup requested by a tag or by `before_update` is exempt from `keep`, such as `30d` or `12h`; default `14d`"},
 		{"verify", "how a backup is verified after a test restore"}, {"verify.service", "default: the service that writes to the volume"},
 		{"verify.restore", "a command that loads a dump from its standard input"}, {"verify.restore.[]", ""},

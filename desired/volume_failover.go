@@ -47,7 +47,7 @@ func (d *Deployment) FencedAfter(volume string) time.Duration {
 func failoverFields() []field {
 	const failover = "volumes.*.x-jaco-failover"
 	return []field{
-		{path: failover, verdict: honoured, note: "`restore` or a mapping: restores the newest backup on another node if the volume's node is lost; see [restore.md](restore.md#failover)"},
+		{path: failover, verdict: honoured, note: "`restore` or a mapping: restores the newest backup on another node if the volume's node is lost; see [Failover](../data/failover.md)"},
 		{path: failover + ".max_age", verdict: honoured, note: "the maximum age of that backup; default 25h"},
 		{path: failover + ".after", verdict: honoured, note: "how long the node must be unreachable; default: the shortest safe time"},
 	}

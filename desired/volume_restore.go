@@ -136,13 +136,13 @@ func (v *Volume) RestoreTarget() string {
 func restoreFields() []field {
 	const restore = "volumes.*.x-jaco-restore"
 	return []field{
-		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [restore.md](restore.md)"},
+		{path: restore, verdict: honoured, note: "restores a backup into a new volume: `latest`, a time, `none`, or a mapping; see [Restore](../data/restore.md)"},
 		{path: restore + ".backup", verdict: honoured, note: "`latest`, or a time in UTC such as `\"2026-12-19T03:15\"`"},
 		{path: restore + ".exact", verdict: honoured, note: "`true`: restores only the backup that started at the given second"},
 		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of `x-jaco-backup`, or the only target"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
-		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured, note: "a time: creates the volume [although backups up to that time exist](restore.md#a-volume-waits-for-its-backups)"},
+		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured, note: "a time: creates the volume [although backups up to that time exist](../data/restore.md#a-volume-waits-for-its-backups)"},
 	}
 }
 

@@ -27,7 +27,7 @@ type webhook struct {
 }
 
 // NewWebhook returns a handler for push notifications from a git host. A request must be a POST
-// that is authenticated by one of the secrets (see docs/webhook.md for the supported formats). The
+// that is authenticated by one of the secrets (see docs/approve/git-hosts.md#webhook for the supported formats). The
 // handler never parses the body. It responds with:
 //   - 202 to a new delivery, after calling poke to trigger a fetch
 //   - 200 to a duplicate delivery (a retry or a replay), without calling poke

@@ -10,7 +10,7 @@
 //     in effect.
 //   - Per-replica state (connections, requests in flight, failures, open tunnels) is keyed by
 //     replica and address, so it survives table swaps.
-//   - A service receives a request unchanged, apart from the headers listed in docs/ingress.md.
+//   - A service receives a request unchanged, apart from the headers listed in docs/network/ingress.md.
 //     The client must therefore pass the allow list of every route that the service could take the
 //     path for; see path_readings.go.
 //   - Only the Caddy modules imported in modules.go are linked. Caddy's state is global to the

@@ -52,7 +52,7 @@ type comparison struct {
 	stripped        string
 }
 
-// permittedDifferences has one entry for each row of the table in docs/ingress.md. Each function
+// permittedDifferences has one entry for each row of the table in docs/network/ingress.md. Each function
 // changes a comparison so that the permitted difference disappears.
 var permittedDifferences = []struct {
 	headers []string
@@ -114,9 +114,9 @@ var permittedDifferences = []struct {
 	}},
 }
 
-// The table in docs/ingress.md has exactly the rows of permittedDifferences.
+// The table in docs/network/ingress.md has exactly the rows of permittedDifferences.
 func TestPermittedDifferencesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/ingress.md")
+	page, err := os.ReadFile("../docs/network/ingress.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestPermittedDifferencesAreDocumented(t *testing.T) {
 		permitted = append(permitted, "`"+strings.Join(d.headers, "`, `")+"`")
 	}
 	if !slices.Equal(documented, permitted) {
-		t.Errorf("docs/ingress.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
+		t.Errorf("docs/network/ingress.md has the rows:\n%s\nwant:\n%s", strings.Join(documented, "\n"), strings.Join(permitted, "\n"))
 	}
 }
 

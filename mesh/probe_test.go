@@ -7,7 +7,7 @@ import (
 
 // TestBrokenTunnelIsReportedSoon breaks a tunnel just after a round of probes, which is the worst case.
 func TestBrokenTunnelIsReportedSoon(t *testing.T) {
-	// Of the 40 s in docs/failures.md, the rest is for two rounds of real probes and a heartbeat.
+	// Of the 40 s in docs/operate/failures.md, the rest is for two rounds of real probes and a heartbeat.
 	const limit = 34 * time.Second
 	inBubble(t, "", Memory{}, func(tr *trial) {
 		working := Probe{Answered: true, MTU: 1420}

@@ -1,7 +1,7 @@
 // Package scheduler decides where replicas run and when they are replaced. [Compute] takes the
 // desired state that this node has accepted and the replicated cluster state, and returns a plan.
 // [Scheduler] runs on the leader and proposes these plans to the raft log. See
-// docs/design/scheduler.md for the phases of a pass, and docs/glossary.md for the terms.
+// docs/develop/design/scheduler.md for the phases of a pass, and docs/reference/glossary.md for the terms.
 //
 // # Terms
 //

@@ -17,7 +17,7 @@ import (
 const module = "github.com/jaco-sh/jaco"
 
 // importTable is the page that lists which of our packages each package may import.
-const importTable = "docs/packages.md"
+const importTable = "docs/develop/packages.md"
 
 // unrestricted is the one package that importTable lets every package import.
 const unrestricted = "cluster/wait"

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestAuditTypesAreDocumented compares docs/audit-types.md with the command kinds and event types
+// TestAuditTypesAreDocumented compares docs/reference/audit-types.md with the command kinds and event types
 // that the package cluster declares.
 func TestAuditTypesAreDocumented(t *testing.T) {
 	declared := []string{"malformed", "unknown"} // entries that cannot be decoded
@@ -32,7 +32,7 @@ func TestAuditTypesAreDocumented(t *testing.T) {
 			}
 		}
 	}
-	page, err := os.ReadFile("../docs/audit-types.md")
+	page, err := os.ReadFile("../docs/reference/audit-types.md")
 	if err != nil {
 		t.Fatal(err)
 	}

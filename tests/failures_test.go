@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const failuresPage = "docs/failures.md"
+const failuresPage = "docs/operate/failures.md"
 
 var (
 	// blockStart separates the headings, paragraphs and bullets of a page.

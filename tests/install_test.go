@@ -8,7 +8,7 @@ import (
 )
 
 // TestInstallCommandsAgree checks that each install command in the README also appears in
-// docs/install.md.
+// docs/start/install.md.
 func TestInstallCommandsAgree(t *testing.T) {
 	read := func(name string) string {
 		t.Helper()
@@ -20,7 +20,7 @@ func TestInstallCommandsAgree(t *testing.T) {
 	}
 	_, section, _ := strings.Cut(read("README.md"), "\n## Install\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	page := read("docs/install.md")
+	page := read("docs/start/install.md")
 	blocks := strings.Split(section, "```\n")
 	if len(blocks) < 3 {
 		t.Fatalf("the README has no commands to install with:\n%s", section)
@@ -28,7 +28,7 @@ func TestInstallCommandsAgree(t *testing.T) {
 	for i := 1; i < len(blocks); i += 2 {
 		for line := range strings.Lines(blocks[i]) {
 			if !strings.Contains(page, "\n"+line) {
-				t.Errorf("docs/install.md lacks the README's %q", line)
+				t.Errorf("docs/start/install.md lacks the README's %q", line)
 			}
 		}
 	}

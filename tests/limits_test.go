@@ -18,7 +18,7 @@ import (
 )
 
 // limitsPage is the page that lists the limits.
-const limitsPage = "docs/limits.md"
+const limitsPage = "docs/reference/limits.md"
 
 // limitUnits holds the factor of each unit in the docs.
 var limitUnits = map[string]int64{

@@ -82,7 +82,7 @@ func TestLinks(t *testing.T) {
 			t.Errorf("no page links to %s", name)
 		}
 	}
-	if !linked["docs/architecture.md"] {
-		t.Error("found no link to docs/architecture.md; the test does not see the docs")
+	if !linked["docs/develop/architecture.md"] {
+		t.Error("found no link to docs/develop/architecture.md; the test does not see the docs")
 	}
 }

@@ -1,4 +1,4 @@
-# A tag such as v1.2.3 makes a release: docs/release.md.
+# A tag such as v1.2.3 makes a release: docs/develop/release.md.
 name: release
 on:
   push:

@@ -26,7 +26,7 @@ type versionedBucket struct {
 }
 
 const (
-	protectionPage = "../../docs/backup-protection.md"
+	protectionPage = "../../docs/data/backup-targets.md"
 	versionedName  = "acme-backups"
 )
 

@@ -1,4 +1,4 @@
-# The jaco CLI for CI jobs. The build context is dist/; see docs/release.md.
+# The jaco CLI for CI jobs. The build context is dist/; see docs/develop/release.md.
 ARG BASE=debian:trixie-slim
 FROM $BASE
 

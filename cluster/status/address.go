@@ -36,7 +36,7 @@ func DescribeAddressChange(node string, c liveness.AddressChange) string {
 			other = c.New.String()
 		}
 		return fmt.Sprintf("two machines run as node %s: the cluster uses %s, and a copy of that machine is at %s\n"+
-			"The copy gets no traffic and no replicas. Switch it off. See \"A machine is cloned\" in docs/failures.md.", node, c.Old, other)
+			"The copy gets no traffic and no replicas. Switch it off. See \"A machine is cloned\" in docs/operate/failures.md.", node, c.Old, other)
 	}
 	if !c.New.IsValid() {
 		return fmt.Sprintf("the address of node %s has changed: the cluster uses %s, but the node no longer has that address\n"+

@@ -3,6 +3,6 @@
 // and explains problems in text for people. It only reads its input, and takes the time as an
 // argument.
 //
-// The JSON form of Status is a public interface (docs/json.md): fields may be added, but never
+// The JSON form of Status is a public interface (docs/reference/json.md): fields may be added, but never
 // renamed or removed.
 package status

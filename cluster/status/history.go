@@ -67,7 +67,7 @@ func historyImpact(in Input, node string) string {
 	if !gaps || slices.ContainsFunc(complete, func(name string) bool { return name != node }) {
 		return ""
 	}
-	return "no other running node has the cluster's complete history: keep this node's data directory, or old history may be lost (see docs/history.md)"
+	return "no other running node has the cluster's complete history: keep this node's data directory, or old history may be lost (see docs/security/audit.md)"
 }
 
 // historyWarnings returns a warning if some running nodes lack history, and at most one has it.
@@ -80,5 +80,5 @@ func historyWarnings(in Input) []string {
 			"Do not remove it until `jaco status nodes` shows that another node has finished copying the history.", complete[0])}
 	}
 	return []string{"no running node has the cluster's complete history, so exports of the audit log may fail, and backups of the cluster state may lack old history\n" +
-		"Start a node that has the history, or copy the missing files from a backup. See docs/history.md."}
+		"Start a node that has the history, or copy the missing files from a backup. See docs/security/audit.md."}
 }

@@ -89,7 +89,7 @@ func SplitPathWarnings(view *cluster.View, mounts []PathMount, detected map[stri
 	var warnings []string
 	for _, path := range slices.Sorted(maps.Keys(split)) {
 		warnings = append(warnings, fmt.Sprintf("host path %s is used on several nodes, so these replicas do not see each other's files: %s\n"+
-			"Merge the data on one node, and give each service a `node.hostname` constraint for it. If the path is shared storage, set `%s` in cluster.yaml. See docs/host-paths.md.",
+			"Merge the data on one node, and give each service a `node.hostname` constraint for it. If the path is shared storage, set `%s` in cluster.yaml. See docs/data/host-paths.md.",
 			path, cluster.ListNames(slices.Sorted(maps.Keys(split[path]))), cluster.SharedPathSetting(&view.Cluster, path)))
 	}
 	return warnings

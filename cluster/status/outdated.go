@@ -34,7 +34,7 @@ func clusterFileWarnings(view *cluster.View) []string {
 	var warnings []string
 	if view.SectionsUnguarded {
 		warnings = append(warnings, "signers who may approve cluster.yaml can also change its upgrade and backup sections, "+
-			"which give root access to every node\nUpgrade every node to end this. See docs/upgrade.md.")
+			"which give root access to every node\nUpgrade every node to end this. See docs/operate/upgrade.md.")
 	}
 	for _, r := range view.Outdated {
 		if r.Unit != signing.ClusterUnit {

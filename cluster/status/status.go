@@ -10,7 +10,7 @@ import (
 )
 
 // Status is the output of `jaco status -o json`. Its JSON is a stable contract: fields may be added
-// but are never renamed (docs/json.md).
+// but are never renamed (docs/reference/json.md).
 type Status struct {
 	Cluster      Cluster       `json:"cluster"`
 	Sync         Sync          `json:"sync"`

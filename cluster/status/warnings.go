@@ -26,7 +26,7 @@ func clusterWarnings(in Input, nodes []Node) []string {
 	}
 	if in.Soft.Misled != "" {
 		out = append(out, fmt.Sprintf("node %s refused data from a leader: %s\n"+
-			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/trust.md.",
+			"That leader may be compromised. Run `jaco audit --type %s` to find it, then replace it. See docs/security/trust-model.md.",
 			in.Soft.Node, in.Soft.Misled, cluster.EventLeaderMisbehaviour))
 	}
 	if text := freshnessWarning(in); text != "" {
@@ -249,7 +249,7 @@ func quotaWarnings(leader *liveness.LeaderStatus) []string {
 	var out []string
 	for _, node := range slices.Sorted(maps.Keys(leader.OverQuota)) {
 		out = append(out, fmt.Sprintf("node %[1]s exceeded its quota for %[2]s entries in the log, so its reports are delayed\n"+
-			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/trust.md#quotas.", node, leader.OverQuota[node]))
+			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/security/trust-model.md#quotas.", node, leader.OverQuota[node]))
 	}
 	return out
 }

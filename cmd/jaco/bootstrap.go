@@ -123,9 +123,9 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	case f.anchor != "" && len(f.signers) > 0:
 		return nil, withHint(usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
 	case f.anchor != "" && f.merges != mergesFlags{}:
-		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"), "Set the merge workflow in the repository's trust.yaml (docs/forges.md).")
+		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"), "Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
 	case f.domain != "" && !f.prepares():
-		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"), "To serve a domain from another repository, add a route (docs/ingress.md).")
+		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"), "To serve a domain from another repository, add a route (docs/network/ingress.md).")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
 	}

@@ -94,7 +94,7 @@ func printBackupKeys(out io.Writer, keys []rpc.BackupKey, args []string, flags *
 		}
 	}
 	if len(keys) == 0 {
-		return errors.New("cluster.yaml has no backup.targets (docs/backup.md)")
+		return errors.New("cluster.yaml has no backup.targets (docs/data/backups.md)")
 	}
 	var problems []error
 	for _, k := range keys {

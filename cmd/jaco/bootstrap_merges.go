@@ -64,7 +64,7 @@ func (f *mergesFlags) applyTo(into *rpc.InitRequest) error {
 		return usagef("invalid --merges %q: must be signed-commits, signed-merges or merge-button", f.merges)
 	case button && f.forgeKey == "":
 		return withHint(usagef("--merges merge-button requires --forge-key"),
-			"Pass the public key that the forge signs merges with. GitHub's is at https://github.com/web-flow.gpg; for other forges, see docs/forges.md.")
+			"Pass the public key that the forge signs merges with. GitHub's is at https://github.com/web-flow.gpg; for other forges, see docs/approve/git-hosts.md.")
 	case !button && f.forgeKey != "":
 		return usagef("--forge-key requires --merges merge-button")
 	case !button:

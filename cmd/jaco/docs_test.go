@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	docsFile  = "../../docs/cli.md"
+	docsFile  = "../../docs/reference/cli.md"
 	docsBegin = "<!-- commands: written by `go test ./cmd/jaco -run TestDocs -update` -->\n"
 	docsEnd   = "<!-- end of commands -->\n"
 )
 
-// TestDocs checks that docs/cli.md lists the current commands and flags. With -update it rewrites
+// TestDocs checks that docs/reference/cli.md lists the current commands and flags. With -update it rewrites
 // the list.
 func TestDocs(t *testing.T) {
 	data, err := os.ReadFile(docsFile)

@@ -41,7 +41,7 @@ func deploymentIn(environments []string, name string) (string, error) {
 		has = "only " + strings.Join(environments, ", ")
 	}
 	return "", withHint(fmt.Errorf("this cluster does not run the environment %s: it has %s", environment, has),
-		"Connect to that environment's cluster, or add the environment to this cluster under `clusters` in trust.yaml (docs/environments.md).")
+		"Connect to that environment's cluster, or add the environment to this cluster under `clusters` in trust.yaml (docs/deploy/environments.md).")
 }
 
 // withDeployment is like withClient, but first applies resolveDeployment to *name.

@@ -22,7 +22,7 @@ import (
 // version is set by the linker. Otherwise main derives it from the Go build information.
 var version = buildversion.Unknown
 
-// Exit codes, as documented in docs/cli.md.
+// Exit codes, as documented in docs/reference/cli.md.
 const (
 	exitError        = 1
 	exitUsage        = 2

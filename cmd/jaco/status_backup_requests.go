@@ -19,7 +19,7 @@ func newBackupRequests(global *globalFlags, flags *statusFlags) *cobra.Command {
 // renderBackupRequests prints one line per request and volume.
 func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.BackupRequests) == 0 {
-		_, err := fmt.Fprintln(out, "No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/backup-on-demand.md).")
+		_, err := fmt.Fprintln(out, "No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/data/backups.md#backups-on-demand).")
 		return err
 	}
 	t := newTable(out, "VOLUME", "REQUEST", "SIGNER", "NODE", "STATE", "SAVED", "KEPT UNTIL", "REASON")

@@ -182,7 +182,7 @@ func backupStateText(state status.BackupState) string {
 // renderBackupSummary prints one line per volume, followed by the warnings.
 func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 	if len(volumes) == 0 {
-		_, err := fmt.Fprintln(out, "No backups are configured. Add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/backup.md).")
+		_, err := fmt.Fprintln(out, "No backups are configured. Add `x-jaco-backup` to a volume, or `backup.cluster` to cluster.yaml (docs/data/backups.md).")
 		return err
 	}
 	t := newTable(out, "VOLUME", "NODE", "TARGET", "STATE", "LAST", "DURATION", "SIZE", "ADDED", "VERIFIED", "NEXT", "REASON")

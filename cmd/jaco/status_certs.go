@@ -11,7 +11,7 @@ import (
 // renderCertificates prints the certificates of the routes' domains.
 func renderCertificates(out io.Writer, st *status.Status, _ bool) error {
 	if len(st.Certificates) == 0 {
-		_, err := fmt.Fprintln(out, "No certificates. Routes with TLS get them automatically (docs/certificates.md).")
+		_, err := fmt.Fprintln(out, "No certificates. Routes with TLS get them automatically (docs/network/certificates.md).")
 		return err
 	}
 	t := newTable(out, "DOMAIN", "STATE", "EXPIRES", "ISSUER", "REASON")

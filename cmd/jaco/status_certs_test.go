@@ -16,7 +16,7 @@ func TestRenderCertificates(t *testing.T) {
 		certificates []status.Certificate
 		want         string
 	}{
-		{nil, "No certificates. Routes with TLS get them automatically (docs/certificates.md).\n"},
+		{nil, "No certificates. Routes with TLS get them automatically (docs/network/certificates.md).\n"},
 		{[]status.Certificate{
 			{Domain: "new.example.com", State: status.CertificateFailing, Reason: "no such host"},
 			{Domain: "shop.example.com", Issuer: "Let's Encrypt R11", NotAfter: &until, State: status.CertificateValid},

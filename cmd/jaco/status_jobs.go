@@ -21,7 +21,7 @@ func newJobs(global *globalFlags, flags *statusFlags) *cobra.Command {
 // renderJobs prints each job with its runs, newest first.
 func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.Jobs) == 0 {
-		_, err := fmt.Fprintln(out, "No jobs. Define them in a compose file under `jobs`, or with `deploy.mode: replicated-job` (docs/jobs.md).")
+		_, err := fmt.Fprintln(out, "No jobs. Define them in a compose file under `jobs`, or with `deploy.mode: replicated-job` (docs/deploy/jobs.md).")
 		return err
 	}
 	t := newTable(out, "JOB", "DUE", "PHASE", "EXIT", "NODE", "STARTED", "DURATION", "RUN", "REQUESTED BY", "REASON")

@@ -12,7 +12,7 @@ import (
 // shows allow lists in full.
 func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.Routes) == 0 {
-		_, err := fmt.Fprintln(out, "No routes. Define them in a deployment's jaco.yaml (docs/ingress.md).")
+		_, err := fmt.Fprintln(out, "No routes. Define them in a deployment's jaco.yaml (docs/network/ingress.md).")
 		return err
 	}
 	header := []string{"ROUTE", "DEPLOYMENT", "SERVICE", "PORT", "ENDPOINTS", "READY", "PROTECTION"}

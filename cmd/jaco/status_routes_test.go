@@ -16,7 +16,7 @@ func TestRenderRoutes(t *testing.T) {
 		more []status.Route
 		want string
 	}{
-		{false, nil, "No routes. Define them in a deployment's jaco.yaml (docs/ingress.md).\n"},
+		{false, nil, "No routes. Define them in a deployment's jaco.yaml (docs/network/ingress.md).\n"},
 		{false, []status.Route{
 			{Listen: "5432/tcp", Deployment: "shop", Service: "db", Port: 5432, Reason: "no replica of db is ready for traffic",
 				Protection: status.Protection{Allow: []string{"10.0.0.0/8", "fd00::/8"}}},

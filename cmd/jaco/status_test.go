@@ -49,9 +49,9 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// TestStatusFieldsAreDocumented compares the field list in docs/json.md with the type.
+// TestStatusFieldsAreDocumented compares the field list in docs/reference/json.md with the type.
 func TestStatusFieldsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "json.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "json.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,17 +59,17 @@ func TestStatusFieldsAreDocumented(t *testing.T) {
 	_, block, _ := strings.Cut(section, "```\n")
 	block, _, found := strings.Cut(block, "```")
 	if !found {
-		t.Fatal("docs/json.md has no list of fields below ## jaco status")
+		t.Fatal("docs/reference/json.md has no list of fields below ## jaco status")
 	}
 	documented := fieldsOfText(t, block)
 	if len(documented) < 60 {
-		t.Fatalf("only %d fields were found in docs/json.md: %q", len(documented), documented)
+		t.Fatalf("only %d fields were found in docs/reference/json.md: %q", len(documented), documented)
 	}
 	declared := fieldsOfType(reflect.TypeFor[status.Status](), "")
 	slices.Sort(documented)
 	slices.Sort(declared)
 	if diff := cmp.Diff(declared, documented); diff != "" {
-		t.Errorf("cluster.Status and docs/json.md differ (-type +docs):\n%s", diff)
+		t.Errorf("cluster.Status and docs/reference/json.md differ (-type +docs):\n%s", diff)
 	}
 }
 
@@ -97,7 +97,7 @@ func fieldsOfType(kind reflect.Type, prefix string) []string {
 	return fields
 }
 
-// fieldsOfText parses the field notation of docs/json.md into JSON paths. "name{…}" is an object,
+// fieldsOfText parses the field notation of docs/reference/json.md into JSON paths. "name{…}" is an object,
 // "name[]" is a list, and "name[{…}]" is a list of objects.
 func fieldsOfText(t *testing.T, text string) []string {
 	t.Helper()
@@ -124,7 +124,7 @@ func fieldsOfText(t *testing.T, text string) []string {
 		case '}':
 			flush("")
 			if len(within) == 0 {
-				t.Fatalf("docs/json.md: unbalanced brace before %q", text[i:])
+				t.Fatalf("docs/reference/json.md: unbalanced brace before %q", text[i:])
 			}
 			within, name = within[:len(within)-1], ""
 			if i+1 < len(text) && text[i+1] == ']' {

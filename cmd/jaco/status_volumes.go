@@ -125,7 +125,7 @@ func renderNotes(out io.Writer, deployments []status.Deployment, service string)
 			if s.Note == "" || service != "" && s.Name != service {
 				continue
 			}
-			fmt.Fprintf(out, "%sNote     %s/%s: %s (docs/data.md)\n", prefix, deployments[i].Name, s.Name, s.Note)
+			fmt.Fprintf(out, "%sNote     %s/%s: %s (docs/data/volumes.md)\n", prefix, deployments[i].Name, s.Name, s.Note)
 			prefix = ""
 		}
 	}

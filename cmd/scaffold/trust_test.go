@@ -74,7 +74,7 @@ func TestFirstPolicies(t *testing.T) {
 		want    string
 	}{
 		"a way that is not known": {rpc.InitRequest{Signers: signers, Merges: "squash"}, `--merges value "squash": this version of jacod supports signed-commits`},
-		"no key":                  {rpc.InitRequest{Signers: signers, Merges: rpc.MergeButton}, "docs/forges.md"},
+		"no key":                  {rpc.InitRequest{Signers: signers, Merges: rpc.MergeButton}, "docs/approve/git-hosts.md"},
 		"the name is taken": {rpc.InitRequest{Signers: []rpc.Signer{{Name: "forge", Key: signers[0].Key}}, Merges: rpc.MergeButton, ForgeKey: hub},
 			"signer name forge is reserved for the key of the merge button"},
 		"a weak key": {rpc.InitRequest{Signers: signers, Merges: rpc.MergeButton,

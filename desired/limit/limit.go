@@ -1,5 +1,5 @@
 // Package limit reports amounts that are close to a limit, so that users can act before they reach
-// it. docs/limits.md lists the limits.
+// it. docs/reference/limits.md lists the limits.
 package limit
 
 import (
@@ -41,7 +41,7 @@ func (w Warning) String() string {
 	if w.Limit.Bytes {
 		used, most = sizeText(w.Used), sizeText(w.Limit.Max)
 	}
-	return fmt.Sprintf("%s is at %d%% of the limit on %s: %s of %s\n%s See docs/limits.md.", w.Subject, w.percent(), w.Limit.Of, used, most, w.Limit.Remedy)
+	return fmt.Sprintf("%s is at %d%% of the limit on %s: %s of %s\n%s See docs/reference/limits.md.", w.Subject, w.percent(), w.Limit.Of, used, most, w.Limit.Remedy)
 }
 
 func (w Warning) percent() int64 { return 100 * w.Used / max(w.Limit.Max, 1) }

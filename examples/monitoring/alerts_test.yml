@@ -13,7 +13,7 @@ tests:
           - exp_labels: {severity: critical, job: jaco}
             exp_annotations:
               summary: Prometheus has discovered no nodes.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacometricsmissing
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacometricsmissing
 
   - interval: 1m
     input_series:
@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: critical, job: jaco, node: a}
             exp_annotations:
               summary: Prometheus cannot scrape node a.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconodeunreachable
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconodeunreachable
 
   - interval: 1m
     input_series:
@@ -41,7 +41,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "Nodes that cannot run replicas: 1."
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconodenotready
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconodenotready
 
   - interval: 1m
     input_series:
@@ -55,7 +55,7 @@ tests:
           - exp_labels: {severity: critical, job: jaco, node: a}
             exp_annotations:
               summary: Node a has no leader.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconoleader
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconoleader
 
   - interval: 1m
     input_series:
@@ -69,7 +69,7 @@ tests:
           - exp_labels: {severity: critical, job: jaco, node: a}
             exp_annotations:
               summary: The firewall of node a is not ready.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacofirewallnotready
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacofirewallnotready
 
   - interval: 1m
     input_series:
@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: warning, job: jaco, node: a, peer: b}
             exp_annotations:
               summary: The WireGuard link from a to b is broken.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacomeshpeerbroken
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacomeshpeerbroken
 
   - interval: 1m
     input_series:
@@ -97,7 +97,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The head of the branch is refused, so no change is deployed.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocommitrefused
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocommitrefused
       - {alertname: JacoCommitRefused, eval_time: 30m} # repaired
 
   - interval: 1m
@@ -112,7 +112,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: The cluster cannot fetch the fleet repository.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacorepositoryunreachable
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacorepositoryunreachable
       - {alertname: JacoRepositoryUnreachable, eval_time: 30m} # repaired
 
   - interval: 1m
@@ -127,7 +127,7 @@ tests:
           - exp_labels: {severity: critical, deployment: shop}
             exp_annotations:
               summary: Deployment shop is not healthy.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacodeploymentunhealthy
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacodeploymentunhealthy
 
   - interval: 1m
     input_series:
@@ -141,7 +141,7 @@ tests:
           - exp_labels: {severity: warning, deployment: shop}
             exp_annotations:
               summary: Deployment shop does not run its newest revision.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacodeploymentnotsynced
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacodeploymentnotsynced
 
   - interval: 1m
     input_series:
@@ -156,7 +156,7 @@ tests:
           - exp_labels: {severity: critical, deployment: shop, service: web}
             exp_annotations:
               summary: Service shop/web is in a crash loop.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocrashloop
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocrashloop
 
   - interval: 1m
     input_series:
@@ -171,7 +171,7 @@ tests:
           - exp_labels: {severity: critical, deployment: shop, volume: data}
             exp_annotations:
               summary: The last backup of shop/data failed.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupfailed
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupfailed
 
   - interval: 1m
     input_series:
@@ -186,7 +186,7 @@ tests:
           - exp_labels: {severity: critical, deployment: shop, volume: data}
             exp_annotations:
               summary: The backup of shop/data is overdue.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupoverdue
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupoverdue
 
   - interval: 1m
     input_series:
@@ -201,7 +201,7 @@ tests:
           - exp_labels: {severity: warning, deployment: shop, volume: data}
             exp_annotations:
               summary: The backup of shop/data could not be verified.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupunverified
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupunverified
 
   - interval: 1m
     input_series:
@@ -214,7 +214,7 @@ tests:
           - exp_labels: {severity: warning, domain: example.com}
             exp_annotations:
               summary: The certificate of example.com is missing or overdue for renewal.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocertificateproblem
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocertificateproblem
 
   - interval: 1m
     input_series:
@@ -230,7 +230,7 @@ tests:
           - exp_labels: {severity: warning, deployment: shop, domain: example.com}
             exp_annotations:
               summary: Over 5% of the requests to example.com fail.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacorouteerrors
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacorouteerrors
 
   - interval: 1m
     input_series:
@@ -246,7 +246,7 @@ tests:
           - exp_labels: {severity: warning, job: replicas, node: a, deployment: shop, service: web}
             exp_annotations:
               summary: Prometheus cannot scrape shop/web on a.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacoreplicascrapefailed
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacoreplicascrapefailed
 
   - interval: 1m
     input_series:
@@ -262,7 +262,7 @@ tests:
           - exp_labels: {severity: warning, node: a, device: /dev/sda1}
             exp_annotations:
               summary: Disk /dev/sda1 of node a has under 10% free space.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#nodediskalmostfull
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#nodediskalmostfull
 
   - interval: 1m
     input_series:
@@ -278,4 +278,4 @@ tests:
           - exp_labels: {severity: warning, node: a}
             exp_annotations:
               summary: Node a has under 10% available memory.
-              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#nodememorylow
+              runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#nodememorylow

@@ -63,7 +63,7 @@ func TestPlanOfHostPaths(t *testing.T) {
 	}
 }
 
-// TestSwitchBetweenHostPathAndVolume follows "Replace a host path with a volume" in docs/host-paths.md.
+// TestSwitchBetweenHostPathAndVolume follows "Replace a host path with a volume" in docs/data/host-paths.md.
 func TestSwitchBetweenHostPathAndVolume(t *testing.T) {
 	f := newFleet(t)
 	f.apply(&cluster.SetFormat{Format: cluster.FormatNewest})

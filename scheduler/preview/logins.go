@@ -44,7 +44,7 @@ func (p *planner) loginProblem(r *desired.Route, wasProtected bool, after map[st
 			return "will no longer require a login"
 		}
 	case r.Auth.OIDC != nil && p.lacksIssuer():
-		return "will respond with 503, because cluster.yaml has no oidc section: add the issuer and the client there (docs/oidc.md)"
+		return "will respond with 503, because cluster.yaml has no oidc section: add the issuer and the client there (docs/network/logins.md#openid-connect)"
 	case r.Auth.Forward != nil && r.Auth.Forward.Deployment != "":
 		f := r.Auth.Forward
 		if d := after[f.Deployment]; (d == nil || d.Service(f.Service) == nil) && p.refused[f.Deployment] == "" {

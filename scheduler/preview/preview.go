@@ -429,14 +429,14 @@ func (p *planner) warnPolicyEffects() {
 	}
 	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.policy.ClusterKeys, 1)
 	if rotates.CA != 0 {
-		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/rotation.md)")
+		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/security/incidents.md)")
 	}
 	if rotates.Secret != 0 {
-		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/rotation.md)")
+		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/security/incidents.md)")
 	}
 	if p.State != nil {
 		for _, name := range p.policy.Extend(p.Environments, p.State.ClusterID)[len(p.Environments):] {
-			p.plan.Warnings = append(p.plan.Warnings, "this adds the environment "+name+" to the cluster, which cannot be undone (docs/environments.md)")
+			p.plan.Warnings = append(p.plan.Warnings, "this adds the environment "+name+" to the cluster, which cannot be undone (docs/deploy/environments.md)")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {

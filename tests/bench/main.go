@@ -1,4 +1,4 @@
-// Command bench runs the benchmarks for the budgets in docs/performance.md. For each figure it
+// Command bench runs the benchmarks for the budgets in docs/develop/performance.md. For each figure it
 // prints JACO's result, the reference value, their ratio and the maximum allowed ratio. It exits
 // with status 1 if a budget is exceeded.
 //

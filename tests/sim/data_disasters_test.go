@@ -173,7 +173,7 @@ func (d *dataRun) loseAllNodesAfterMove() {
 	}
 }
 
-// replaceAllNodes follows "All nodes are lost" in docs/disaster.md. The new machines have the old names
+// replaceAllNodes follows "All nodes are lost" in docs/operate/disaster-recovery.md. The new machines have the old names
 // or new names, and the operator may have only the first password at hand. The survivor, which may be
 // nil, keeps its name and its volumes.
 func (d *dataRun) replaceAllNodes(survivor *machine) {

@@ -9,4 +9,4 @@ esac
 [ -d /run/systemd/system ] || exit 0
 systemctl stop jacod jacod-edge || true
 if [ -z "$keep" ]; then systemctl disable --quiet jacod jacod-edge || true; fi
-echo "jaco: containers keep running with the same firewall rules; see docs/install.md to remove them"
+echo "jaco: containers keep running with the same firewall rules; see docs/start/install.md to remove them"

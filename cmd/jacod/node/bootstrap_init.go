@@ -342,7 +342,7 @@ func environmentLines(trust *signing.Trust, pinned []string) []string {
 		return []string{"Pinned environments: " + strings.Join(pinned, ", ")}
 	case len(trust.Environments) > 0:
 		return []string{"Warning: trust.yaml declares environments, but this cluster has none, so folders with environments do not run. " +
-			"List the cluster's id under clusters in trust.yaml (docs/environments.md)."}
+			"List the cluster's id under clusters in trust.yaml (docs/deploy/environments.md)."}
 	}
 	return nil
 }

@@ -220,7 +220,7 @@ func (d *Node) restoreLines(about *savedState) []string {
 	lines = append(lines, fmt.Sprintf("Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. Make sure that none is still running on an unreachable network.",
 		strings.Join(append(lost, "the previous "+member.Node), ", ")))
 	if len(about.Absent) > 0 {
-		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. The cluster runs without it, but cannot export the audit log until you add the files (docs/history.md).",
+		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
 			cluster.ListNames(about.Absent)))
 	}
 	if about.Repository != "" {

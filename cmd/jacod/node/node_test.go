@@ -307,7 +307,7 @@ func (b *safeBuffer) String() string {
 	return b.text.String()
 }
 
-// TestStatusOfNode checks that the JSON status of a real member has no null where docs/json.md
+// TestStatusOfNode checks that the JSON status of a real member has no null where docs/reference/json.md
 // documents a list.
 func TestStatusOfNode(t *testing.T) {
 	n := newTestNode(t)

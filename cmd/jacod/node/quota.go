@@ -27,7 +27,7 @@ const (
 	mib = 1 << 20
 )
 
-// quotaOf returns the quota for a kind of command. docs/limits.md lists the values.
+// quotaOf returns the quota for a kind of command. docs/reference/limits.md lists the values.
 func quotaOf(kind cluster.CommandKind) quota {
 	switch kind {
 	case cluster.KindReportReplicas:

@@ -9,9 +9,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
-// TestQuotasAreDocumented compares the table of quotas in docs/limits.md with quotaOf.
+// TestQuotasAreDocumented compares the table of quotas in docs/reference/limits.md with quotaOf.
 func TestQuotasAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/limits.md")
+	page, err := os.ReadFile("../../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestQuotasAreDocumented(t *testing.T) {
 		q := quotaOf(kind)
 		row := fmt.Sprintf("| %s | %s | %d | %s | %g | %s |", name, size(q.maxSize), q.entryBurst, size(q.byteBurst), q.entryRate, size(int(q.byteRate)))
 		if !strings.Contains(strings.ReplaceAll(string(page), ",", ""), row) {
-			t.Errorf("docs/limits.md lacks the row %s", row)
+			t.Errorf("docs/reference/limits.md lacks the row %s", row)
 		}
 	}
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // restoreVolumesAdvice is the last step of a recovery or restore.
-const restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/disaster.md): jaco bootstrap restore volumes"
+const restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): jaco bootstrap restore volumes"
 
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("a recovery or restore changed the raft configuration")

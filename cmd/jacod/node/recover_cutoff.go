@@ -155,7 +155,7 @@ func (m *member) refusedCutOffText() string {
 	}
 	return fmt.Sprintf("node %[1]s claims to have recovered the cluster without node %[2]s, which ignores the claim. "+
 		"If you ran `jaco bootstrap recover` or `restore` on %[1]s, two clusters are running: stop jacod here and join again. "+
-		"If not, %[1]s is compromised: remove it (docs/disaster.md#a-false-cut-off)", refused.by, m.info.Node)
+		"If not, %[1]s is compromised: remove it (docs/operate/disaster-recovery.md#a-false-cut-off)", refused.by, m.info.Node)
 }
 
 // resume clears this node's cut-off and reopens its stores.
@@ -174,7 +174,7 @@ func (m *member) resume(operator string) (*rpc.RecoverResult, error) {
 	wait.Wake(m.reopen)
 	return &rpc.RecoverResult{Lines: []string{
 		fmt.Sprintf("Node %s is active in its cluster again, and ignores further cut-offs from node %s.", m.info.Node, cut.By),
-		fmt.Sprintf("Run the same command on every node that was cut off, then remove node %s (docs/disaster.md#a-false-cut-off).", cut.By),
+		fmt.Sprintf("Run the same command on every node that was cut off, then remove node %s (docs/operate/disaster-recovery.md#a-false-cut-off).", cut.By),
 	}}, nil
 }
 

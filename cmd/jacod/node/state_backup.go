@@ -134,7 +134,7 @@ func (m *member) writeState(ctx context.Context, directory string) (gaps int, er
 	}
 	if len(about.Absent) > 0 {
 		if retired := snapshot.RetiredClaim(); retired > 0 && record.Accepted.Number <= retired { // a restored node would wait for the segments
-			return 0, fmt.Errorf("this node has not verified the retired claims yet, and lacks %s: see docs/history.md", cluster.ListNames(about.Absent))
+			return 0, fmt.Errorf("this node has not verified the retired claims yet, and lacks %s: see docs/security/audit.md", cluster.ListNames(about.Absent))
 		}
 		m.logger.Warn("the backup of the cluster state lacks a part of the history", "absent", cluster.ListNames(about.Absent))
 	}

@@ -3,7 +3,7 @@
 //
 // Never reuse a field number or change a field's meaning. Do not use maps, because their order on
 // the wire is undefined. A node stops applying the log when it meets an unknown field, so a new
-// field needs a new log format; see docs/log-format.md.
+// field needs a new log format; see docs/develop/log-format.md.
 //
 // Git object hashes have 20 bytes and other digests 32 bytes, unless they are absent. An absent
 // time is the zero time. Addresses and prefixes are in canonical text form ("10.64.0.0/20"), or

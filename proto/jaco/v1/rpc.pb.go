@@ -420,7 +420,7 @@ func (x *StatusRequest) GetWatch() bool {
 
 type StatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The status as JSON; see docs/json.md.
+	// The status as JSON; see docs/reference/json.md.
 	StatusJson    []byte `protobuf:"bytes,1,opt,name=status_json,json=statusJson,proto3" json:"status_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3552,7 +3552,7 @@ type JoinRequest struct {
 	// The node's age recipient.
 	SealKey string `protobuf:"bytes,6,opt,name=seal_key,json=sealKey,proto3" json:"seal_key,omitempty"`
 	// A signature over the other fields except secret, which proves that the node holds the private
-	// key. See docs/design/keys.md.
+	// key. See docs/develop/design/keys.md.
 	Proof         []byte `protobuf:"bytes,7,opt,name=proof,proto3" json:"proof,omitempty"`
 	Version       string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -42,7 +42,7 @@ volumes:
 `, clients, version, restore)
 }
 
-// TestPostgresUpgrade follows docs/postgres-upgrade.md, including both ways back.
+// TestPostgresUpgrade follows docs/data/postgres-upgrade.md, including both ways back.
 func TestPostgresUpgrade(t *testing.T) {
 	stage.Full(t)
 	old, next := rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:old")), rig.Must[rig.Image](t)(stage.Postgres(t.Context(), "postgres:new"))

@@ -87,7 +87,7 @@ func (p *pipeline) wait(revision string) *rig.Proc {
 	return p.trusting("status", "shop", "--wait", "--revision", revision)
 }
 
-// TestPipeline deploys builds as docs/ci.md describes, through the real ingress.
+// TestPipeline deploys builds as docs/deploy/image-updates.md#deploy-from-ci describes, through the real ingress.
 func TestPipeline(t *testing.T) {
 	stage.Full(t)
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: 1, Transport: stage.HTTP, Registry: true})

@@ -83,13 +83,13 @@ func (m *machine) findings() (all []finding) {
 	return slices.DeleteFunc(all, func(f finding) bool { return f.Level == "ok" })
 }
 
-// installed follows docs/install.md, and then runs the fixes that `jaco bootstrap check` suggests.
+// installed follows docs/start/install.md, and then runs the fixes that `jaco bootstrap check` suggests.
 func (h *hosts) installed() {
 	t := h.t
 	for _, m := range []*machine{h.one, h.two} {
 		m.run("ufw default deny incoming && ufw allow 22/tcp && ufw --force enable")
 		run(t, nil, "cp", "-r", "../../../dist", filepath.Join(m.root, "root"))
-		for _, command := range without(t, documented(t, "../../..", "docs/install.md", "## Install"), "make packages") {
+		for _, command := range without(t, documented(t, "../../..", "docs/start/install.md", "## Install"), "make packages") {
 			m.run("cd && " + command)
 		}
 		for _, f := range m.findings() {
@@ -162,7 +162,7 @@ func (m *machine) push() {
 
 func (h *hosts) formed() {
 	h.one.operator()
-	for _, command := range documented(h.t, "../../..", "docs/install.md", "## The first cluster") {
+	for _, command := range documented(h.t, "../../..", "docs/start/install.md", "## The first cluster") {
 		h.one.run(command)
 	}
 	h.one.run("git clone -q -b main /var/lib/jaco/repo.git /root/fleet")
@@ -312,7 +312,7 @@ func (h *hosts) uninstalled() {
 	emptyVolume := strings.NewReplacer("data:/data", "other:/data", "{data: {}}", "{other: {x-jaco-from: none}}")
 	h.one.write("root/fleet/deployments/shop/compose.yaml", emptyVolume.Replace(fmt.Sprintf(fleet, 4)))
 	h.push()
-	for _, command := range documented(t, "../../..", "docs/install.md", "## Uninstall") {
+	for _, command := range documented(t, "../../..", "docs/start/install.md", "## Uninstall") {
 		h.two.run(strings.Replace(command, "apt-get remove", "apt-get remove -y", 1))
 	}
 	for what, script := range map[string]string{

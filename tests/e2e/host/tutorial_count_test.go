@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// These headings must match docs/tutorial.md.
+	// These headings must match docs/start/tutorial.md.
 	installSection    = "Install the packages"
 	quickStartSection = "Quick start"
 
@@ -35,7 +35,7 @@ var (
 // test if the quick start has too many commands.
 func readTutorial(t *testing.T) []block {
 	t.Helper()
-	blocks, err := parseTutorial(string(rig.Must[[]byte](t)(os.ReadFile("../../../docs/tutorial.md"))))
+	blocks, err := parseTutorial(string(rig.Must[[]byte](t)(os.ReadFile("../../../docs/start/tutorial.md"))))
 	check(t, err)
 	check(t, checkQuickStart(blocks))
 	isInstall := func(b block) bool { return b.section == installSection }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// These values must match docs/tutorial.md.
+	// These values must match docs/start/tutorial.md.
 	tutorialDomain   = "hello.example.com"
 	tutorialGitHost  = "git.example.com"
 	tutorialRepo     = "alice/fleet.git"
@@ -28,7 +28,7 @@ const (
 	blockTimeout = 15 * time.Minute
 )
 
-// TestTutorial runs every command of docs/tutorial.md, unchanged, on the machine that the page
+// TestTutorial runs every command of docs/start/tutorial.md, unchanged, on the machine that the page
 // names. It starts with the installation, and fails if the quick start has too many commands. It
 // then checks what the page says about the failure of each node.
 func TestTutorial(t *testing.T) {

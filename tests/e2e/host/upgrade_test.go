@@ -43,7 +43,7 @@ func TestUpgrade(t *testing.T) {
 		t.Fatalf("the first release runs\n%s", before)
 	}
 	m.run("rm /usr/local/bin/jaco /usr/local/bin/jacod /etc/systemd/system/jacod.service /etc/systemd/system/jacod-edge.service")
-	for _, command := range documented(t, "../../..", "docs/upgrade.md", "## With packages") {
+	for _, command := range documented(t, "../../..", "docs/operate/upgrade.md", "## With packages") {
 		m.run("cd && " + command)
 	}
 	m.eventually(wholeTime, "the new version to answer", func() (bool, string) {
@@ -74,7 +74,7 @@ func TestUpgradeByCommit(t *testing.T) {
 	m.run("cd && sh dist/install.sh")
 	m.importImage()
 	m.operator()
-	for _, command := range documented(t, "../../..", "docs/install.md", "## The first cluster") {
+	for _, command := range documented(t, "../../..", "docs/start/install.md", "## The first cluster") {
 		m.run(command)
 	}
 	m.run("git clone -q -b main /var/lib/jaco/repo.git /root/fleet")

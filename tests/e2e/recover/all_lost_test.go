@@ -12,7 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// TestAllLost powers off every node, and follows "All nodes are lost" in docs/disaster.md on two new
+// TestAllLost powers off every node, and follows "All nodes are lost" in docs/operate/disaster-recovery.md on two new
 // machines. The first new machine has the name of an old node but a different address.
 func TestAllLost(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{

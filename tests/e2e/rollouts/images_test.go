@@ -15,7 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
 
-// jacoImage is an image that contains the jaco CLI, as described in docs/images.md.
+// jacoImage is an image that contains the jaco CLI, as described in docs/deploy/image-updates.md.
 const jacoImage = "tools/jaco:1"
 
 // TestNewerImages runs a job in the cluster that finds a newer image and commits the update with
@@ -94,16 +94,16 @@ secrets:
 	}
 }
 
-// forgeJobs returns the scripts of the scheduled CI jobs in docs/images.md, by forge.
+// forgeJobs returns the scripts of the scheduled CI jobs in docs/deploy/image-updates.md, by forge.
 func forgeJobs(t *testing.T) map[string]string {
 	t.Helper()
 	root := rig.Must[string](t)(rig.ModuleRoot())
-	text := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(root, "docs", "images.md"))))
+	text := string(rig.Must[[]byte](t)(os.ReadFile(filepath.Join(root, "docs", "deploy", "image-updates.md"))))
 	block := func(file string, into any) {
 		_, after, found := strings.Cut(text, "```yaml\n# "+file+"\n")
 		before, _, closed := strings.Cut(after, "```")
 		if !found || !closed {
-			t.Fatalf("docs/images.md has no %s", file)
+			t.Fatalf("docs/deploy/image-updates.md has no %s", file)
 		}
 		if err := yaml.Unmarshal([]byte(before), into); err != nil {
 			t.Fatal(err)

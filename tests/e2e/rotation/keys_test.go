@@ -27,7 +27,7 @@ const (
 	survivors = 4
 )
 
-// TestCompromisedVoter follows "After a voter was compromised" in docs/rotation.md, while clients
+// TestCompromisedVoter follows "After a voter was compromised" in docs/security/incidents.md, while clients
 // send requests through every other node.
 func TestCompromisedVoter(t *testing.T) {
 	c := stage.NewCluster(t, stage.ClusterConfig{Nodes: survivors + 1, Transport: stage.HTTP, Images: []rig.Image{stage.NewPeerImage(t)}})

@@ -17,7 +17,7 @@ type statusCollector struct {
 	repairs func() uint64
 }
 
-// The metrics of /metrics (docs/metrics.md).
+// The metrics of /metrics (docs/reference/metrics.md).
 var (
 	descRaftIndex     = describe("raft_applied_index", "The index of the last raft log entry that this node has applied.")
 	descRaftTerm      = describe("raft_term", "The current raft term.")

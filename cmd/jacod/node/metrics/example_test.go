@@ -40,7 +40,7 @@ func TestExampleMetricsExist(t *testing.T) {
 // TestExampleAlerts checks that every alert has a linked section in the troubleshooting page, and a
 // promtool test case.
 func TestExampleAlerts(t *testing.T) {
-	page, cases := repositoryFile(t, "docs/troubleshooting.md"), repositoryFile(t, "examples/monitoring/alerts_test.yml")
+	page, cases := repositoryFile(t, "docs/operate/troubleshooting.md"), repositoryFile(t, "examples/monitoring/alerts_test.yml")
 	rules := strings.Split(repositoryFile(t, exampleRules), "- alert: ")[1:]
 	if len(rules) == 0 {
 		t.Fatal("found no alerts")
@@ -48,9 +48,9 @@ func TestExampleAlerts(t *testing.T) {
 	for _, rule := range rules {
 		name, _, _ := strings.Cut(rule, "\n")
 		if !strings.Contains(page, "\n### "+name+"\n") {
-			t.Errorf("docs/troubleshooting.md has no section %s", name)
+			t.Errorf("docs/operate/troubleshooting.md has no section %s", name)
 		}
-		if !strings.Contains(rule, "/docs/troubleshooting.md#"+strings.ToLower(name)+"\n") {
+		if !strings.Contains(rule, "/docs/operate/troubleshooting.md#"+strings.ToLower(name)+"\n") {
 			t.Errorf("the runbook_url of %s does not lead to its section", name)
 		}
 		if !strings.Contains(cases, "- alertname: "+name+"\n") {

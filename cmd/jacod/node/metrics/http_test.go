@@ -209,9 +209,9 @@ func TestHeadRefused(t *testing.T) {
 	}
 }
 
-// TestMetricsAreDocumented compares docs/metrics.md with the metrics that are served.
+// TestMetricsAreDocumented compares docs/reference/metrics.md with the metrics that are served.
 func TestMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "metrics.md"))
+	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "reference", "metrics.md"))
 	check(t, err)
 	name := regexp.MustCompile(`\bjaco_[a-z_]+`)
 	documented, served := map[string]bool{}, map[string]bool{}

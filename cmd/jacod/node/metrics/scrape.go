@@ -72,7 +72,7 @@ func (h *scrapeHandler) authorize(w http.ResponseWriter, r *http.Request) (scrap
 			}
 		}
 	}
-	http.Error(w, "only containers of a deployment with the privilege metrics may use this port; see docs/monitoring.md", http.StatusForbidden)
+	http.Error(w, "only containers of a deployment with the privilege metrics may use this port; see docs/operate/monitoring.md", http.StatusForbidden)
 	return scrapeRequest{}, false
 }
 

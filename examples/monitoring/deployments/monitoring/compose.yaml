@@ -1,4 +1,4 @@
-# Prometheus and Grafana. See docs/monitoring.md.
+# Prometheus and Grafana. See docs/operate/monitoring.md.
 services:
   # Prometheus has no login, so it has no published port and no route.
   prometheus:

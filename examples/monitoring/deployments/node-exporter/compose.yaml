@@ -1,4 +1,4 @@
-# The CPU, memory, disk and network metrics of every node. See docs/monitoring.md.
+# The CPU, memory, disk and network metrics of every node. See docs/operate/monitoring.md.
 services:
   node-exporter:
     image: ${NODE_EXPORTER_IMAGE:-prom/node-exporter:v1.9.1}

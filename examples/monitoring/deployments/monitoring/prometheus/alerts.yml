@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus has discovered no nodes.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacometricsmissing
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacometricsmissing
 
       - alert: JacoNodeUnreachable
         expr: up{job="jaco"} == 0
@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus cannot scrape node {{ $labels.node }}.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconodeunreachable
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconodeunreachable
 
       - alert: JacoNodeNotReady
         expr: max(jaco_nodes{job="jaco"} - jaco_nodes_ready{job="jaco"}) > 0
@@ -24,7 +24,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Nodes that cannot run replicas: {{ $value }}."
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconodenotready
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconodenotready
 
       - alert: JacoNoLeader
         expr: jaco_raft_has_leader{job="jaco"} == 0
@@ -32,7 +32,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} has no leader.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jaconoleader
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jaconoleader
 
       - alert: JacoFirewallNotReady
         expr: jaco_firewall_ready{job="jaco"} == 0
@@ -40,7 +40,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The firewall of node {{ $labels.node }} is not ready.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacofirewallnotready
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacofirewallnotready
 
       - alert: JacoMeshPeerBroken
         expr: jaco_mesh_peer_broken{job="jaco"} == 1
@@ -48,7 +48,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The WireGuard link from {{ $labels.node }} to {{ $labels.peer }} is broken.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacomeshpeerbroken
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacomeshpeerbroken
 
       - alert: JacoCommitRefused
         expr: max(jaco_verification_head_refused{job="jaco"}) == 1
@@ -56,7 +56,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The head of the branch is refused, so no change is deployed.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocommitrefused
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocommitrefused
 
       - alert: JacoRepositoryUnreachable
         expr: max(jaco_sync_state{job="jaco", state="Unreachable"}) == 1
@@ -64,7 +64,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster cannot fetch the fleet repository.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacorepositoryunreachable
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacorepositoryunreachable
 
   - name: deployments
     rules:
@@ -74,7 +74,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Deployment {{ $labels.deployment }} is not healthy.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacodeploymentunhealthy
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacodeploymentunhealthy
 
       - alert: JacoDeploymentNotSynced
         expr: min by (deployment) (jaco_deployment_synced{job="jaco"}) == 0
@@ -82,7 +82,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Deployment {{ $labels.deployment }} does not run its newest revision.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacodeploymentnotsynced
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacodeploymentnotsynced
 
       - alert: JacoCrashLoop
         expr: max by (deployment, service) (jaco_service_crash_loop{job="jaco"}) == 1
@@ -90,7 +90,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Service {{ $labels.deployment }}/{{ $labels.service }} is in a crash loop.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocrashloop
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocrashloop
 
       - alert: JacoBackupFailed
         expr: max by (deployment, volume) (jaco_backup_state{job="jaco", state="failed"}) == 1
@@ -98,7 +98,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The last backup of {{ $labels.deployment }}/{{ $labels.volume }} failed.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupfailed
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupfailed
 
       - alert: JacoBackupOverdue
         expr: max by (deployment, volume) (jaco_backup_state{job="jaco", state="overdue"}) == 1
@@ -106,7 +106,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The backup of {{ $labels.deployment }}/{{ $labels.volume }} is overdue.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupoverdue
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupoverdue
 
       - alert: JacoBackupUnverified
         expr: max by (deployment, volume) (jaco_backup_state{job="jaco", state="unproved"}) == 1
@@ -114,7 +114,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The backup of {{ $labels.deployment }}/{{ $labels.volume }} could not be verified.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacobackupunverified
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacobackupunverified
 
       - alert: JacoCertificateProblem
         expr: max by (domain) (jaco_certificate_problem{job="jaco"}) == 1
@@ -122,7 +122,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.domain }} is missing or overdue for renewal.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacocertificateproblem
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacocertificateproblem
 
       - alert: JacoRouteErrors
         expr: |
@@ -132,7 +132,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 5% of the requests to {{ $labels.domain }} fail.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacorouteerrors
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacorouteerrors
 
       - alert: JacoReplicaScrapeFailed
         expr: up{job="replicas"} == 0 unless on (node) up{job="jaco"} == 0
@@ -140,7 +140,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape {{ $labels.deployment }}/{{ $labels.service }} on {{ $labels.node }}.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#jacoreplicascrapefailed
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#jacoreplicascrapefailed
 
   - name: machines
     rules:
@@ -153,7 +153,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Disk {{ $labels.device }} of node {{ $labels.node }} has under 10% free space.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#nodediskalmostfull
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#nodediskalmostfull
 
       - alert: NodeMemoryLow
         expr: min by (node) (node_memory_MemAvailable_bytes{deployment="node-exporter"} / node_memory_MemTotal_bytes) < 0.1
@@ -161,4 +161,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.node }} has under 10% available memory.
-          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/troubleshooting.md#nodememorylow
+          runbook_url: https://github.com/jaco-sh/jaco/blob/main/docs/operate/troubleshooting.md#nodememorylow
