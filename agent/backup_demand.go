@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -141,7 +142,7 @@ func (d *demands) finish(r *backupRun, b *cluster.Backup) {
 	case b.Saved.Equal(r.before.Saved): // nothing new was saved
 		result.Problem = b.Problem
 	case b.Unproved != "":
-		result.Problem = clip("verification failed: "+b.Unproved, maxReasonBytes)
+		result.Problem = display.Cut("verification failed: "+b.Unproved, maxReasonBytes)
 	default:
 		result.Saved, result.KeepUntil = b.Saved, r.keepUntil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -167,7 +168,7 @@ func (h *backupHistory) entries(name DataName) []cluster.BackupEntry {
 // entry describes a backup for the cluster's backup record. The parameter name is the volume's present
 // name, and self is this cluster's ID.
 func (b *BackupInfo) entry(name DataName, self string) cluster.BackupEntry {
-	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: clip(sanitize(b.Reason), maxReasonBytes)}
+	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: display.Cut(sanitize(b.Reason), maxReasonBytes)}
 	if b.Cluster != self {
 		e.Cluster = b.Cluster
 	}

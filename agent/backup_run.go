@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // runSet saves the volumes of a set. For each volume, it then verifies the backup, applies
@@ -36,7 +37,7 @@ func problemText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return clip(sanitize(err.Error()), maxReasonBytes)
+	return display.Cut(sanitize(err.Error()), maxReasonBytes)
 }
 
 // save saves the volumes of a set, and returns the results in the order of its runs.

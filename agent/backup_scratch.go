@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
@@ -437,7 +438,9 @@ func isFalseResult(answer string) bool {
 	return len(values) > 0 && slices.Contains([]string{"f", "false", "no", "0"}, values[len(values)-1])
 }
 
-func commandText(command []string) string { return clip(sanitize(strings.Join(command, " ")), 80) }
+func commandText(command []string) string {
+	return display.Cut(sanitize(strings.Join(command, " ")), 80)
+}
 
 // commandError describes the failure of a command, or returns nil if it succeeded.
 func commandError(log *slog.Logger, node string, command []string, status int, stderr string, err error) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -136,7 +137,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *B
 	}
 	for i := range warnings { // file names come from containers
 		w := &warnings[i]
-		w.Path, w.Message = clip(sanitize(w.Path), maxReasonBytes), clip(sanitize(w.Message), maxReasonBytes)
+		w.Path, w.Message = display.Cut(sanitize(w.Path), maxReasonBytes), display.Cut(sanitize(w.Message), maxReasonBytes)
 	}
 	return warnings
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -297,7 +298,7 @@ func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before
 			engine := v.EngineName(deployment)
 			next := before[engine]
 			if !next.at.After(time.Now()) {
-				next.delay = min(max(2*next.delay, relistDelay), maxRelistDelay)
+				next.delay = wait.Backoff{Min: relistDelay, Max: maxRelistDelay}.After(next.delay)
 				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engine).complete(), w.Cluster) != nil {
 					next.delay = relistDelay
 				}

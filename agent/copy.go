@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -178,11 +180,11 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 	case ctx.Err() != nil:
 		return 0, true
 	case err != nil && last: // the service was stopped for this pass, so retry slowly
-		r.Problem = clip(problemText(err), cluster.MaxCopyProblem)
+		r.Problem = display.Cut(problemText(err), cluster.MaxCopyProblem)
 		delay = wait.Backoff{Min: time.Minute, Max: maxFinalPassBackoff}.Delay(f.finalFailures)
 		f.finalFailures++
 	case err != nil:
-		r.Problem = clip(problemText(err), cluster.MaxCopyProblem)
+		r.Problem = display.Cut(problemText(err), cluster.MaxCopyProblem)
 		f.failures++
 		delay = f.cfg.backoff(f.failures)
 	case last:
@@ -255,7 +257,7 @@ func (k *copyKeeper) newVolume(v *cluster.Volume) (engine.Volume, error) {
 		return made, nil
 	}
 	view := k.Views.View()
-	for _, name := range slices.Concat([]string{v.Deployment}, sortedKeys(view.Deployments)) { // the deployment may have been renamed
+	for _, name := range slices.Concat([]string{v.Deployment}, slices.Sorted(maps.Keys(view.Deployments))) { // the deployment may have been renamed
 		a := view.Deployments[name]
 		for i := 0; a != nil && a.Desired != nil && i < len(a.Desired.Services); i++ {
 			r.Deployment = name

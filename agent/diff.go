@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -77,7 +78,7 @@ func (in *input) match() (own map[string]*engine.Container, strays []*engine.Con
 	for _, r := range in.assigned {
 		byID[r.ID] = r
 	}
-	for _, id := range sortedKeys(in.containers) {
+	for _, id := range slices.Sorted(maps.Keys(in.containers)) {
 		c := in.containers[id]
 		r, ok := byID[c.Labels[engine.LabelReplica]]
 		if !ok || c.Labels[engine.LabelSpec] != r.SpecHash || c.Labels[engine.LabelDeployment] != r.Deployment ||
@@ -379,7 +380,7 @@ func (d *differ) drift(r cluster.Replica, c *engine.Container) string {
 		}
 		want[name] = true
 	}
-	for _, name := range sortedKeys(c.Networks) {
+	for _, name := range slices.Sorted(maps.Keys(c.Networks)) {
 		if !want[name] {
 			return "the container was manually connected to network " + name
 		}
@@ -424,7 +425,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 		if len(attachments) > 0 {
 			first = attachments[0].find(c.Networks)
 		}
-	} else if names := sortedKeys(c.Networks); len(names) > 0 {
+	} else if names := slices.Sorted(maps.Keys(c.Networks)); len(names) > 0 {
 		first = names[0] // this node no longer knows the spec
 	}
 	if address := c.Networks[first]; address.IsValid() {

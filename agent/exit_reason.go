@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // maxReasonBytes limits the length of a reason, because every node stores it. maxHealthOutputBytes
@@ -67,7 +67,7 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
 		o.exitCode = exitInterrupted
 	}
-	o.reason = clip(sanitize(o.reason), maxReasonBytes)
+	o.reason = display.Cut(sanitize(o.reason), maxReasonBytes)
 	return o
 }
 
@@ -90,15 +90,4 @@ func sanitize(line string) string {
 		}
 		return r
 	}, line)
-}
-
-// clip truncates s to at most n bytes, at a rune boundary.
-func clip(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -96,7 +97,7 @@ func (x *executor) runHook(ctx context.Context, id string, h *desired.Hook, priv
 		status, output, err := x.engine.Exec(ctx, id, *h, privileges)
 		return result{status, output}, err
 	})
-	command := clip(strings.Join(h.Command, " "), 80)
+	command := display.Cut(strings.Join(h.Command, " "), 80)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", command, err)

@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -101,7 +103,7 @@ func (c *pathChecker) check(ctx context.Context, view *verified.View, snapshot S
 		}
 		own[h.Path], wanted[h.Path] = h, wanted[h.Path] || len(h.Writers) > 0
 	}
-	for _, path := range sortedKeys(wanted) {
+	for _, path := range slices.Sorted(maps.Keys(wanted)) {
 		h, claim := own[path], max(view.Claim, 1)
 		if !wanted[path] {
 			report.Paths = append(report.Paths, cluster.PathReport{Path: path})

@@ -129,7 +129,7 @@ func (k *imageKeeper) list(ctx context.Context) (map[string]engine.StoredImage, 
 
 func (k *imageKeeper) saveLocked() error {
 	list := make([]PulledImage, 0, len(k.known))
-	for _, id := range sortedKeys(k.known) {
+	for _, id := range slices.Sorted(maps.Keys(k.known)) {
 		list = append(list, k.known[id])
 	}
 	if err := k.Pulled.Save(list); err != nil {
@@ -281,7 +281,7 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 // records when each image became unneeded, and deletes the entries of images that have disappeared
 // or were tagged by another program.
 func expire(known map[string]PulledImage, stored map[string]engine.StoredImage, needed map[string]bool, now time.Time, keep time.Duration) (remove []engine.StoredImage) {
-	for _, id := range sortedKeys(known) {
+	for _, id := range slices.Sorted(maps.Keys(known)) {
 		p := known[id]
 		image, there := stored[id]
 		named := slices.ContainsFunc(image.Tags, func(tag string) bool { return !slices.Contains(p.Tags, tag) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // Container output may contain secrets, so it never leaves the node automatically. The last lines
@@ -110,7 +111,7 @@ func limitLines(lines []engine.LogLine) []engine.LogLine {
 // healthLines returns the output of a container's last failed healthcheck as log lines.
 func healthLines(c *engine.Container) []engine.LogLine {
 	var lines []engine.LogLine
-	for text := range strings.Lines(clip(c.HealthOutput, maxHealthOutputBytes)) {
+	for text := range strings.Lines(display.Cut(c.HealthOutput, maxHealthOutputBytes)) {
 		lines = append(lines, engine.LogLine{Time: time.Now(), Text: "healthcheck: " + sanitize(text)})
 	}
 	return lines

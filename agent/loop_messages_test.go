@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +30,7 @@ func idleLoop(t *testing.T) *loop {
 // known formats the loop's known containers.
 func (l *loop) known() string {
 	var out []string
-	for _, id := range sortedKeys(l.containers) {
+	for _, id := range slices.Sorted(maps.Keys(l.containers)) {
 		out = append(out, fmt.Sprintf("%s=%s", id, l.containers[id].Status))
 	}
 	return strings.Join(out, " ")

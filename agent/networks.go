@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -58,7 +59,7 @@ func (a *attachment) matches(engineName string) bool {
 
 // find returns the key of the given map that names this attachment's network, or "" if no key does.
 func (a *attachment) find(networks map[string]netip.Addr) string {
-	for _, name := range sortedKeys(networks) {
+	for _, name := range slices.Sorted(maps.Keys(networks)) {
 		if a.matches(name) {
 			return name
 		}

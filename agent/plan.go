@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -212,11 +213,11 @@ func (p *plan) String() string {
 	for _, key := range p.cancel {
 		fmt.Fprintf(&b, "cancel %s\n", key)
 	}
-	for _, id := range sortedKeys(p.outcomes) {
+	for _, id := range slices.Sorted(maps.Keys(p.outcomes)) {
 		o := p.outcomes[id]
 		fmt.Fprintf(&b, "outcome %s %s %q event=%s\n", id, o.phase, o.reason, o.event)
 	}
-	for _, id := range sortedKeys(p.waiting) {
+	for _, id := range slices.Sorted(maps.Keys(p.waiting)) {
 		fmt.Fprintf(&b, "waiting %s since %s\n", id, p.waiting[id].UTC().Format(time.TimeOnly))
 	}
 	for _, r := range p.reports {
@@ -265,13 +266,4 @@ func volumesString(r *cluster.ReportVolumes) string {
 		parts = append(parts, "and no others")
 	}
 	return strings.Join(parts, " ")
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // pressureCacheTTL is how long a reading is cached. The kernel's values are 10 s averages.
@@ -75,5 +77,5 @@ func parsePressure(text string) (float64, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("no \"some\" line with an avg10 field in %q", clip(text, 200))
+	return 0, fmt.Errorf("no \"some\" line with an avg10 field in %q", display.Cut(text, 200))
 }

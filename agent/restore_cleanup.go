@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -57,7 +58,7 @@ func abandonedRestore(mark engine.CopyMark, record *cluster.Volume) bool {
 // planRestoreCleanup plans the removal of volumes left by abandoned restores. It skips a volume
 // that a replica on this node is waiting for.
 func (d *differ) planRestoreCleanup() {
-	for _, name := range sortedKeys(d.recorded) {
+	for _, name := range slices.Sorted(maps.Keys(d.recorded)) {
 		v, present := d.volumes[name]
 		if !present || !abandonedRestore(v.Mark, d.recorded[name]) {
 			continue

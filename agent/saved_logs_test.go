@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -42,7 +44,7 @@ func (f *fakeLogFiles) Save(log SavedLog, read func(func(engine.LogLine) error) 
 func (f *fakeLogFiles) Saved(deployment string) (logs []SavedLog, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, container := range sortedKeys(f.about) {
+	for _, container := range slices.Sorted(maps.Keys(f.about)) {
 		if f.about[container].Deployment == deployment {
 			logs = append(logs, f.about[container])
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -245,7 +246,7 @@ func (k *replicaFiles) sweep(wanted func(replica string) bool) error {
 		k.mu.Unlock()
 	}
 	k.mu.Lock()
-	held := sortedKeys(k.held)
+	held := slices.Sorted(maps.Keys(k.held))
 	k.mu.Unlock()
 	var errs []error
 	for _, r := range held {

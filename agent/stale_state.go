@@ -3,6 +3,8 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/signing"
@@ -14,7 +16,7 @@ import (
 // containers run and stays in the history. In such a state, a missing assignment does not mean that a
 // container should stop.
 func newerContainer(snapshot Snapshot, containers map[string]engine.Container) string {
-	for _, id := range sortedKeys(containers) {
+	for _, id := range slices.Sorted(maps.Keys(containers)) {
 		c := containers[id]
 		revision, err := signing.ParseHash(c.Labels[engine.LabelRevision])
 		if err != nil {

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -160,7 +161,7 @@ func (d *differ) cancelObsolete(assigned []cluster.Replica) {
 	if d.view == nil {
 		return
 	}
-	for _, key := range sortedKeys(d.memory) {
+	for _, key := range slices.Sorted(maps.Keys(d.memory)) {
 		m := d.memory[key]
 		leaves := drifted[key] || m.outcome != nil && m.outcome.event == cluster.EventDriftCorrected
 		if !wanted[key] && (m.busy == actStart || m.busy == actDrain && !leaves) {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 
@@ -27,7 +28,7 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 	}
 	told := d.reportableVolumes()
 	report := &cluster.ReportVolumes{Node: d.node, Complete: !d.inventoryComplete}
-	for _, name := range sortedKeys(d.recorded) {
+	for _, name := range slices.Sorted(maps.Keys(d.recorded)) {
 		if _, there := d.volumes[name]; there {
 			continue
 		}
@@ -37,7 +38,7 @@ func (d *differ) inventory() *cluster.ReportVolumes {
 			report.Complete = true
 		}
 	}
-	for _, name := range sortedKeys(told) {
+	for _, name := range slices.Sorted(maps.Keys(told)) {
 		v := told[name]
 		r := d.recorded[name]
 		news := r == nil || !r.IsCopy() && (r.State != cluster.VolumePresent || v.Size != 0 && sizeDiffers(r.Size, v.Size))

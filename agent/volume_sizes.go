@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -91,7 +93,7 @@ func (d *differ) planMeasurements() {
 	if d.format < cluster.FormatRelease2 {
 		return
 	}
-	for _, name := range sortedKeys(d.measureAt) {
+	for _, name := range slices.Sorted(maps.Keys(d.measureAt)) {
 		_, present := d.volumes[name]
 		switch due := d.measureAt[name]; {
 		case !present || d.recorded[name] == nil:

@@ -2,9 +2,7 @@ package cluster
 
 import (
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -152,4 +150,3 @@ func entryWith(path []protoreflect.FieldDescriptor, value protoreflect.Value) *j
 	}
 	return entry
 }
-

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -97,7 +98,7 @@ func (c *ReportCopy) apply(t *applier) error {
 // describe returns the message of the command's audit record.
 func (c *ReportCopy) describe(r *AuditRecord) string {
 	r.Node = c.Node
-	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, SizeText(c.Copied), SizeText(c.Size), c.DockerName)
+	text := fmt.Sprintf("node %s has copied %s of %s of volume %s", c.Node, display.Size(c.Copied), display.Size(c.Size), c.DockerName)
 	switch {
 	case c.Problem != "":
 		return text + ", and is stalled: " + c.Problem

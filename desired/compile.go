@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -333,7 +334,7 @@ func (b *builder) deployment() *Deployment {
 	}
 	b.checkOverlayServices()
 	b.imageUpdates(b.tree, b.rep)
-	for _, name := range sortedKeys(b.project.Services) {
+	for _, name := range slices.Sorted(maps.Keys(b.project.Services)) {
 		d.Services = append(d.Services, b.service(b.project.Services[name]))
 		if b.budget.exceeded() {
 			return d
@@ -391,13 +392,4 @@ func (b *builder) checkObjectName(section, name string) {
 	if len(name) > MaxName || !objectName.MatchString(name) {
 		b.failf([]string{section, name}, "invalid name: use at most %d letters, digits, . _ and -", MaxName)
 	}
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

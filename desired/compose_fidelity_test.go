@@ -2,6 +2,7 @@ package desired
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,14 +96,14 @@ func compareService(t *testing.T, c *Container, svc types.ServiceConfig) {
 		"user":        {svc.User, c.User},
 		"working_dir": {svc.WorkingDir, c.WorkingDir},
 		"hostname":    {svc.Hostname, c.Hostname},
-		"networks":    {sortedKeys(svc.Networks), networks},
+		"networks":    {slices.Sorted(maps.Keys(svc.Networks)), networks},
 		"mounts":      {wantTargets, targets},
 		"shm_size":    {int64(svc.ShmSize), c.ShmSize},
 		"sysctls":     {map[string]string(svc.Sysctls), c.Sysctls},
 		"read_only":   {svc.ReadOnly, c.ReadOnly},
 		"dns_search":  {[]string(svc.DNSSearch), c.DNSSearch},
 	}
-	for _, name := range sortedKeys(pairs) {
+	for _, name := range slices.Sorted(maps.Keys(pairs)) {
 		if diff := cmp.Diff(pairs[name][0], pairs[name][1], cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("%s: %s (-compose +ours):\n%s", svc.Name, name, diff)
 		}

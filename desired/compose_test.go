@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -245,7 +246,7 @@ func TestMergeLikeCompose(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		fields := func(label string) string {
 			var b strings.Builder
-			for _, name := range sortedKeys(spellings) {
+			for _, name := range slices.Sorted(maps.Keys(spellings)) {
 				if n := rapid.IntRange(-1, len(spellings[name])-1).Draw(r, label+name); n >= 0 {
 					fmt.Fprintf(&b, "    %s: %s\n", name, spellings[name][n])
 				}

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -46,7 +47,7 @@ func Diff(old, new *Deployment) []Change {
 	}
 	routes := routeChanges(old, new)
 	var out []Change
-	for _, name := range sortedKeys(names) {
+	for _, name := range slices.Sorted(maps.Keys(names)) {
 		switch a, b := old.Service(name), new.Service(name); {
 		case a == nil:
 			out = append(out, Change{Service: name, Kind: Added})

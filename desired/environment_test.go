@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -50,7 +51,7 @@ volumes:
 		"db.sops.env", sealedFile(t, "good/dotenv/db.sops.env"), "all.sops.yaml", sealedFile(t, "good/yaml/all.sops.yaml"),
 		"conf/site.conf", "site", "conf/more/extra.conf", "extra")
 	want := mustCompileIn(t, before, "shop", "")
-	names := sortedKeys(before)
+	names := slices.Sorted(maps.Keys(before))
 	for moved := range 1 << len(names) {
 		after := files("env/prod/.gitkeep", "")
 		for i, name := range names {
@@ -62,10 +63,10 @@ volumes:
 		}
 		got := mustCompileIn(t, after, "shop", "prod")
 		if got.Services[0].SpecHash != want.Services[0].SpecHash {
-			t.Fatalf("the spec hash changed with the files %q:\n%s", sortedKeys(after), cmp.Diff(want.Services[0].Container, got.Services[0].Container))
+			t.Fatalf("the spec hash changed with the files %q:\n%s", slices.Sorted(maps.Keys(after)), cmp.Diff(want.Services[0].Container, got.Services[0].Container))
 		}
 		if diff := cmp.Diff(want.Volumes, got.Volumes); diff != "" || got.Name != "shop" || got.Routes[0].Key() != want.Routes[0].Key() {
-			t.Fatalf("with the files %q: name %s, routes %v, volumes:\n%s", sortedKeys(after), got.Name, got.Routes, diff)
+			t.Fatalf("with the files %q: name %s, routes %v, volumes:\n%s", slices.Sorted(maps.Keys(after)), got.Name, got.Routes, diff)
 		}
 	}
 }

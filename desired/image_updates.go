@@ -241,7 +241,7 @@ func SetImageTags(text string, tags map[string]string) string {
 	if s := out.String(); s != "" && !strings.HasSuffix(s, "\n") {
 		out.WriteString("\n")
 	}
-	for _, variable := range sortedKeys(tags) {
+	for _, variable := range slices.Sorted(maps.Keys(tags)) {
 		if !done[variable] {
 			out.WriteString(variable + "=" + tags[variable] + "\n")
 		}

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -143,7 +144,7 @@ func (b *builder) noteImageVariables() {
 	if b.usesImagesFileAsEnv() {
 		return
 	}
-	unused := slices.DeleteFunc(sortedKeys(variables), func(name string) bool { return used[name] })
+	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(variables)), func(name string) bool { return used[name] })
 	for _, name := range unused[:min(len(unused), maxUnusedVariables)] {
 		b.layerReport(variables[name].file).notef(variables[name].line, "", "%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
 			truncate(name, maxQuoted))

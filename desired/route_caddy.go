@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -38,7 +39,7 @@ type caddyDirective struct {
 
 func readCaddySites(labels map[string]string) map[string]*caddySite {
 	sites := map[string]*caddySite{}
-	for _, key := range sortedKeys(labels) {
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		m := caddyLabel.FindStringSubmatch(key)
 		if m == nil {
 			continue
@@ -132,7 +133,7 @@ func (s *caddySite) routes(owner string) (site proxyRoute, proxied []proxyRoute)
 func caddyRoutes(services []proxiedService) (routes []proxyRoute) {
 	for _, s := range services {
 		sites := readCaddySites(s.labels)
-		for _, prefix := range sortedKeys(sites) {
+		for _, prefix := range slices.Sorted(maps.Keys(sites)) {
 			addresses := commaList(sites[prefix].addresses)
 			switch {
 			case len(addresses) == 0: // global options, which apply to all sites

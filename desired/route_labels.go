@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -246,7 +247,7 @@ func chooseRoutes(routes []proxyRoute, existing []Route) (chosen map[string]*pro
 // foldRedirects removes the redirects from chosen, and adds each to redirect_from of its target. It
 // returns the redirects for which that is not possible.
 func foldRedirects(chosen map[string]*proxyRoute) (left []*proxyRoute) {
-	addresses := sortedKeys(chosen)
+	addresses := slices.Sorted(maps.Keys(chosen))
 	for _, address := range addresses {
 		r := chosen[address]
 		if r.redirectTo == "" {
@@ -272,7 +273,7 @@ func foldRedirects(chosen map[string]*proxyRoute) (left []*proxyRoute) {
 func (b *builder) noteSuggestions(routes map[string]*proxyRoute) {
 	type place struct{ service, field string }
 	suggested, secrets := map[place][]string{}, map[string]bool{}
-	for _, address := range sortedKeys(routes) {
+	for _, address := range slices.Sorted(maps.Keys(routes)) {
 		r := routes[address]
 		at := place{r.service, r.field}
 		suggested[at] = append(suggested[at], r.yaml())

@@ -41,12 +41,12 @@ func nginxProxyRoutes(services []proxiedService) (routes []proxyRoute) {
 		if env["VIRTUAL_HOST_MULTIPORTS"] != "" {
 			hosts = []string{""}
 		}
-		for _, name := range sortedKeys(env) {
+		for _, name := range slices.Sorted(maps.Keys(env)) {
 			if len(hosts) > 0 && nginxProxyVariable.MatchString(name) && !nginxProxyHarmless.MatchString(name+"="+env[name]) {
 				r.block("the variable " + name)
 			}
 		}
-		for _, key := range sortedKeys(s.labels) {
+		for _, key := range slices.Sorted(maps.Keys(s.labels)) {
 			if strings.HasPrefix(key, "com.github.nginx-proxy.") && !nginxProxyHarmlessLabel.MatchString(key) {
 				r.block("the label " + quoted(key))
 			}

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -52,7 +53,7 @@ type traefikLabels struct {
 func readTraefikLabels(labels map[string]string, middlewares traefikObjects) traefikLabels {
 	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
 	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
-	for _, written := range sortedKeys(labels) {
+	for _, written := range slices.Sorted(maps.Keys(labels)) {
 		key, value := strings.ToLower(written), labels[written]
 		if !strings.HasPrefix(key, "traefik.") {
 			continue
@@ -86,7 +87,7 @@ func traefikRoutes(services []proxiedService) (routes []proxyRoute) {
 		}
 	}
 	for i, l := range labels {
-		for _, name := range sortedKeys(l.routers) {
+		for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 			if l.disabled || len(routes) > maxProxyRoutes {
 				break
 			}
@@ -105,7 +106,7 @@ func traefikRoutes(services []proxiedService) (routes []proxyRoute) {
 
 func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects) {
 	r.priority = len(options["rule"])
-	for _, option := range sortedKeys(options) {
+	for _, option := range slices.Sorted(maps.Keys(options)) {
 		switch value := options[option]; {
 		case option == "service", traefikHarmlessRouter.MatchString(option):
 		case option == "middlewares":
@@ -141,7 +142,7 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 		if options == nil {
 			r.block("the middleware " + quoted(names[i]) + " (defined elsewhere)")
 		}
-		for _, option := range sortedKeys(options) {
+		for _, option := range slices.Sorted(maps.Keys(options)) {
 			if option == "chain.middlewares" {
 				names = append(names, commaList(options[option])...)
 			} else if !r.applyTraefikOption(traefikName(names[i]), option, options) {
@@ -166,7 +167,7 @@ func (r *proxyRoute) applyTraefikService(reference string, services traefikObjec
 			options = only
 		}
 	}
-	for _, option := range sortedKeys(options) {
+	for _, option := range slices.Sorted(maps.Keys(options)) {
 		switch value := options[option]; {
 		case option == "loadbalancer.server.port" && number(value) != "":
 			r.port = value

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,7 +123,7 @@ func TestScheduleByTheClock(t *testing.T) {
 		"Africa/Cairo":        {time.Date(2026, 4, 23, 22, 0, 0, 0, time.UTC), time.Date(2026, 10, 29, 21, 0, 0, 0, time.UTC)}, // at midnight
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		zone := rapid.SampledFrom(sortedKeys(changes)).Draw(t, "zone")
+		zone := rapid.SampledFrom(slices.Sorted(maps.Keys(changes))).Draw(t, "zone")
 		change := rapid.SampledFrom(changes[zone]).Draw(t, "change")
 		fields := []string{drawField(t, 0, 59), drawField(t, 0, 23), "*", "*", "*"}
 		if rapid.Bool().Draw(t, "days") {

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ var pluginDomains = []string{"cdi.k8s.io", "nri.io", "noderesource.dev"}
 // which keys that runtime interprets.
 func (b *builder) annotations(svc types.ServiceConfig) map[string]string {
 	otherRuntime := svc.Runtime != "" && svc.Runtime != "runc"
-	for _, key := range sortedKeys(svc.Annotations) {
+	for _, key := range slices.Sorted(maps.Keys(svc.Annotations)) {
 		if otherRuntime || isRuntimeAnnotation(key) {
 			b.need(privilegeAnnotation+key, "the container runtime may act on this annotation", "services", svc.Name, "annotations", key)
 		}

@@ -133,7 +133,7 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 			delete(env, name)
 		}
 	}
-	for _, name := range sortedKeys(env) {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
 		b.budget.spend(len(env[name]), 1)
 		if err := envNameError(name); err != nil {
 			b.failf([]string{"services", svc.Name, "environment"}, "%s: %s", quoted(name), err)
@@ -201,7 +201,7 @@ func (b *builder) labels(labels map[string]string, place []string) map[string]st
 		return nil
 	}
 	out := make(map[string]string, len(labels))
-	for _, name := range sortedKeys(labels) {
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		if strings.HasPrefix(name, reservedLabelPrefix) {
 			b.failf(append(slices.Clone(place), name), "refused, not planned: labels that start with %s are reserved for JACO", reservedLabelPrefix)
 		}
@@ -247,7 +247,7 @@ func (b *builder) healthcheck(svc types.ServiceConfig) *Healthcheck {
 
 func (b *builder) extraHosts(svc types.ServiceConfig) []string {
 	var out []string
-	for _, name := range sortedKeys(svc.ExtraHosts) {
+	for _, name := range slices.Sorted(maps.Keys(svc.ExtraHosts)) {
 		for _, address := range svc.ExtraHosts[name] {
 			place := []string{"services", svc.Name, "extra_hosts", name}
 			if _, err := netip.ParseAddr(address); address == hostGateway {

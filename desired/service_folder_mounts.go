@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -71,7 +72,7 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 	}
 	m.Kind, m.Volume = VolumeMount, folderVolume(name)
 	b.notef(place, "%s is not in the deployment's folder, so the volume %s is mounted instead and starts empty", quoted(v.Source), m.Volume)
-	for _, volume := range sortedKeys(b.folders) {
+	for _, volume := range slices.Sorted(maps.Keys(b.folders)) {
 		if other := b.folders[volume]; strings.HasPrefix(other, name+"/") || strings.HasPrefix(name, other+"/") {
 			b.notef(place, "%s and %s are separate volumes: files in one are not visible in the other", quoted(v.Source), quoted(other))
 		}

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 
@@ -25,7 +26,7 @@ func (b *builder) hooks(service, field string, hooks []types.ServiceHook) []Hook
 			b.failf(at, "a command is missing")
 		}
 		hook := Hook{Command: h.Command, User: h.User, WorkingDir: h.WorkingDir, Privileged: h.Privileged}
-		for _, name := range sortedKeys(h.Environment) {
+		for _, name := range slices.Sorted(maps.Keys(h.Environment)) {
 			value, ok := b.variablesAt(append(slices.Clone(at), "environment", name)...)[name]
 			if v := h.Environment[name]; v != nil {
 				value, ok = *v, true

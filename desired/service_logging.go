@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -27,7 +28,7 @@ func (b *builder) logging(svc types.ServiceConfig) Logging {
 	case l.Driver == "fluentd" && l.Options["fluentd-address"] == "":
 		b.need(privilegeLogging+l.Driver, "fluentd without fluentd-address sends to the node itself", append(at, "driver")...)
 	}
-	for _, name := range sortedKeys(l.Options) {
+	for _, name := range slices.Sorted(maps.Keys(l.Options)) {
 		if why := logReach(name, l.Options[name]); why != "" {
 			b.need(privilegeLogging+l.Driver, why, append(slices.Clone(at), "options", name)...)
 		}

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -9,7 +10,7 @@ import (
 // if NAME is the container_name of a service.
 func (b *builder) joinedNetwork(text string) NetworkMode {
 	if name, found := strings.CutPrefix(text, "container:"); found && name != "" {
-		for _, service := range sortedKeys(b.project.Services) {
+		for _, service := range slices.Sorted(maps.Keys(b.project.Services)) {
 			if b.project.Services[service].ContainerName == name {
 				return NetworkMode(serviceNetwork + service)
 			}

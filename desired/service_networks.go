@@ -2,6 +2,7 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,7 +19,7 @@ const bridgeMark = ".jaco-"
 // attachments returns the networks of a service, sorted by name. A list in jaco.yaml overrides the
 // compose file.
 func (b *builder) attachments(svc types.ServiceConfig, over *overlayService) []Attachment {
-	names := sortedKeys(svc.Networks)
+	names := slices.Sorted(maps.Keys(svc.Networks))
 	if svc.NetworkMode != "" {
 		if over.networks != nil {
 			b.failOverlayf(over.networks, "service %s cannot have networks, because the compose file sets its network_mode", quoted(svc.Name))
@@ -70,7 +71,7 @@ func (b *builder) networks(d *Deployment) []Network {
 			used[a.Network] = true
 		}
 	}
-	names := sortedKeys(b.project.Networks)
+	names := slices.Sorted(maps.Keys(b.project.Networks))
 	if _, ok := b.project.Networks[defaultNetwork]; !ok {
 		names = append(names, defaultNetwork)
 		slices.Sort(names)
@@ -83,7 +84,7 @@ func (b *builder) networks(d *Deployment) []Network {
 		if !slices.Contains([]string{"", "bridge", "overlay"}, config.Driver) {
 			b.failf(append(place, "driver"), "%s", refused(notPlanned, quoted(config.Driver)+" is not bridge; remove the driver, because JACO connects the nodes itself"))
 		}
-		for _, option := range sortedKeys(config.DriverOpts) {
+		for _, option := range slices.Sorted(maps.Keys(config.DriverOpts)) {
 			at := append(slices.Clone(place), "driver_opts", option)
 			if slices.Contains(isolatingDriverOptions, option) {
 				b.failf(at, "%s", refused(notPlanned, "JACO creates the bridges and does not support this option; to isolate services, put them on separate networks"))
@@ -105,7 +106,7 @@ func (b *builder) networks(d *Deployment) []Network {
 
 func (b *builder) dependencies(svc types.ServiceConfig) []Dependency {
 	var out []Dependency
-	for _, name := range sortedKeys(svc.DependsOn) {
+	for _, name := range slices.Sorted(maps.Keys(svc.DependsOn)) {
 		place := []string{"services", svc.Name, "depends_on", name}
 		d := Dependency{Service: name, Required: svc.DependsOn[name].Required, Restart: svc.DependsOn[name].Restart}
 		switch condition := svc.DependsOn[name].Condition; condition {

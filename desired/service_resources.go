@@ -2,7 +2,9 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -94,7 +96,7 @@ func (b *builder) disks(config *types.BlkioConfig) []Disk {
 		of(d.Path).Writes = int64(d.Rate)
 	}
 	var out []Disk
-	for _, path := range sortedKeys(byPath) {
+	for _, path := range slices.Sorted(maps.Keys(byPath)) {
 		out = append(out, *byPath[path])
 	}
 	return out
@@ -117,7 +119,7 @@ func widenFloat(f float32) float64 {
 
 func (b *builder) ulimits(svc types.ServiceConfig) []Ulimit {
 	var out []Ulimit
-	for _, name := range sortedKeys(svc.Ulimits) {
+	for _, name := range slices.Sorted(maps.Keys(svc.Ulimits)) {
 		u := svc.Ulimits[name]
 		if u == nil {
 			continue

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -17,8 +18,8 @@ type fixedAddress struct {
 // That is reported as a problem, which suggests using the service's name.
 func (b *builder) checkFixedAddresses(d *Deployment) {
 	var all []fixedAddress
-	for _, service := range sortedKeys(b.project.Services) {
-		for _, network := range sortedKeys(b.project.Services[service].Networks) {
+	for _, service := range slices.Sorted(maps.Keys(b.project.Services)) {
+		for _, network := range slices.Sorted(maps.Keys(b.project.Services[service].Networks)) {
 			config := b.project.Services[service].Networks[network]
 			if config == nil {
 				continue
@@ -52,7 +53,7 @@ func (b *builder) checkAddressReferences(s *Service, all []fixedAddress) {
 			}
 		}
 	}
-	for _, name := range sortedKeys(c.Environment) {
+	for _, name := range slices.Sorted(maps.Keys(c.Environment)) {
 		look(c.Environment[name], "", "environment", name)
 	}
 	look(strings.Join(c.Command, "\n"), "", "command")

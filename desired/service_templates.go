@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,7 +42,7 @@ func (s *Service) Expand(task Task) (hostname string, environment map[string]str
 		return "", nil, fmt.Errorf("hostname: %w", err)
 	}
 	environment = maps.Clone(c.Environment)
-	for _, name := range sortedKeys(environment) {
+	for _, name := range slices.Sorted(maps.Keys(environment)) {
 		if environment[name], err = s.expand(environment[name], task); err != nil {
 			return "", nil, fmt.Errorf("environment.%s: %w", name, err)
 		}
@@ -117,7 +118,7 @@ func (b *builder) applyTemplates(s *Service, svc types.ServiceConfig) {
 		}
 	}
 	check(s.Container.Hostname, "hostname")
-	for _, name := range sortedKeys(s.Container.Environment) {
+	for _, name := range slices.Sorted(maps.Keys(s.Container.Environment)) {
 		check(s.Container.Environment[name], "environment", name)
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"maps"
 	"net/netip"
+	"slices"
 	"strconv"
 )
 
@@ -92,7 +94,7 @@ func (f *encodedFields) pairs(name string, v map[string]string) {
 		return
 	}
 	var data []byte
-	for _, key := range sortedKeys(v) {
+	for _, key := range slices.Sorted(maps.Keys(v)) {
 		data = appendBytes(data, []byte(key))
 		data = appendBytes(data, []byte(v[key]))
 	}

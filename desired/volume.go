@@ -3,6 +3,7 @@ package desired
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,7 +33,7 @@ func (b *builder) volumes(d *Deployment) []Volume {
 			out = append(out, Volume{Name: name, Folder: true})
 		}
 	}
-	for _, name := range sortedKeys(b.project.Volumes) {
+	for _, name := range slices.Sorted(maps.Keys(b.project.Volumes)) {
 		v := b.volume(name, b.project.Volumes[name])
 		if used[name] {
 			b.checkHome(d, v)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // NoteOf extracts the public metadata of a value in the certificate storage, for display in status.
@@ -34,7 +35,7 @@ func NoteOf(key string, value []byte) cluster.CertificateNote {
 		if err := json.Unmarshal(value, &order); err != nil {
 			return cluster.CertificateNote{}
 		}
-		return cluster.CertificateNote{Reason: truncateNote(order.Reason), Next: order.Next}
+		return cluster.CertificateNote{Reason: display.Cut(order.Reason, maxNoteText), Next: order.Next}
 	}
 	return cluster.CertificateNote{}
 }
@@ -45,15 +46,8 @@ func NoteOfCertificate(leaf *x509.Certificate) cluster.CertificateNote {
 	if organization := strings.Join(leaf.Issuer.Organization, ", "); organization != "" && !strings.Contains(issuer, organization) {
 		issuer = strings.TrimSpace(organization + " " + issuer)
 	}
-	return cluster.CertificateNote{Issuer: truncateNote(issuer), NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
+	return cluster.CertificateNote{Issuer: display.Cut(issuer, maxNoteText), NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
 }
 
 // maxNoteText limits each text in a note, in bytes, because the text comes from an external CA.
 const maxNoteText = 512
-
-func truncateNote(text string) string {
-	if len(text) > maxNoteText {
-		text = text[:maxNoteText]
-	}
-	return strings.ToValidUTF8(text, "")
-}

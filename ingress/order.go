@@ -10,6 +10,8 @@ import (
 
 	"github.com/caddyserver/certmagic"
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // Order is the retry state of a domain whose certificate could not be obtained. The state is stored
@@ -115,11 +117,7 @@ func reasonOf(err error) string {
 			text += "; " + sub.Detail
 		}
 	}
-	text = strings.Join(strings.Fields(text), " ")
-	if len(text) > maxReason {
-		text = strings.ToValidUTF8(text[:maxReason], "") + "…"
-	}
-	return text
+	return display.Shorten(strings.Join(strings.Fields(text), " "), maxReason)
 }
 
 // limitEnds parses the "retry after" time in a Let's Encrypt rate limit message. It falls back to

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 const (
@@ -152,7 +154,7 @@ func (p *pool) failed(b *backend, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.failures.Store(0)
-	b.ejectedUntil.Store(now.Add(min(minEjection<<min(b.ejections, 8), maxEjection)).UnixNano())
+	b.ejectedUntil.Store(now.Add(wait.Backoff{Min: minEjection, Max: maxEjection}.Delay(b.ejections)).UnixNano())
 	b.ejections++
 }
 

@@ -48,7 +48,7 @@ func (r *retries) schedule(name string, order Order) {
 	r.mu.Lock()
 	next := retry{at: order.Next, order: order}
 	if order.Held {
-		next.backoff = max(minCheckInterval, min(2*r.due[name].backoff, maxCheckInterval))
+		next.backoff = wait.Backoff{Min: minCheckInterval, Max: maxCheckInterval}.After(r.due[name].backoff)
 		next.at = r.server.options.Now().Add(next.backoff)
 	}
 	r.due[name] = next
@@ -72,7 +72,7 @@ func (r *retries) checkStalled(name string, certified bool) bool {
 	if known && now.Before(o.at) {
 		return false
 	}
-	o.backoff = max(minCheckInterval, min(2*o.backoff, maxCheckInterval))
+	o.backoff = wait.Backoff{Min: minCheckInterval, Max: maxCheckInterval}.After(o.backoff)
 	o.at = now.Add(o.backoff)
 	r.stalled[name] = o
 	if known {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/mesh/bridge"
 	"github.com/jaco-sh/jaco/mesh/firewall"
 	"github.com/jaco-sh/jaco/mesh/vacant"
@@ -74,7 +75,7 @@ func (m *Mesh) syncHost(ctx context.Context) {
 			}
 			continue
 		}
-		pause = min(max(2*pause, minRetryBackoff), maxRetryBackoff)
+		pause = wait.Backoff{Min: minRetryBackoff, Max: maxRetryBackoff}.After(pause)
 		m.deps.Logger.Warn("cannot apply the network configuration; retrying", "error", err, "after", pause)
 		timer.Reset(pause)
 	}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -147,7 +147,7 @@ func message(differences []string) string {
 		case i > 0:
 			return fmt.Sprintf("%s; and %d more", text, len(differences)-i)
 		default:
-			text = strings.ToValidUTF8(d[:left], "") + "…"
+			text = display.Shorten(d, left)
 		}
 	}
 	return text

@@ -239,7 +239,7 @@ func (m *Mesh) syncDNS(ctx context.Context) {
 			pause = listenPollInterval
 		case <-timer.C:
 			m.publish()
-			pause = min(2*pause, resyncInterval)
+			pause = wait.Backoff{Max: resyncInterval}.After(pause)
 		}
 		if listening(m.deps.DNS.Status()) {
 			pause = resyncInterval

@@ -108,7 +108,7 @@ func (f *reconciler[C]) repairLoop(m *Mesh) func(context.Context) {
 			case repaired:
 				pause = repairDelay
 			default:
-				pause = min(2*pause, maxRepairDelay)
+				pause = wait.Backoff{Max: maxRepairDelay}.After(pause)
 			}
 			if err != nil && ctx.Err() == nil {
 				m.deps.Logger.Warn("cannot undo a change that another program made to the network configuration", "facility", f.name, "error", err)

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -67,7 +68,7 @@ func (p *pass) retryRequested() {
 		return
 	}
 	waiting := p.accepted.WaitingRetries(p.in.Requests, p.now)
-	for _, name := range sortedKeys(waiting) {
+	for _, name := range slices.Sorted(maps.Keys(waiting)) {
 		q, a := waiting[name], p.accepted.Deployments[name]
 		st := cluster.DeploymentStatus{Name: name}
 		if i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name }); i >= 0 {

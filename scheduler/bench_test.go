@@ -2,6 +2,8 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -69,7 +71,7 @@ func BenchmarkComputeFull(b *testing.B) {
 // nodes.
 func BenchmarkComputePreferences(b *testing.B) {
 	m := fleet(b)
-	for i, name := range sortedKeys(m.nodes) {
+	for i, name := range slices.Sorted(maps.Keys(m.nodes)) {
 		m.label(name, "rack", fmt.Sprint(i/2))
 	}
 	for _, a := range m.view.Deployments {

@@ -137,12 +137,3 @@ func (p *pass) remains(r *cluster.Replica) bool { return active(r) || p.lost[r] 
 
 // active reports whether a replica may still have a container.
 func active(r *cluster.Replica) bool { return !r.Phase.Final() }
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}

@@ -23,7 +23,7 @@ func (m *sim) setAvailability(node string, a desired.NodeAvailability) {
 }
 
 func (w *world) drawAvailability(t *rapid.T) {
-	if name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node"); !w.isRemoved(name) {
+	if name := rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node"); !w.isRemoved(name) {
 		w.setAvailability(name, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
 	}
 }

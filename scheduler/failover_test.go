@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +35,7 @@ func newLossSim(t *testing.T, options ...func(*desired.Volume)) (m *sim, holder 
 
 // reportFencing makes every node report that it fences its volumes.
 func (m *sim) reportFencing() {
-	for _, node := range sortedKeys(m.nodes) {
+	for _, node := range slices.Sorted(maps.Keys(m.nodes)) {
 		report := &cluster.ReportFencing{Node: node}
 		for _, v := range copyRecords(m.volumes.records) {
 			report.Volumes = append(report.Volumes, v.DockerName)

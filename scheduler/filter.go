@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -207,7 +208,7 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 	case refusedNetworkPath:
 		return has + " not mounted the network file system of the service's host path (mount it, then restart jacod on the node)"
 	case refusedMemory:
-		return has + " too little unreserved memory (the replica needs " + formatBytes(spec.Container.Resources.MemoryReservation) + ")"
+		return has + " too little unreserved memory (the replica needs " + display.ExactSize(spec.Container.Resources.MemoryReservation) + ")"
 	case refusedCPU:
 		cores := float64(spec.Container.Resources.CPUReservation) / 1e9
 		return has + " too little unreserved CPU (the replica needs " + strconv.FormatFloat(cores, 'g', -1, 64) + ")"

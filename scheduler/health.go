@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -73,7 +74,7 @@ func Health(in Input) []DeploymentHealth {
 		d.Services = append(d.Services, p.serviceHealth(s))
 	}
 	all := make([]DeploymentHealth, 0, len(byName))
-	for _, name := range sortedKeys(byName) {
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		d := byName[name]
 		d.State, d.Reason = combineHealth(d.Services)
 		if d.State == status.HealthSuspended && p.hasTriggers(name) {

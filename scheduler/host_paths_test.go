@@ -62,8 +62,8 @@ func (m *sim) checkPaths() {
 	for _, h := range m.state.Read().HostPaths() {
 		records[h.Key()] = h
 	}
-	for _, node := range sortedKeys(m.nodes) {
-		for _, path := range sortedKeys(wanted) {
+	for _, node := range slices.Sorted(maps.Keys(m.nodes)) {
+		for _, path := range slices.Sorted(maps.Keys(wanted)) {
 			content := m.paths[node+path]
 			if content == "" {
 				content = cluster.PathEmpty
@@ -498,7 +498,7 @@ func TestHostPathsStayOnOneNode(t *testing.T) {
 		for _, node := range nodes {
 			m.node(node, cluster.NodeReady)
 		}
-		for _, name := range sortedKeys(m.view.Deployments) {
+		for _, name := range slices.Sorted(maps.Keys(m.view.Deployments)) {
 			m.accept(name, svc("backup", "last", 1, reads("/srv")), svc("db", "last", 1, writes("/srv/db")))
 		}
 		want := strings.Repeat("backup@"+home+" ", len(m.view.Deployments)) + strings.Repeat("db@"+home+" ", len(m.view.Deployments))

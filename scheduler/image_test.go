@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -205,7 +206,7 @@ func TestNoStopWithoutTheImage(t *testing.T) {
 		m.accept("shop", svc("web", "v1", replicas, shape))
 		m.settle(1000)
 		wanted, here := "web:v1", map[string]map[string]bool{}
-		for _, n := range sortedKeys(m.nodes) {
+		for _, n := range slices.Sorted(maps.Keys(m.nodes)) {
 			here[n] = map[string]bool{}
 		}
 		// hear makes every node report its missing images, as the agent does.
@@ -233,7 +234,7 @@ func TestNoStopWithoutTheImage(t *testing.T) {
 				wanted = fmt.Sprintf("web:v%d", rapid.IntRange(2, 9).Draw(t, "version"))
 				m.accept("shop", svc("web", strings.TrimPrefix(wanted, "web:"), replicas, shape))
 			}
-			node := rapid.SampledFrom(sortedKeys(m.nodes)).Draw(t, "node")
+			node := rapid.SampledFrom(slices.Sorted(maps.Keys(m.nodes))).Draw(t, "node")
 			m.setAvailability(node, rapid.SampledFrom([]desired.NodeAvailability{desired.NodeActive, desired.NodePause, desired.NodeDrain}).Draw(t, "availability"))
 			for range 400 {
 				hear()

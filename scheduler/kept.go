@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -125,7 +126,7 @@ func (p *pass) applyKept() {
 			}
 		}
 	}
-	for _, name := range sortedKeys(p.kept) {
+	for _, name := range slices.Sorted(maps.Keys(p.kept)) {
 		if !known[name] && len(p.kept[name]) > 0 {
 			p.in.Deployments = append(p.in.Deployments, cluster.DeploymentStatus{Name: name, Kept: p.kept[name]})
 		}

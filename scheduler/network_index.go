@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -21,7 +22,7 @@ type networkIndex struct {
 func (x *networkIndex) update(view *verified.View, services int) {
 	if x.view == nil || !sameNetworkNames(x.view, view) {
 		x.declared = view.Networks()
-		x.names = sortedKeys(x.declared)
+		x.names = slices.Sorted(maps.Keys(x.declared))
 		x.numbers = make(map[string]int32, len(x.names))
 		for i, name := range x.names {
 			x.numbers[name] = int32(i)

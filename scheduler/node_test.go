@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -75,7 +76,7 @@ func (m *sim) sweep() (cleaned bool) {
 			delete(m.containers, id)
 		}
 	}
-	for _, name := range sortedKeys(m.mesh.nodes) {
+	for _, name := range slices.Sorted(maps.Keys(m.mesh.nodes)) {
 		if m.mesh.nodes[name].UncleanSince != 0 && m.nodes[name].State == cluster.NodeReady {
 			m.must(meshReport(name, m.index))
 			cleaned = true
@@ -93,7 +94,7 @@ func (m *sim) perNode(service string) string {
 		}
 	}
 	var out []string
-	for _, name := range sortedKeys(count) {
+	for _, name := range slices.Sorted(maps.Keys(count)) {
 		out = append(out, fmt.Sprintf("%s:%d", name, count[name]))
 	}
 	return strings.Join(out, " ")

@@ -94,7 +94,7 @@ func (w *world) actions() map[string]func(*rapid.T) {
 			delete(w.view.Deployments, rapid.SampledFrom([]string{"one", "two"}).Draw(t, "deployment"))
 		},
 		"flip": func(t *rapid.T) {
-			name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node")
+			name := rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node")
 			w.node(name, rapid.SampledFrom([]cluster.NodeState{
 				cluster.NodeReady, cluster.NodeReady, cluster.NodeNotReady, cluster.NodeSuspect, cluster.NodeDown,
 			}).Draw(t, "state"))
@@ -106,7 +106,7 @@ func (w *world) actions() map[string]func(*rapid.T) {
 		"pressure":     w.drawPressure,
 		"rebalance":    func(t *rapid.T) { w.view.Cluster.NoRebalance = rapid.Bool().Draw(t, "not") },
 		"remove": func(t *rapid.T) { // never removes the last node
-			if name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node"); len(w.nodes) > 1 {
+			if name := rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node"); len(w.nodes) > 1 {
 				w.remove(name)
 				if rapid.Bool().Draw(t, "expel") {
 					w.expel(name)
@@ -139,12 +139,12 @@ func (w *world) actions() map[string]func(*rapid.T) {
 		},
 		"upgrade": func(*rapid.T) { w.volumes.format = max(w.volumes.format+1, cluster.FormatRelease2) },
 		"wipe": func(t *rapid.T) {
-			name := rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node")
+			name := rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node")
 			w.volumes.wipe(name)
 			w.volumes.reportAll(w.sim, name)
 		},
 		"giveUp": func(t *rapid.T) {
-			if keys := sortedKeys(w.volumes.records); len(keys) > 0 {
+			if keys := slices.Sorted(maps.Keys(w.volumes.records)); len(keys) > 0 {
 				v := w.volumes.records[rapid.SampledFrom(keys).Draw(t, "volume")]
 				w.giveUp(v.Node, v.DockerName)
 			}
@@ -379,7 +379,7 @@ func TestRandomActionsConverge(t *testing.T) {
 
 // endTrouble brings some nodes back. The others stay Down, removed or expelled permanently.
 func (w *world) endTrouble(t *rapid.T) {
-	for _, name := range sortedKeys(w.nodes) {
+	for _, name := range slices.Sorted(maps.Keys(w.nodes)) {
 		if w.nodes[name].State == cluster.NodeDown && rapid.Bool().Draw(t, "stays down") {
 			continue
 		}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -86,7 +87,7 @@ func (q *quarantine) search(in Input) {
 			break
 		}
 	}
-	for _, name := range sortedKeys(refused) {
+	for _, name := range slices.Sorted(maps.Keys(refused)) {
 		delete(refused, name)
 		if err := checkPlan(in, computeWithout(in, refused).Plan); err != nil {
 			refused[name] = err
@@ -134,7 +135,7 @@ func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
 // quarantined deployment. The plan is nil if all those statuses are up to date.
 func (q *quarantine) report(in Input) Result {
 	p := newPass(in)
-	for _, name := range sortedKeys(q.errors) {
+	for _, name := range slices.Sorted(maps.Keys(q.errors)) {
 		out := newBuilder(0, in.Format)
 		for _, s := range p.services {
 			if s.key.Deployment == name && s.spec != nil {

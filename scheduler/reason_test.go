@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -209,7 +210,7 @@ func TestRaisingFormatKeepsMeaning(t *testing.T) {
 // see them in the current log format and with the prefixes that older nodes parse.
 func TestWording(t *testing.T) {
 	var all strings.Builder
-	for _, name := range sortedKeys(reasonScenarios) {
+	for _, name := range slices.Sorted(maps.Keys(reasonScenarios)) {
 		fmt.Fprintf(&all, "== %s\n", name)
 		for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease2} {
 			m := newSim(t, "n1", "n2", "n3")

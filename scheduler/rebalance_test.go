@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -212,7 +213,7 @@ func (w *world) drawPressure(t *rapid.T) {
 	if w.pressure == nil {
 		w.pressure = map[string]liveness.Pressure{}
 	}
-	w.pressure[rapid.SampledFrom(sortedKeys(w.nodes)).Draw(t, "node")] = rapid.SampledFrom([]liveness.Pressure{
+	w.pressure[rapid.SampledFrom(slices.Sorted(maps.Keys(w.nodes))).Draw(t, "node")] = rapid.SampledFrom([]liveness.Pressure{
 		{Short: liveness.ShortOfCPU}, {Short: liveness.ShortOfMemory}, {Calm: true}, {Calm: true}, {},
 	}).Draw(t, "pressure")
 }
@@ -221,11 +222,11 @@ func (w *world) drawPressure(t *rapid.T) {
 // moved because of pressure.
 func (m *sim) placement() string {
 	var b strings.Builder
-	for _, key := range sortedKeys(m.services) {
+	for _, key := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[key]
 		move := s.Rollout.Move()
 		fmt.Fprintf(&b, "%s %t", key, move != nil && move.ForPressure)
-		for _, node := range sortedKeys(m.nodes) {
+		for _, node := range slices.Sorted(maps.Keys(m.nodes)) {
 			n := 0
 			for _, r := range m.replicas {
 				if r.Node == node && r.Deployment == s.Deployment && r.Service == s.Name && !r.Phase.Final() && !r.Stop {
@@ -334,7 +335,7 @@ func TestRebalanceEnds(t *testing.T) {
 					on[r.Node]++
 				}
 			}
-			w.checkEven(t, sortedKeys(w.nodes), append(slices.Clone(s.Placement.Preferences), zoneLabel, ""), on, s.Placement.MaxReplicasPerNode)
+			w.checkEven(t, slices.Sorted(maps.Keys(w.nodes)), append(slices.Clone(s.Placement.Preferences), zoneLabel, ""), on, s.Placement.MaxReplicasPerNode)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -37,7 +38,7 @@ func (p *pass) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentSta
 func (p *pass) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	parts := []string{d.Failure}
 	kept := a.RollbackTarget(d).Kept
-	for _, name := range sortedKeys(kept) {
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
 		why := "its previous version cannot run together with another service that is not rolled back"
 		if i := slices.IndexFunc(d.Kept, func(k cluster.KeptService) bool { return k.Service == name }); i >= 0 {
 			why = "it has already run healthy on a new image or volume"
@@ -73,12 +74,12 @@ func (p *pass) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus
 // returns "".
 func keptChange(before, after *verified.Accepted) string {
 	var changes []string
-	for _, name := range sortedKeys(before.Kept) {
+	for _, name := range slices.Sorted(maps.Keys(before.Kept)) {
 		if after.RevisionOf(name) != before.Kept[name] {
 			changes = append(changes, fmt.Sprintf("%s no longer stays at revision %s", name, before.Kept[name].Short()))
 		}
 	}
-	for _, name := range sortedKeys(after.Kept) {
+	for _, name := range slices.Sorted(maps.Keys(after.Kept)) {
 		if _, was := before.Kept[name]; !was {
 			changes = append(changes, fmt.Sprintf("%s had already started when the rollback began", name))
 		}

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ func (m *sim) runs() string {
 		}
 	}
 	var all []string
-	for _, spec := range sortedKeys(count) {
+	for _, spec := range slices.Sorted(maps.Keys(count)) {
 		all = append(all, fmt.Sprintf("%s:%d", spec, count[spec]))
 	}
 	return strings.Join(all, " ")
@@ -275,7 +276,7 @@ func TestPauseInsteadOfRollback(t *testing.T) {
 }
 
 func byValue[V any](all map[string]V) (out []V) {
-	for _, key := range sortedKeys(all) {
+	for _, key := range slices.Sorted(maps.Keys(all)) {
 		out = append(out, all[key])
 	}
 	return out

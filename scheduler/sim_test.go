@@ -318,7 +318,7 @@ func (m *sim) show(title string) {
 		}
 		fmt.Fprintf(&m.log, "   %s/%s.%d#%d %s %.8s %s%s\n", r.Deployment, r.Service, r.Slot, r.Serial, r.Node, r.SpecHash, r.Phase, stop)
 	}
-	for _, k := range sortedKeys(m.services) {
+	for _, k := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[k]
 		fmt.Fprintf(&m.log, "   %s rollout=%q failures=%d reason=%q\n", k, s.Rollout.State, s.Rollout.Failures, s.Reason)
 	}

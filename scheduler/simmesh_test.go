@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"crypto/sha256"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -22,13 +23,13 @@ type simMesh struct {
 
 func (m *sim) joinMesh() {
 	s := &m.mesh
-	for _, name := range sortedKeys(s.nodes) {
+	for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 		if m.nodes[name] == nil { // the test deleted the node's record
 			delete(s.nodes, name)
 			s.slices = slices.DeleteFunc(s.slices, func(x cluster.Slice) bool { return x.Node == name })
 		}
 	}
-	joining := slices.DeleteFunc(sortedKeys(m.nodes), func(name string) bool { return s.nodes[name] != nil || s.out[name] })
+	joining := slices.DeleteFunc(slices.Sorted(maps.Keys(m.nodes)), func(name string) bool { return s.nodes[name] != nil || s.out[name] })
 	if len(joining) == 0 {
 		return
 	}

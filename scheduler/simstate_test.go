@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -78,7 +79,7 @@ func (m *sim) storeEdits() {
 		Nodes: copyRecords(m.nodes), Replicas: copyRecords(m.replicas), Services: copyRecords(m.services), Deployments: copyRecords(m.statuses),
 		MeshNodes: copyRecords(m.mesh.nodes), Slices: m.mesh.slices, Volumes: copyRecords(m.volumes.records), RunRequests: m.requests,
 	}
-	for _, name := range sortedKeys(m.volumes.inventoried) {
+	for _, name := range slices.Sorted(maps.Keys(m.volumes.inventoried)) {
 		if m.volumes.inventoried[name] {
 			r.Inventories = append(r.Inventories, cluster.Inventory{Node: name})
 		}
@@ -113,7 +114,7 @@ func equalRecords[T any](a, b []T) bool { return len(a)+len(b) == 0 || reflect.D
 // copyRecords returns the records in the order of their keys.
 func copyRecords[T any](records map[string]*T) []T {
 	out := make([]T, 0, len(records))
-	for _, key := range sortedKeys(records) {
+	for _, key := range slices.Sorted(maps.Keys(records)) {
 		out = append(out, *records[key])
 	}
 	return out

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -25,7 +26,7 @@ func newSimVolumes() simVolumes {
 // takeInventories makes every Ready member report its volumes if it has not done so.
 func (v *simVolumes) takeInventories(m *sim) {
 	var reports []cluster.Command
-	for _, name := range sortedKeys(m.nodes) {
+	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
 		if v.format >= cluster.FormatRelease2 && !v.inventoried[name] && m.nodes[name].State == cluster.NodeReady {
 			reports = append(reports, v.inventory(name))
 		}
@@ -45,7 +46,7 @@ func (v *simVolumes) reportAll(m *sim, node string) {
 // inventory returns the complete report of a node's volumes.
 func (v *simVolumes) inventory(node string) *cluster.ReportVolumes {
 	report := &cluster.ReportVolumes{Node: node, Complete: true}
-	for _, key := range sortedKeys(v.disks) {
+	for _, key := range slices.Sorted(maps.Keys(v.disks)) {
 		if engine, here := strings.CutPrefix(key, cluster.VolumeKey(node, "")); here {
 			report.Volumes = append(report.Volumes, cluster.VolumeReport{DockerName: engine})
 		}
@@ -66,7 +67,7 @@ func (v *simVolumes) mount(m *sim, r *cluster.Replica, spec *desired.Service) bo
 			keys = append(keys, cluster.VolumeKey(r.Node, a.Desired.EngineVolume(mount.Volume)))
 		}
 	}
-	for _, key := range sortedKeys(v.records) {
+	for _, key := range slices.Sorted(maps.Keys(v.records)) {
 		if u := v.records[key]; u.Unnamed() && u.Node == r.Node && u.Deployment == r.Deployment && u.Service == r.Service && u.Slot == r.Slot {
 			keys = append(keys, key)
 		}

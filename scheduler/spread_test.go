@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 
@@ -208,9 +209,9 @@ func TestSpreadIsEven(t *testing.T) {
 			if s.Placement.Strategy != desired.Pack {
 				by = append(by, zoneLabel, "")
 			}
-			m.checkEven(t, sortedKeys(m.nodes), by, on, s.Placement.MaxReplicasPerNode)
+			m.checkEven(t, slices.Sorted(maps.Keys(m.nodes)), by, on, s.Placement.MaxReplicasPerNode)
 		}
-		for _, name := range sortedKeys(services) {
+		for _, name := range slices.Sorted(maps.Keys(services)) {
 			s := services[name]
 			s.Placement.Preferences = drawPreferences()
 			m.accept(name, s)

@@ -32,14 +32,3 @@ func countOf(n int, noun string) string {
 func replicaName(r *cluster.Replica) string {
 	return fmt.Sprintf("%s/%s.%d", r.Deployment, r.Service, r.Slot)
 }
-
-// formatBytes formats a size in the largest binary unit that divides it.
-func formatBytes(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	i := 0
-	for n != 0 && n%1024 == 0 && i < len(units)-1 {
-		n /= 1024
-		i++
-	}
-	return strconv.FormatInt(n, 10) + " " + units[i]
-}

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -83,7 +84,7 @@ func TestTranscripts(t *testing.T) {
 		},
 	}
 	maps.Copy(stories, lossStories())
-	for _, name := range sortedKeys(stories) {
+	for _, name := range slices.Sorted(maps.Keys(stories)) {
 		t.Run(name, func(t *testing.T) {
 			m := newSim(t, "n1", "n2", "n3")
 			stories[name](t, m)

@@ -2,6 +2,8 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,7 +43,7 @@ func (d *simData) write(m *sim) error {
 // copy simulates the nodes' part of a volume move. It reports whether anything changed.
 func (d *simData) copy(m *sim, fails func() bool) bool {
 	busy := false
-	for _, key := range sortedKeys(m.volumes.records) {
+	for _, key := range slices.Sorted(maps.Keys(m.volumes.records)) {
 		v := m.volumes.records[key]
 		if !v.IsFollowing() || v.Step == cluster.CopyReady || v.Step == cluster.CopyWhole ||
 			m.nodes[v.Node].State != cluster.NodeReady || m.nodes[v.Source].State != cluster.NodeReady {

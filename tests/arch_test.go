@@ -19,8 +19,8 @@ const module = "github.com/jaco-sh/jaco"
 // importTable is the page that lists which of our packages each package may import.
 const importTable = "docs/develop/packages.md"
 
-// unrestricted is the one package that importTable lets every package import.
-const unrestricted = "cluster/wait"
+// unrestricted lists the packages that importTable lets every package import.
+var unrestricted = []string{"cluster/display", "cluster/wait"}
 
 // readImportTable returns the allowed imports of each package in importTable.
 func readImportTable(t *testing.T) map[string][]string {
@@ -174,7 +174,7 @@ func TestImports(t *testing.T) {
 				t.Fatal(err)
 			}
 			if inner, found := strings.CutPrefix(path, module+"/"); found {
-				if inner != unrestricted && !permits(rules, inner) {
+				if !slices.Contains(unrestricted, inner) && !permits(rules, inner) {
 					t.Errorf("%s imports %s: %s may import %v; communicate through cluster.State or an interface that the consumer declares",
 						f.path, inner, f.directory, rules)
 				}

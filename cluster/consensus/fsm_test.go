@@ -87,7 +87,9 @@ type failingState struct{ err error }
 func (f failingState) Apply(index uint64, _ []byte) cluster.Result {
 	return cluster.Result{Index: index}
 }
-func (f failingState) Permits(cluster.Command) error { return nil }
+
+func (f failingState) Downgrade(c cluster.Command) cluster.Command { return c }
+func (f failingState) Permits(cluster.Command) error               { return nil }
 
 func (f failingState) Date(_ cluster.Command, now time.Time) time.Time { return now }
 func (f failingState) Save(io.Writer) error                            { return f.err }

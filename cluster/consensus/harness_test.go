@@ -84,6 +84,8 @@ func (m *memory) Apply(index uint64, data []byte) cluster.Result {
 	return cluster.Result{Index: index, Changed: true}
 }
 
+func (m *memory) Downgrade(c cluster.Command) cluster.Command { return c }
+
 func (m *memory) Permits(cluster.Command) error { return nil }
 
 func (m *memory) Date(_ cluster.Command, now time.Time) time.Time { return now }

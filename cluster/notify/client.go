@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -197,7 +198,5 @@ func truncate(text string, most int) string {
 	if len(text) <= most {
 		return text
 	}
-	const mark = "…"
-	text = text[:most-len(mark)]
-	return strings.ToValidUTF8(text, "") + mark
+	return display.Shorten(text, most-len(display.Ellipsis))
 }

@@ -83,6 +83,12 @@ func (b Backoff) Delay(n int) time.Duration {
 	return delay
 }
 
+// After returns the delay that follows the given delay, or Min after a delay of 0. It is for callers that
+// store their last delay, and it ignores Random.
+func (b Backoff) After(previous time.Duration) time.Duration {
+	return min(max(2*previous, b.Min), b.Max)
+}
+
 // Next returns the delay before the next retry: Min at first, then twice the previous delay.
 func (b *Backoff) Next() time.Duration {
 	b.retries++

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -105,7 +106,7 @@ func sizeText(bytes *int64) string {
 	if bytes == nil {
 		return ""
 	}
-	return cluster.SizeText(*bytes)
+	return display.Size(*bytes)
 }
 
 // volumeSizeText formats a volume's recorded size, or returns "" if it has not been measured.
@@ -113,7 +114,7 @@ func volumeSizeText(bytes *int64) string {
 	if bytes == nil {
 		return ""
 	}
-	return cluster.VolumeSizeText(*bytes)
+	return display.VolumeSize(*bytes)
 }
 
 // renderNotes prints the services' notes, which are informational and do not indicate a failure. If

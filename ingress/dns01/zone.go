@@ -7,6 +7,7 @@ import (
 
 	"github.com/libdns/libdns"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -92,9 +93,6 @@ const maxCause = 160
 // failure returns an *Error for a provider's error. It removes the credential, which a server might
 // quote in its response.
 func (z *zone) failure(action, name string, err error) error {
-	cause := strings.ReplaceAll(err.Error(), z.credential, "[redacted]")
-	if len(cause) > maxCause {
-		cause = strings.ToValidUTF8(cause[:maxCause], "") + "…"
-	}
+	cause := display.Shorten(strings.ReplaceAll(err.Error(), z.credential, "[redacted]"), maxCause)
 	return errorf("cannot %s %s: %s; in %s, check that %s", action, name, cause, z.field, z.provider.advice())
 }

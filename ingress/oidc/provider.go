@@ -12,6 +12,7 @@ import (
 	gooidc "github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -78,10 +79,7 @@ func (s *state) oauthConfig(r *Request) *oauth2.Config {
 
 // shorten returns the start of a text from the issuer, on one line.
 func shorten(text string) string {
-	if len(text) > maxErrorText {
-		text = text[:maxErrorText] + "..."
-	}
-	return strings.Join(strings.Fields(strings.ToValidUTF8(text, "")), " ")
+	return strings.Join(strings.Fields(strings.ToValidUTF8(display.Shorten(text, maxErrorText), "")), " ")
 }
 
 // issuerTransport refuses plain HTTP and limits the size of responses. The discovery document and

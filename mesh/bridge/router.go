@@ -122,7 +122,7 @@ func (r *router) scheduleRetryLocked(id, name string, err error) {
 		again = &retry{}
 		r.due[id] = again
 	}
-	again.pause = min(max(2*again.pause, minRoutesBackoff), maxRoutesBackoff)
+	again.pause = wait.Backoff{Min: minRoutesBackoff, Max: maxRoutesBackoff}.After(again.pause)
 	again.at = time.Now().Add(again.pause)
 	if text := err.Error(); text != again.loggedErr {
 		again.loggedErr = text

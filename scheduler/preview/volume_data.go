@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -28,7 +29,7 @@ type VolumeCopy struct {
 func (d VolumeCopy) String() string {
 	var parts []string
 	if d.Size != nil {
-		parts = append(parts, cluster.VolumeSizeText(*d.Size))
+		parts = append(parts, display.VolumeSize(*d.Size))
 	}
 	switch {
 	case len(d.UsedBy) > 0:

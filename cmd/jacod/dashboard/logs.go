@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -96,9 +97,7 @@ func (d *Dashboard) logLines(ctx context.Context, f logFilter, most int) ([]LogL
 	var out []LogLine
 	err := d.source.LastLines(ctx, f.Deployment, f.Service, tail, func(line LogLine) error {
 		if (f.Slot == 0 || line.Slot == f.Slot) && (find == "" || strings.Contains(strings.ToLower(line.Text), find)) {
-			if len(line.Text) > maxShownBytes {
-				line.Text = strings.ToValidUTF8(line.Text[:maxShownBytes], "") + "…"
-			}
+			line.Text = display.Shorten(line.Text, maxShownBytes)
 			if out = append(out, line); len(out) > 2*most {
 				out = append(out[:0], out[len(out)-most:]...)
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/proof"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/signing"
@@ -82,14 +83,8 @@ func size(bytes any) string {
 		}
 		n = float64(*v)
 	}
-	const step = 1024
-	for _, unit := range []string{"B", "KiB", "MiB", "GiB"} {
-		if n < step {
-			return fmt.Sprintf("%.4g %s", n, unit)
-		}
-		n /= step
-	}
-	return fmt.Sprintf("%.4g TiB", n)
+	size, unit := display.Scale(n)
+	return fmt.Sprintf("%.4g %s", size, unit)
 }
 
 // volumeSize formats a volume's recorded size, or returns a dash if it has not been measured.
@@ -97,7 +92,7 @@ func volumeSize(bytes *int64) string {
 	if bytes == nil {
 		return "–"
 	}
-	return cluster.VolumeSizeText(*bytes)
+	return display.VolumeSize(*bytes)
 }
 
 // toTime converts a time.Time or *time.Time to a time. It returns the zero time for nil and for

@@ -79,7 +79,7 @@ func (l *Launcher) Ensure(ctx context.Context) {
 	command.Stdout, command.Stderr = l.output, l.output
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := command.Start(); err != nil {
-		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
+		l.restartDelay = wait.Backoff{Max: maxRestartDelay}.After(l.restartDelay)
 		l.logger.Error("cannot start the edge", "program", l.program, "error", err)
 		return
 	}
@@ -98,7 +98,7 @@ func (l *Launcher) reap(command *exec.Cmd) {
 	if l.clock().Sub(l.started) >= stableRuntime {
 		l.restartDelay = minRestartDelay
 	} else {
-		l.restartDelay = min(2*l.restartDelay, maxRestartDelay)
+		l.restartDelay = wait.Backoff{Max: maxRestartDelay}.After(l.restartDelay)
 	}
 	l.logger.Warn("the edge exited", "pid", command.Process.Pid, "error", err)
 }
