@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -148,28 +147,12 @@ func (c *copyChecker) compareWithBackups(ctx context.Context, snapshot Snapshot,
 	return true, nil
 }
 
-// backedUpVolume returns the newest declaration of a Docker volume that has x-jaco-backup, or nil. An
-// earlier revision counts only if its deployment has since replaced the volume with a restore.
-func backedUpVolume(view *verified.View, engineName string) (deployment string, found *desired.Volume) {
-	if view == nil {
-		return "", nil
+// backedUpVolume returns the declaration of a Docker volume, or nil if it has no x-jaco-backup.
+func backedUpVolume(view *verified.View, engineName string) (string, *desired.Volume) {
+	if deployment, v := view.Declaration(engineName); v != nil && v.Backup != nil {
+		return deployment, v
 	}
-	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
-		for d := range view.Deployments[name].Revisions() {
-			for _, v := range d.Volumes {
-				newest := view.DeclaredVolume(DataName{Deployment: name, Volume: v.Name})
-				switch {
-				case v.EngineName(name) != engineName || newest == nil || newest.Backup == nil:
-				case newest.EngineName(name) == engineName:
-					return name, newest
-				case found == nil && desired.BaseVolume(newest.EngineName(name)) == desired.BaseVolume(engineName):
-					v.Backup, v.IgnoreBackups = newest.Backup, newest.IgnoreBackups
-					deployment, found = name, &v
-				}
-			}
-		}
-	}
-	return deployment, found
+	return "", nil
 }
 
 func (c *copyChecker) isConfirmed(engineName string, era cluster.Era) bool {

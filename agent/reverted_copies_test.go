@@ -297,3 +297,19 @@ func TestNewVolumeChecksItsPreviousTarget(t *testing.T) {
 		})
 	}
 }
+
+// TestRevertedDiskWaitsWhileRenameIsHeld starts a replica of the previous revision, whose volume the newest revision has renamed.
+func TestRevertedDiskWaitsWhileRenameIsHeld(t *testing.T) {
+	withSyncMarks(t, func(w *world, disk *memorySyncMarks) {
+		revert := disk.snapshot()
+		w.advance(time.Hour)
+		held := backedUp(nil)
+		d := shop("2", 1)
+		d.Volumes = []desired.Volume{{Name: "files", Backup: held.Deployments["shop"].Desired.Volumes[0].Backup}}
+		held.Deployments = accepted(rev2, d, held.Deployments["shop"]).Deployments
+		w.state.accept(held)
+		revert()
+		w.replaceReplica("b", "c")
+		w.wantBlocked("c", "is older than its backup")
+	})
+}

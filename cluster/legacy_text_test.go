@@ -49,15 +49,15 @@ func stringLiterals(node ast.Node) []string {
 func checkFrozen(t *testing.T, path string, lines []string) {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	if err != nil && !*update {
+	if err != nil && !updating() {
 		t.Fatal(err)
 	}
 	want := strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' })
-	if *update {
+	if updating() {
 		want = append(want, lines...)
 	}
 	want = slices.Compact(slices.Sorted(slices.Values(want)))
-	if *update {
+	if updating() {
 		if err := os.WriteFile(path, []byte(strings.Join(want, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

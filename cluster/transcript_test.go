@@ -19,7 +19,8 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-var update = flag.Bool("update", false, "rewrite golden files")
+// updating reports whether the flag -update, which package clustertest defines, is set.
+func updating() bool { return flag.Lookup("update").Value.String() == "true" }
 
 // TestTranscripts replays each file in testdata/transcripts against a new state. A file consists of
 // blocks separated by empty lines. Each block has a command, a line of dashes, and the expected
@@ -38,7 +39,7 @@ func TestTranscripts(t *testing.T) {
 			}
 			p := &transcript{rig: newRig(t), names: make(map[string]string)}
 			got := p.play(string(want))
-			if *update {
+			if updating() {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
 				}

@@ -278,8 +278,12 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 		return why
 	}
 	if u.From != "" && !u.Restores() && p.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
-		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
+		why := fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
 			u.DockerName, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
+		if v := p.declaration(u.DockerName); p.in.Preview && v != nil && v.Backup != nil {
+			why += "; if its data is in a backup, push this change as it is, and jaco status prints the line that restores it"
+		}
+		return why
 	}
 	return ""
 }

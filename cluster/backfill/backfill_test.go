@@ -185,7 +185,7 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 }
 
 func TestOldFilesAreCompressedAfterTheUpgrade(t *testing.T) {
-	o := newOrigin(t, cluster.FormatRelease3, 2)
+	o := newOrigin(t, cluster.FormatRelease2, 2)
 	bubble.Test(t, func(t *testing.T) {
 		n := o.join(t)
 		n.run(t)

@@ -96,10 +96,12 @@ func (r Renaming) spared(known []verified.LeftVolume) (spared []verified.LeftVol
 }
 
 // Keeps reports whether a volume that a deployment no longer uses must be kept despite
-// x-jaco-prune. There are two such cases:
+// x-jaco-prune. There are three such cases:
 //   - The deployment's folder or environment may have been renamed.
 //   - The compose file still declares the volume's name, and sets x-jaco-from or x-jaco-restore on
 //     it either before or after the claim.
+//   - A service mounts another volume in its place, and the compose file does not say which data that volume
+//     starts with. The scheduler holds that revision, so the old volume stays in use.
 func (r Renaming) Keeps(known []verified.LeftVolume, deployment, volume string) bool {
 	switches := func(d *desired.Deployment) bool {
 		v := d.Volume(volume)
@@ -108,7 +110,20 @@ func (r Renaming) Keeps(known []verified.LeftVolume, deployment, volume string) 
 	if d, old := r.New(deployment), r.Old(deployment); d != nil && d.Volume(volume) != nil && (switches(d) || old != nil && switches(old)) {
 		return true
 	}
-	return r.mayBeRenamed(known, deployment, volume)
+	return r.mayBeRenamed(known, deployment, volume) || r.Rules >= signing.RulesChanges && isReplaced(r.Old(deployment), r.New(deployment), volume)
+}
+
+// isReplaced reports whether a service mounts a volume without explicit initial data where it mounted the given volume.
+func isReplaced(before, after *desired.Deployment, volume string) bool {
+	for i := 0; before != nil && after != nil && i < len(before.Services); i++ {
+		now := verified.VolumesOf(after, after.Service(before.Services[i].Name))
+		for _, old := range verified.VolumesOf(before, &before.Services[i]) {
+			if old.Name == volume && slices.ContainsFunc(now, func(u verified.VolumeUse) bool { return u.Path == old.Path && !u.Explicit }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mayBeRenamed reports whether a removed deployment's volume may belong to an added deployment. A wrong

@@ -144,3 +144,31 @@ func TestRenamingWithEnvironments(t *testing.T) {
 		}
 	}
 }
+
+func TestHeldRenameKeepsPrunedVolume(t *testing.T) {
+	mounting := func(v desired.Volume, path string) func(string) *desired.Deployment {
+		db := desired.Service{Name: "db"}
+		db.Container.Mounts = []desired.Mount{{Kind: desired.VolumeMount, Volume: v.Name, Target: path}}
+		return func(name string) *desired.Deployment {
+			return &desired.Deployment{Name: name, Services: []desired.Service{db}, Volumes: []desired.Volume{v}}
+		}
+	}
+	for name, test := range map[string]struct {
+		from, path string
+		rules      signing.Rules
+		keeps      bool
+	}{
+		"renamed":         {"", "/data", signing.RulesChanges, true},
+		"starts empty":    {desired.FromNothing, "/data", signing.RulesChanges, false},
+		"at another path": {"", "/cache", signing.RulesChanges, false},
+		"older rules":     {"", "/data", signing.RulesFleetSize, false},
+	} {
+		r := Renaming{
+			Rules: test.rules, Old: mounting(desired.Volume{Name: "data", Prune: true}, "/data"),
+			New: mounting(desired.Volume{Name: "files", From: test.from}, test.path),
+		}
+		if got := r.Keeps(nil, "shop", "data"); got != test.keeps {
+			t.Errorf("%s: Keeps returns %t", name, got)
+		}
+	}
+}

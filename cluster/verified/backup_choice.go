@@ -2,6 +2,7 @@ package verified
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -114,6 +115,43 @@ func (v *View) DeclaredVolume(name cluster.DataName) *desired.Volume {
 		return nil
 	}
 	return v.Deployments[name.Deployment].Desired.Volume(name.Volume)
+}
+
+// Declaration returns the settings that apply to a Docker volume, or nil. A newest revision takes priority. Otherwise an
+// earlier revision applies, because it still runs if the newest revision is held or was rolled back.
+func (v *View) Declaration(dockerName string) (deployment string, found *desired.Volume) {
+	if v == nil {
+		return "", nil
+	}
+	best := -1
+	for _, name := range slices.Sorted(maps.Keys(v.Deployments)) {
+		for d := range v.Deployments[name].Revisions() {
+			for _, declared := range d.Volumes {
+				if declared.EngineName(name) != dockerName {
+					continue
+				}
+				// After a restore, the user edits the backup settings of the restored volume.
+				newest := v.DeclaredVolume(cluster.DataName{Deployment: name, Volume: declared.Name})
+				if newest != nil && desired.BaseVolume(newest.EngineName(name)) == desired.BaseVolume(dockerName) {
+					declared.Backup, declared.IgnoreBackups = newest.Backup, newest.IgnoreBackups
+				}
+				if rank := rankOf(d == v.Deployments[name].Desired, declared.Backup != nil, !declared.External); rank > best {
+					best, deployment, found = rank, name, &declared
+				}
+			}
+		}
+	}
+	return deployment, found
+}
+
+// rankOf orders lists of conditions, of which the first is the most important.
+func rankOf(conditions ...bool) (rank int) {
+	for _, holds := range conditions {
+		if rank *= 2; holds {
+			rank++
+		}
+	}
+	return rank
 }
 
 // BackupVolumes returns the volumes to back up when a git tag requests a backup of the deployment.

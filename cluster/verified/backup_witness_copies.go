@@ -2,7 +2,6 @@ package verified
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -80,30 +79,24 @@ const revertedCopy = "so its disk may have been reverted to a snapshot"
 // ArrivalObjection returns the message for a copy whose disk predates the end of the move or restore that created it.
 // It returns "" if the compose file accepts that, which it cannot for an incomplete copy.
 func (w *Witness) ArrivalObjection(held *cluster.Volume, incomplete bool) string {
-	for _, deployment := range slices.Sorted(maps.Keys(w.View.Deployments)) {
-		d := w.View.Deployments[deployment].Desired
-		for i := 0; d != nil && i < len(d.Volumes); i++ {
-			v := &d.Volumes[i]
-			if v.EngineName(deployment) != held.DockerName || v.External || !incomplete && !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
-				continue
-			}
-			parts := []string{fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)}
-			if incomplete {
-				parts[0] = fmt.Sprintf("volume %s is an incomplete copy on node %s, %s", v.Name, held.Node, revertedCopy)
-			}
-			if before := cluster.Survivor(w.Volumes, held.DockerName); before != nil && w.IsMember(before.Node) {
-				parts = append(parts, "use the copy from before the arrival with "+homeAdvice(before.Node))
-			}
-			if advice := w.RestoreAdvice(deployment, v.Name); !advice.Backup.At.IsZero() {
-				parts = append(parts, advice.Text)
-			}
-			if !incomplete {
-				parts = append(parts, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))
-			}
-			return cluster.JoinReasons(parts...)
-		}
+	deployment, v := w.View.Declaration(held.DockerName)
+	if v == nil || v.External || !incomplete && !held.AsOf.Truncate(time.Second).After(v.IgnoreBackups) {
+		return ""
 	}
-	return ""
+	parts := []string{fmt.Sprintf("the copy of volume %s on node %s predates its arrival there, %s", v.Name, held.Node, revertedCopy)}
+	if incomplete {
+		parts[0] = fmt.Sprintf("volume %s is an incomplete copy on node %s, %s", v.Name, held.Node, revertedCopy)
+	}
+	if before := cluster.Survivor(w.Volumes, held.DockerName); before != nil && w.IsMember(before.Node) {
+		parts = append(parts, "use the copy from before the arrival with "+homeAdvice(before.Node))
+	}
+	if advice := w.RestoreAdvice(deployment, v.Name); !advice.Backup.At.IsZero() {
+		parts = append(parts, advice.Text)
+	}
+	if !incomplete {
+		parts = append(parts, "to continue with this copy, add `"+ignoreLine(held.AsOf)+"` "+w.View.VolumePlace(deployment, v.Name))
+	}
+	return cluster.JoinReasons(parts...)
 }
 
 // laterBackups returns the backups of the copies that replaced a copy, unless the compose file ignores

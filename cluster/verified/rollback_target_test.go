@@ -136,7 +136,7 @@ func TestRollbackRecordsNeedFormat(t *testing.T) {
 	r.Must(clustertest.Init())
 	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})
 	for _, plan := range plans {
-		if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRelease3 {
+		if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != 9 {
 			t.Errorf("in format 8: %v, format %d", err, cluster.FormatOf(plan))
 		}
 	}

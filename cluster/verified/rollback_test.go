@@ -46,12 +46,12 @@ func TestInForce(t *testing.T) {
 	}
 }
 
-// TestTakenBackFormat checks that a rollback cannot be recorded before FormatRelease2.
-func TestTakenBackFormat(t *testing.T) {
+// TestRollbackFormat checks that a rollback cannot be recorded before FormatRelease2.
+func TestRollbackFormat(t *testing.T) {
 	r := clustertest.NewRig(t)
 	r.Must(clustertest.Init())
 	plan := &cluster.ApplyPlan{Deployments: []cluster.DeploymentStatus{{Name: "shop", RolledBack: signing.Hash{1}, Failure: "web: it crashed"}}}
-	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != cluster.FormatRelease2 {
+	if err := r.Apply(plan).Err; !errors.Is(err, cluster.ErrConflict) || cluster.FormatOf(plan) != 4 {
 		t.Errorf("in the first format: %v, format %d", err, cluster.FormatOf(plan))
 	}
 	r.Must(&cluster.SetFormat{Format: cluster.FormatRelease2})

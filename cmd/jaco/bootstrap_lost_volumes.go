@@ -76,7 +76,8 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 	case !lost.Listed || lost.Locked != "":
 		v.problem = lost.Advice
 	case lost.Restore == "" || lost.BackupAt == nil:
-		v.problem = cmp.Or(lost.Advice, "target "+b.Target+" has no backup of the volume")
+		v.problem = cmp.Or(lost.Advice, "JACO has found no backup under this name at target "+b.Target+
+			"; if the volume was renamed or its deployment is held, follow the advice of jaco status first")
 	case lost.Verification.Doubtful():
 		v.problem = "no backup has passed verification; " + lost.Advice
 	case len(kept) > 0:

@@ -83,6 +83,27 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		}
 	}
 	p.warnOfIdleCopies(w, warned)
+	p.warnOfNewerCopies(before, after, warned)
+}
+
+// warnOfNewerCopies warns if a service starts on an existing copy, although another unused copy of that volume was
+// written to later. That happens if a removed deployment is added again. The maps hold the copies in use.
+func (p *planner) warnOfNewerCopies(before, after map[string]cluster.Volume, warned map[string]bool) {
+	for _, key := range slices.Sorted(maps.Keys(after)) {
+		next := after[key]
+		was := p.existing(&next)
+		if _, used := before[key]; used || was == nil {
+			continue
+		}
+		for _, o := range p.State.Volumes {
+			_, used := after[cluster.VolumeKey(o.Node, o.DockerName)]
+			related := o.DockerName != was.DockerName && desired.BaseVolume(o.DockerName) == desired.BaseVolume(was.DockerName)
+			if related && !used && !warned[o.DockerName] && o.Written && o.PinsService() && o.UsedAt.After(was.UsedAt) {
+				hidden := HiddenWrites{Deployment: o.Deployment, Volume: o.Name, Engine: o.DockerName, Node: o.Node}
+				p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, &next))
+			}
+		}
+	}
 }
 
 // warnOfIdleCopies warns if the change replaces a volume of a stopped service with another volume. The simulation
@@ -259,7 +280,7 @@ func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status := w.statuses[name]; status.RolledBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
-			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave })
+			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave && v.Action != VolumePrune })
 		}
 	}
 }

@@ -442,3 +442,23 @@ func TestPlanNamesNewerBackup(t *testing.T) {
 		t.Errorf("the warnings are:\n%s", all)
 	}
 }
+
+func TestPlanListsEarlierDeletion(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	renamed := "services: {db: {image: \"db:1\", volumes: [\"pg:/data\"]}}\nvolumes: {pg: {}}\n"
+	h.apply(renamed)
+	h.view.Prune = []verified.PrunedVolume{{Deployment: "shop", Volume: "data", DockerName: "jaco_shop_data"}}
+	p := h.push(strings.Replace(renamed, "{pg: {}}", "{pg: {x-jaco-from: none}}", 1))
+	h.want(p, "node-1/jaco_shop_pg", "node-1/jaco_shop_data any", "that copy is deleted")
+}
+
+func TestPlanOfReturnAfterRemoval(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	h.apply(database(1, "x-jaco-restore: latest"))
+	for range verified.MaxRevisions {
+		h.apply("services: {web: {image: \"web:1\"}}\n")
+	}
+	p := h.push(database(1, "x-jaco-restore: none"))
+	h.want(p, "node-1/jaco_shop_data", "", "only in jaco_shop_data.latest on node node-1 will no longer be visible")
+}

@@ -59,6 +59,14 @@ func copiesOf(volumes []status.Volume, qualifies func(*status.Volume) bool) []Vo
 // volumes: unnamed volumes that the change orphans, and volumes whose node the change removes.
 func (p *planner) addVolumeData(next *verified.View) {
 	now := p.volumesNow()
+	for _, v := range p.State.View.Prune { // deletions of earlier commits, which wait until their deployment converges
+		_, changed := p.changed[v.Deployment]
+		if changed && p.holdsData(v.DockerName) && !declaresEngine(next, v.DockerName) {
+			p.plan.Volumes = append(p.plan.Volumes, Volume{
+				Deployment: v.Deployment, Environment: p.environmentOf(v.Deployment), Name: v.Volume, Engine: v.DockerName, Action: VolumePrune,
+			})
+		}
+	}
 	for i := range p.plan.Volumes {
 		v := &p.plan.Volumes[i]
 		v.Unchecked = p.unchecked[v.Engine]
