@@ -34,10 +34,19 @@ release: packages ## Build the packages and sign their checksums (KEY=file, an S
 image: ## Build the container image of jaco from dist/ (IMAGE=name; PUSH=1 pushes it for amd64 and arm64)
 	docker buildx build $(if $(PUSH),--platform linux/amd64 --platform linux/arm64 --push,--load) -f build/image/Dockerfile -t $(IMAGE):$(VERSION) dist
 
+.PHONY: quick
+quick: ## Run the unit tests of the changed packages and their dependants; needs no root (BASE=commit)
+	build/quick.sh $(BASE)
+
 .PHONY: test
 test: ## Run the unit tests and the short form of the main end-to-end suites (under 25 minutes)
 	build/deps.sh test
 	$(MAKE) unit e2e SHORT=-short AT_ONCE=3
+
+.PHONY: test-recovery
+test-recovery: ## Run the short form of the suites for upgrades, disasters, delivery and broken machines
+	build/deps.sh test-all
+	$(MAKE) e2e SHORT=-short AT_ONCE=2 SUITE='upgrade delivery recover chaos'
 
 .PHONY: test-all
 test-all: ## Run all unit tests and end-to-end suites in full (over two hours)

@@ -138,7 +138,8 @@ func (c *ReportBackup) apply(t *applier) error {
 		if err := t.checkBackupOwner(c.Node, c.DockerName, DataName{b.Deployment, b.Volume}); err != nil {
 			return err
 		}
-	} else if v := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName)); v == nil || v.State != VolumePresent || v.Deployment != "" && v.Deployment != b.Deployment {
+	} else if v := volumes().get(t.tables, VolumeKey(c.Node, c.DockerName)); v == nil || v.State != VolumePresent ||
+		v.Deployment != "" && v.Deployment != b.Deployment {
 		return fmt.Errorf("%w: node %s does not have the volume %s of %s", ErrConflict, c.Node, c.DockerName, b.Deployment)
 	}
 	b.Node, b.CreateIndex, b.ModifyIndex = c.Node, t.index, t.index

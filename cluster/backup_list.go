@@ -231,9 +231,13 @@ type BackupWarning struct {
 func (w BackupWarning) String() string { return w.Message + "; " + w.Remedy }
 
 func (w *encoder) backupWarning(v BackupWarning) *jacov1.BackupWarning {
-	return &jacov1.BackupWarning{Kind: w.text(string(v.Kind)), Message: w.text(v.Message), Remedy: w.text(v.Remedy), Path: w.text(v.Path), Baseline: w.time(v.Baseline)}
+	return &jacov1.BackupWarning{
+		Kind: w.text(string(v.Kind)), Message: w.text(v.Message), Remedy: w.text(v.Remedy), Path: w.text(v.Path), Baseline: w.time(v.Baseline),
+	}
 }
 
 func (r *decoder) backupWarning(m *jacov1.BackupWarning) BackupWarning {
-	return BackupWarning{Kind: BackupWarningKind(m.GetKind()), Message: m.GetMessage(), Remedy: m.GetRemedy(), Path: m.GetPath(), Baseline: r.time(m.GetBaseline())}
+	return BackupWarning{
+		Kind: BackupWarningKind(m.GetKind()), Message: m.GetMessage(), Remedy: m.GetRemedy(), Path: m.GetPath(), Baseline: r.time(m.GetBaseline()),
+	}
 }

@@ -164,7 +164,9 @@ func (r *decoder) reportBackupList(m *jacov1.ReportBackupList) *ReportBackupList
 }
 
 func (c *ReportBackupChoice) encode(w *encoder, m *jacov1.Entry) {
-	m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: &jacov1.ReportBackupChoice{Node: c.Node, Engine: w.text(c.DockerName), Parent: w.text(c.Parent), AsOf: w.time(c.AsOf)}}
+	m.Command = &jacov1.Entry_ReportBackupChoice{ReportBackupChoice: &jacov1.ReportBackupChoice{
+		Node: c.Node, Engine: w.text(c.DockerName), Parent: w.text(c.Parent), AsOf: w.time(c.AsOf),
+	}}
 }
 
 func (r *decoder) reportBackupChoice(m *jacov1.ReportBackupChoice) *ReportBackupChoice {

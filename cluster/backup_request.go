@@ -126,7 +126,8 @@ func (c *ReportBackupResult) apply(t *applier) error {
 		return err
 	}
 	if tagged {
-		if q := tagRequests().get(t.tables, string(r.Request[:])); q == nil || q.Refused != "" || q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
+		if q := tagRequests().get(t.tables, string(r.Request[:])); q == nil || q.Refused != "" ||
+			q.Deployment != r.Deployment || !slices.Contains(q.Volumes, r.Volume) {
 			return fmt.Errorf("%w: no tag requests this backup of %s/%s", ErrConflict, r.Deployment, r.Volume)
 		}
 	}

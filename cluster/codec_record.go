@@ -140,10 +140,12 @@ func (r *decoder) replica(m *jacov1.Replica) Replica {
 		ID: m.GetId(), Deployment: m.GetDeployment(), Service: m.GetService(), Slot: int(m.GetSlot()), Serial: m.GetSerial(),
 		Node: m.GetNode(), Revision: r.hash(m.GetRevision()), SpecHash: m.GetSpecHash(), Stop: m.GetStop(),
 		Attempt: int(m.GetAttempt()), CreatedAt: r.time(m.GetCreatedAt()), Phase: r.phase(m.GetPhase()),
-		Reason: m.GetReason(), ReasonCode: ReplicaReason(m.GetReasonCode()), ContainerID: m.GetContainerId(), ImageDigest: m.GetImageDigest(), Address: m.GetAddress(),
+		Reason: m.GetReason(), ReasonCode: ReplicaReason(m.GetReasonCode()),
+		ContainerID: m.GetContainerId(), ImageDigest: m.GetImageDigest(), Address: m.GetAddress(),
 		ExitCode: int(m.GetExitCode()), Drift: m.GetDrift(), StartedAt: r.time(m.GetStartedAt()), HealthyAt: r.time(m.GetHealthyAt()),
 		FinishedAt: r.time(m.GetFinishedAt()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
-		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(), Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
+		Addresses: NetworkAddresses(m.GetAddresses()), StopIndex: m.GetStopIndex(),
+		Due: r.time(m.GetDue()), Request: r.digest(m.GetRequest()), Restarts: r.restarts(m.GetRestarts()),
 		Ports: r.ports(m.GetPorts()), PortsAt: r.time(m.GetPortsAt()), StartPeriod: time.Duration(m.GetStartPeriodNanoseconds()),
 	}
 }
@@ -265,7 +267,8 @@ func (r *decoder) token(m *jacov1.Token) Token {
 	return Token{
 		ID: m.GetId(), Kind: TokenKind(m.GetKind()), Hash: r.digest(m.GetHash()), ExpiresAt: r.time(m.GetExpiresAt()), UsedBy: m.GetUsedBy(),
 		Checkpoint: r.bytes(m.GetCheckpoint()), CheckpointHash: r.digest(m.GetCheckpointHash()), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(),
-		Name: m.GetName(), Owner: m.GetOwner(), Node: m.GetNode(), IssuedAt: r.time(m.GetIssuedAt()), RevokedAt: r.time(m.GetRevokedAt()), RevokeReason: m.GetRevokeReason(),
+		Name: m.GetName(), Owner: m.GetOwner(), Node: m.GetNode(), IssuedAt: r.time(m.GetIssuedAt()),
+		RevokedAt: r.time(m.GetRevokedAt()), RevokeReason: m.GetRevokeReason(),
 	}
 }
 

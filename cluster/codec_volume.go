@@ -21,12 +21,16 @@ func (r *decoder) volume(m *jacov1.Volume) Volume {
 	return Volume{
 		Node: m.GetNode(), DockerName: m.GetEngine(), Deployment: m.GetDeployment(), Name: m.GetName(), Service: m.GetService(), Slot: int(m.GetSlot()),
 		Target: m.GetTarget(), State: VolumeState(m.GetState()), Since: r.time(m.GetSince()), CreatedAt: r.time(m.GetCreatedAt()), UsedAt: r.time(m.GetUsedAt()),
-		Size: m.GetSize(), GivenUp: r.hash(m.GetGivenUp()), GiveUpIndex: m.GetHeard(), CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), HasData: m.GetBegun(), Fenced: m.GetFenced(),
+		Size: m.GetSize(), GivenUp: r.hash(m.GetGivenUp()), GiveUpIndex: m.GetHeard(),
+		CreateIndex: m.GetCreateIndex(), ModifyIndex: m.GetModifyIndex(), HasData: m.GetBegun(), Fenced: m.GetFenced(),
 		VolumeCopy: VolumeCopy{
-			Generation: m.GetGeneration(), Source: m.GetSource(), Step: CopyStep(m.GetStep()), SteppedAt: r.time(m.GetSteppedAt()), Copied: m.GetCopied(), Problem: m.GetProblem(),
+			Generation: m.GetGeneration(), Source: m.GetSource(), Step: CopyStep(m.GetStep()),
+			SteppedAt: r.time(m.GetSteppedAt()), Copied: m.GetCopied(), Problem: m.GetProblem(),
 			Restored: r.time(m.GetRestored()),
 		},
-		Lineage: Lineage{Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath()},
+		Lineage: Lineage{
+			Origin: Origin(m.GetOrigin()), Parent: m.GetParent(), AsOf: r.time(m.GetAsOf()), Branch: m.GetBranch(), Written: m.GetWritten(), Path: m.GetPath(),
+		},
 	}
 }
 
@@ -39,11 +43,15 @@ func (r *decoder) inventory(m *jacov1.Inventory) Inventory {
 }
 
 func (c *ReportVolumes) encode(w *encoder, m *jacov1.Entry) {
-	m.Command = &jacov1.Entry_ReportVolumes{ReportVolumes: &jacov1.ReportVolumes{Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed, Paths: each(c.Paths, w.pathReport)}}
+	m.Command = &jacov1.Entry_ReportVolumes{ReportVolumes: &jacov1.ReportVolumes{
+		Node: c.Node, Volumes: each(c.Volumes, w.volumeReport), Complete: c.Complete, Removed: c.Removed, Paths: each(c.Paths, w.pathReport),
+	}}
 }
 
 func (r *decoder) reportVolumes(m *jacov1.ReportVolumes) *ReportVolumes {
-	return &ReportVolumes{Node: m.GetNode(), Volumes: each(m.GetVolumes(), r.volumeReport), Complete: m.GetComplete(), Removed: m.GetRemoved(), Paths: each(m.GetPaths(), r.pathReport)}
+	return &ReportVolumes{
+		Node: m.GetNode(), Volumes: each(m.GetVolumes(), r.volumeReport), Complete: m.GetComplete(), Removed: m.GetRemoved(), Paths: each(m.GetPaths(), r.pathReport),
+	}
 }
 
 func (w *encoder) volumeReport(v VolumeReport) *jacov1.VolumeReport {
@@ -70,7 +78,8 @@ func (c *ReportCopy) encode(w *encoder, m *jacov1.Entry) {
 
 func (r *decoder) reportCopy(m *jacov1.ReportCopy) *ReportCopy {
 	return &ReportCopy{
-		Node: m.GetNode(), DockerName: m.GetEngine(), Generation: m.GetGeneration(), Step: CopyStep(m.GetStep()), Copied: m.GetCopied(), Size: m.GetSize(), Problem: m.GetProblem(),
+		Node: m.GetNode(), DockerName: m.GetEngine(), Generation: m.GetGeneration(),
+		Step: CopyStep(m.GetStep()), Copied: m.GetCopied(), Size: m.GetSize(), Problem: m.GetProblem(),
 	}
 }
 

@@ -28,7 +28,9 @@ func (e *Evidence) CommitText(id signing.Hash) CommitText {
 // TextOf returns the text of a commit.
 func TextOf(c *signing.Commit) CommitText {
 	line, rest, _ := strings.Cut(strings.TrimSpace(strings.ReplaceAll(c.Message, "\r\n", "\n")), "\n")
-	return CommitText{Subject: firstCharacters(line, maxSubject), Body: firstCharacters(strings.TrimLeft(rest, "\n"), maxBody), Author: firstCharacters(c.Author.Name, maxSubject)}
+	return CommitText{
+		Subject: firstCharacters(line, maxSubject), Body: firstCharacters(strings.TrimLeft(rest, "\n"), maxBody), Author: firstCharacters(c.Author.Name, maxSubject),
+	}
 }
 
 // firstCharacters returns at most n characters of a text as valid UTF-8. An ellipsis marks a cut.

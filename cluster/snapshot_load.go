@@ -78,7 +78,8 @@ func CheckSnapshot(r io.Reader) ([]Segment, error) {
 		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
 	if format > FormatNewest {
-		return nil, fmt.Errorf("read snapshot: %w: the snapshot has format %d, but this version of jacod reads only up to %d", ErrUnknownCommand, format, FormatNewest)
+		return nil, fmt.Errorf("read snapshot: %w: the snapshot has format %d, but this version of jacod reads only up to %d",
+			ErrUnknownCommand, format, FormatNewest)
 	}
 	return found, nil
 }

@@ -211,7 +211,8 @@ func (t *applier) checkTokenDetails(k *Token) error {
 		}
 	}
 	if active >= MaxTokensPerNode {
-		return withCode(codeTokenLimit, fmt.Errorf("%w: node %s has reached the limit of %d active tokens: revoke tokens that are no longer needed", ErrConflict, k.Node, MaxTokensPerNode))
+		return withCode(codeTokenLimit, fmt.Errorf("%w: node %s has reached the limit of %d active tokens: revoke tokens that are no longer needed",
+			ErrConflict, k.Node, MaxTokensPerNode))
 	}
 	return nil
 }
@@ -266,7 +267,8 @@ func (c *RevokeToken) apply(t *applier) error {
 	case stored == nil:
 		return fmt.Errorf("%w: token %q does not exist", ErrConflict, c.ID)
 	case stored.UsedBy != "":
-		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was already used by node %s: remove that node in cluster.yaml instead", ErrConflict, c.ID, stored.UsedBy))
+		return withCode(codeTokenUsed, fmt.Errorf("%w: token %s was already used by node %s: remove that node in cluster.yaml instead",
+			ErrConflict, c.ID, stored.UsedBy))
 	case stored.RevokeReason != "":
 		return nil
 	}

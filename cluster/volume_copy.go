@@ -157,5 +157,6 @@ func (c *ReportFencing) describe(r *AuditRecord) string {
 	if len(c.Volumes) == 0 {
 		return fmt.Sprintf("node %s no longer fences any volume when it loses contact with the cluster", c.Node)
 	}
-	return fmt.Sprintf("node %s will stop the containers that write to %s if it loses contact with the cluster for %s", c.Node, ListNames(c.Volumes), desired.FenceAfter)
+	return fmt.Sprintf("node %s will stop the containers that write to %s if it loses contact with the cluster for %s",
+		c.Node, ListNames(c.Volumes), desired.FenceAfter)
 }

@@ -59,7 +59,9 @@ func OpenMirror(config Config) (*Mirror, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mirror{config: config, packs: maxPacks, tooLarge: make(map[fetchRange]error), storedTags: make(map[signing.Hash]bool), oversizedTags: make(map[signing.Hash]bool)}
+	m := &Mirror{
+		config: config, packs: maxPacks, tooLarge: make(map[fetchRange]error), storedTags: make(map[signing.Hash]bool), oversizedTags: make(map[signing.Hash]bool),
+	}
 	switch where.scheme {
 	case schemeLocal:
 		// The repository need not exist yet. Every Fetch looks for it.

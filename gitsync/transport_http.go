@@ -61,7 +61,8 @@ func newHTTPDialer(rawURL string, c Credentials) *httpDialer {
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	first := before[0].URL
 	if next.URL.Hostname() != first.Hostname() || first.Scheme == schemeHTTPS && next.URL.Scheme != schemeHTTPS {
-		return fmt.Errorf("the server redirects to %s://%s%s: if you trust that address, use it as the repository's URL", next.URL.Scheme, next.URL.Host, next.URL.Path)
+		return fmt.Errorf("the server redirects to %s://%s%s: if you trust that address, use it as the repository's URL",
+			next.URL.Scheme, next.URL.Host, next.URL.Path)
 	}
 	if len(before) >= 5 {
 		return errors.New("the server sent too many redirects")
@@ -165,7 +166,8 @@ func (c *httpSession) checkResponse(response *http.Response, want string) error 
 			return fmt.Errorf("%w: %w: %s asks for credentials (%s); give a token with --token-file", ErrUnreachable, ErrDenied, host, response.Status)
 		}
 		if c.service == receivePack {
-			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack write access to the repository%s", ErrUnreachable, ErrDenied, host, response.Status, c.serverMessage(response))
+			return fmt.Errorf("%w: %w: %s refuses the push (%s): the token may lack write access to the repository%s",
+				ErrUnreachable, ErrDenied, host, response.Status, c.serverMessage(response))
 		}
 		return fmt.Errorf("%w: %w: %s refuses the token (%s); it may have expired or lack read access to the repository%s; to replace it in a running cluster, run `jaco bootstrap repo --token-file FILE`",
 			ErrUnreachable, ErrDenied, host, response.Status, c.dialer.adviseUser())

@@ -65,7 +65,8 @@ func parseWebhookSecret(text []byte) (WebhookSecret, error) {
 		return WebhookSecret{}, errors.New("the text after whsec_ must be base64")
 	}
 	if len(key) < minSigningKeyBytes || len(key) > maxSigningKeyBytes {
-		return WebhookSecret{}, fmt.Errorf("a signing secret of %d bytes: want %d to %d bytes, in base64 after whsec_", len(key), minSigningKeyBytes, maxSigningKeyBytes)
+		return WebhookSecret{}, fmt.Errorf("a signing secret of %d bytes: want %d to %d bytes, in base64 after whsec_",
+			len(key), minSigningKeyBytes, maxSigningKeyBytes)
 	}
 	return WebhookSecret{key: key, standard: true}, nil
 }

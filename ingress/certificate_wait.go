@@ -85,7 +85,9 @@ type certificateWaiter struct{ server *Server }
 
 // CaddyModule implements caddy.Module.
 func (w *certificateWaiter) CaddyModule() caddy.ModuleInfo {
-	return caddy.ModuleInfo{ID: caddy.ModuleID(namespaceHandshake + w.server.options.Name), New: func() caddy.Module { return &certificateWaiter{server: w.server} }}
+	return caddy.ModuleInfo{
+		ID: caddy.ModuleID(namespaceHandshake + w.server.options.Name), New: func() caddy.Module { return &certificateWaiter{server: w.server} },
+	}
 }
 
 // Provision implements caddy.Provisioner. It subscribes to the event for a loaded certificate.

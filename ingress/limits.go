@@ -196,5 +196,6 @@ func (l *limits) logRefusal(status int, client netip.Addr) {
 	}
 	l.lastLogged = now
 	l.server.options.Log.Warn("refusing clients: too many connections or requests; see ingress_limits in jacod.yaml", "status", status,
-		"client", client.String(), "connections", l.connections.count(), "requests", l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
+		"client", client.String(), "connections", l.connections.count(), "requests",
+		l.requests.count(), "limit", l.connections.maxTotal, "limit_per_client", l.connections.maxPerClient)
 }

@@ -97,7 +97,8 @@ func (p Plan) Empty() bool { return !p.HTTP && !p.HTTPS && len(p.Streams) == 0 }
 // Extends reports whether p equals q, apart from additional domains in p.Auto. Such domains can be
 // added to a running Caddy without a reload.
 func (p Plan) Extends(q Plan) bool {
-	if p.HTTP != q.HTTP || p.HTTPS != q.HTTPS || p.Own != q.Own || !reflect.DeepEqual(p.ACME, q.ACME) || !slices.Equal(p.Streams, q.Streams) || !slices.Equal(p.Internal, q.Internal) {
+	if p.HTTP != q.HTTP || p.HTTPS != q.HTTPS || p.Own != q.Own || !reflect.DeepEqual(p.ACME, q.ACME) ||
+		!slices.Equal(p.Streams, q.Streams) || !slices.Equal(p.Internal, q.Internal) {
 		return false
 	}
 	if len(missing(q.Auto, p.Auto)) > 0 {

@@ -53,7 +53,8 @@ func NewOwnCertificates(
 ) *OwnCertificates {
 	return &OwnCertificates{
 		open: open, cache: kept, logger: logger, wake: make(chan struct{}, 1),
-		wanted: map[edgestate.Certificate][]string{}, have: map[edgestate.Certificate][]byte{}, problems: map[edgestate.Certificate]string{}, notes: map[edgestate.Certificate]cluster.CertificateNote{},
+		wanted: map[edgestate.Certificate][]string{}, have: map[edgestate.Certificate][]byte{},
+		problems: map[edgestate.Certificate]string{}, notes: map[edgestate.Certificate]cluster.CertificateNote{},
 	}
 }
 

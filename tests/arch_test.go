@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/compose-spec/compose-go/v2/types"
 )
 
 const module = "github.com/jaco-sh/jaco"
@@ -375,5 +378,31 @@ func f() { clock.Sleep(1); _ = rand.Int(); _ = clock.Now() }
 	}
 	if !permits(allowed["cluster/rpc"], "cluster/verifier") || !permits(allowed["cmd/jacod/node"], "agent/docker") {
 		t.Error("the import table forbids what it should allow")
+	}
+}
+
+// largestTypes records the method counts of the largest types, so that their growth is a decision.
+var largestTypes = map[string]int{}
+
+func TestLargestTypes(t *testing.T) {
+	_, files := parseModule(t)
+	counts := map[string]int{}
+	for _, f := range files {
+		for _, decl := range f.file.Decls {
+			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && f.ours() && !f.test && !f.generated {
+				counts[f.directory+"."+strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")]++
+			}
+		}
+	}
+	smallest := slices.Min(slices.Collect(maps.Values(largestTypes)))
+	for name, recorded := range largestTypes {
+		if counts[name] != recorded {
+			t.Errorf("%s has %d methods, but largestTypes records %d: give new code its own type, or update the count", name, counts[name], recorded)
+		}
+	}
+	for name, count := range counts {
+		if largestTypes[name] == 0 && count > smallest {
+			t.Errorf("%s has %d methods, and is now among the largest types: split it, or add it to largestTypes", name, count)
+		}
 	}
 }

@@ -7,7 +7,18 @@ permissions:
   contents: read
 jobs:
   test:
-    uses: ./.github/workflows/ci.yml
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # suites build older versions
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version-file: go.mod
+      # The suites make network namespaces and start container engines.
+      - run: sudo env "PATH=$PATH" CI=true JACO_REQUIRE_RIG=1 make check test-all
   release:
     needs: test
     runs-on: ubuntu-24.04

@@ -71,12 +71,12 @@ func (r Renaming) withoutExplained(all []verified.LeftVolume) []verified.LeftVol
 	}
 	for _, l := range all {
 		if d := r.New(l.Deployment); d != nil && d.Volume(l.Volume) != nil && d.EngineVolume(l.Volume) == l.DockerName {
-			continued[cluster.DataName{l.Deployment, l.Volume}] = true
+			continued[cluster.DataName{Deployment: l.Deployment, Volume: l.Volume}] = true
 		}
 	}
 	return slices.DeleteFunc(all, func(l verified.LeftVolume) bool {
 		taker := takenBy[desired.BaseVolume(l.DockerName)]
-		return taker != "" && taker != l.Deployment || continued[cluster.DataName{l.Deployment, l.Volume}]
+		return taker != "" && taker != l.Deployment || continued[cluster.DataName{Deployment: l.Deployment, Volume: l.Volume}]
 	})
 }
 

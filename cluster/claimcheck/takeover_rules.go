@@ -112,7 +112,9 @@ type comparison struct {
 func (t TakeOver) compare(deployment, source string) comparison {
 	folder, environment := t.Position.Locate(deployment)
 	sourceFolder, _ := t.Position.Locate(source)
-	c := comparison{trust: t.Trust.In(environment), environment: environment, folder: "deployments/" + folder + "/", sourceFolder: "deployments/" + sourceFolder + "/"}
+	c := comparison{
+		trust: t.Trust.In(environment), environment: environment, folder: "deployments/" + folder + "/", sourceFolder: "deployments/" + sourceFolder + "/",
+	}
 	c.guards = []string{c.sourceFolder + "compose.yaml"}
 	switch {
 	case t.Before[source] != nil:
@@ -163,7 +165,9 @@ func (c comparison) weaker(file, other string) string {
 
 // entryPoints returns the files that affect a deployment as soon as they exist, so that a signer could add them later.
 func entryPoints(environment string) (names []string) {
-	for _, name := range []string{"jaco.yaml", ".env", "compose.yaml", "compose.override.yaml", "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml"} {
+	for _, name := range []string{
+		"jaco.yaml", ".env", "compose.yaml", "compose.override.yaml", "compose.override.yml", "docker-compose.override.yaml", "docker-compose.override.yml",
+	} {
 		names = append(names, name)
 		if environment != "" {
 			names = append(names, desired.EnvironmentPath(environment, name))

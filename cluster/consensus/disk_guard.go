@@ -89,7 +89,10 @@ const (
 var errHangs = errors.New("the disk does not respond")
 
 func newGuard(store disk, faults *faults, before func([]*raft.Log) error) *guard {
-	g := &guard{store: store, faults: faults, beforeStore: before, beforeTruncate: func(uint64) error { return nil }, writeFailed: make(chan struct{}, 1), testWrites: make(chan chan<- error)}
+	g := &guard{
+		store: store, faults: faults, beforeStore: before, beforeTruncate: func(uint64) error { return nil },
+		writeFailed: make(chan struct{}, 1), testWrites: make(chan chan<- error),
+	}
 	if term, err := store.GetUint64([]byte(keyCurrentTerm)); err == nil {
 		g.term.Store(term)
 	}
@@ -334,4 +337,31 @@ func (g *guard) watch() {
 			return
 		}
 	}
+}
+
+// injectedDisk calls Config.Disk before each write that needs space.
+type injectedDisk struct {
+	disk
+	before func() error
+}
+
+func (d injectedDisk) StoreLogs(entries []*raft.Log) error {
+	if err := d.before(); err != nil {
+		return err
+	}
+	return d.disk.StoreLogs(entries)
+}
+
+func (d injectedDisk) Set(key, value []byte) error {
+	if err := d.before(); err != nil {
+		return err
+	}
+	return d.disk.Set(key, value)
+}
+
+func (d injectedDisk) SetUint64(key []byte, value uint64) error {
+	if err := d.before(); err != nil {
+		return err
+	}
+	return d.disk.SetUint64(key, value)
 }

@@ -35,7 +35,9 @@ func (f *formats) recordEntries(entries []*raft.Log) error {
 
 // Create implements raft.SnapshotStore. Raft calls it both for local snapshots and for snapshots
 // received from the leader.
-func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
+func (s snapshotStore) Create(
+	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, transport raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
 	if err != nil {
 		return nil, err

@@ -282,7 +282,9 @@ func (g *gate) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress
 }
 
 // InstallSnapshot implements raft.Transport.
-func (g *gate) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (g *gate) InstallSnapshot(
+	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	if err := g.checkMuted(); err != nil {
 		return err
 	}

@@ -48,10 +48,11 @@ func readThrough(path string, timeout time.Duration) (err error) {
 		}
 	}()
 	var file *os.File
-	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: timeout, OpenFile: func(name string, flag int, mode fs.FileMode) (_ *os.File, err error) {
-		file, err = os.OpenFile(name, flag, mode)
-		return file, err
-	}})
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: timeout,
+		OpenFile: func(name string, flag int, mode fs.FileMode) (_ *os.File, err error) {
+			file, err = os.OpenFile(name, flag, mode)
+			return file, err
+		}})
 	if err != nil {
 		var errno syscall.Errno
 		if errors.As(err, &errno) || errors.Is(err, berrors.ErrTimeout) {

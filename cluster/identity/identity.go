@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // Identity holds one node's keys, its certificate and the CAs that it trusts. It is safe for
@@ -135,4 +137,11 @@ func Verify(authorityPEM, certPEM, digest, signature []byte) (string, error) {
 		return "", fmt.Errorf("verify node signature: %w of node %s", ErrBadSignature, node)
 	}
 	return node, nil
+}
+
+// SignReceipt signs a receipt with the node's key, and returns its text. The text includes the
+// certificates of the node and of its CA.
+func (i *Identity) SignReceipt(r *signing.Receipt) (string, error) {
+	c := i.current.Load()
+	return r.Sign(c.key, c.certificate.Leaf.Raw, c.issuer.Raw)
 }

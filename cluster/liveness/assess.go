@@ -307,8 +307,9 @@ func (m *Monitor) detectMassLoss(at time.Time, members []cluster.Node, doubtful 
 	switch {
 	case mass(len(gone)):
 		if !m.massLossUntil.After(last) && last.After(m.start) {
-			event = &cluster.Event{Type: cluster.EventMassLoss, Message: fmt.Sprintf("%d of %d nodes went down at once (%s); their replicas are not rescheduled until %s",
-				len(gone), len(members), strings.Join(gone, ", "), until.UTC().Format(time.RFC3339))}
+			event = &cluster.Event{Type: cluster.EventMassLoss,
+				Message: fmt.Sprintf("%d of %d nodes went down at once (%s); their replicas are not rescheduled until %s",
+					len(gone), len(members), strings.Join(gone, ", "), until.UTC().Format(time.RFC3339))}
 		}
 		if until.After(m.massLossUntil) {
 			m.massLossUntil = until

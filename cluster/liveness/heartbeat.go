@@ -3,6 +3,7 @@ package liveness
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -177,7 +178,8 @@ func (b *PrefetchStatus) Same(other *PrefetchStatus) bool {
 	if b == nil || other == nil {
 		return b == other
 	}
-	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) && slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here)
+	return b.Claim == other.Claim && b.Retry == other.Retry && b.Accepted == other.Accepted && maps.Equal(b.Missing, other.Missing) &&
+		slices.Equal(b.Unknown, other.Unknown) && slices.Equal(b.Here, other.Here)
 }
 
 // UpgradeStatus is a node's progress in upgrading to the version of jacod that cluster.yaml names.
@@ -215,3 +217,41 @@ func (b *UpgradeStatus) Text() string {
 // OnTrial reports whether the node may still roll back to the previous version of jacod. During
 // that time, data that only the new version can read must not be written.
 func (b *UpgradeStatus) OnTrial() bool { return b != nil && b.Trial }
+
+// AddressChange reports that a node no longer has the address by which the cluster knows it.
+type AddressChange struct {
+	// Old is the address in the cluster state.
+	Old netip.AddrPort `json:"old"`
+	// New is the node's current address. It is zero if the node has no address to advertise.
+	New netip.AddrPort `json:"new"`
+	// Follow is true if the node's jacod.yaml asks the cluster to use New.
+	Follow bool `json:"follow,omitempty"`
+	// Left is true if Old was on one of the machine's interfaces, and no longer is.
+	Left bool `json:"left,omitempty"`
+	// Cloned is true if another machine with the node's keys has answered at Old.
+	Cloned bool `json:"cloned,omitempty"`
+	// Problem is why the leader has not switched to New. Only the leader sets it.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Resources is the resource use of a node's whole machine, including processes that JACO does not
+// manage. It is only for display. A field is nil if the node cannot measure it.
+type Resources struct {
+	CPU    *Amount[float64] `json:"cpu"`    // cores, averaged over about 10 seconds
+	Memory *Amount[int64]   `json:"memory"` // bytes, excluding memory that the kernel can reclaim
+	Disk   *Amount[int64]   `json:"disk"`   // bytes of the file system that holds the data directory
+}
+
+// Amount is the used part and the total of a resource.
+type Amount[N int64 | float64] struct {
+	Used  N `json:"used"`
+	Total N `json:"total"`
+}
+
+// Percent returns the used part as a percentage between 0 and 100.
+func (a Amount[N]) Percent() float64 {
+	if a.Total <= 0 {
+		return 0
+	}
+	return min(max(100*float64(a.Used)/float64(a.Total), 0), 100)
+}

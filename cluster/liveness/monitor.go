@@ -70,7 +70,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Self == "":
 		return errors.New("liveness: the leader's name is not set")
-	case c.Heartbeat <= 0 || c.ProbeAfter <= c.Heartbeat || c.Suspect < c.ProbeAfter || c.DownUnanswered <= c.Suspect || c.Down < c.DownUnanswered || c.DownUnconfirmed < c.Down:
+	case c.Heartbeat <= 0 || c.ProbeAfter <= c.Heartbeat || c.Suspect < c.ProbeAfter ||
+		c.DownUnanswered <= c.Suspect || c.Down < c.DownUnanswered || c.DownUnconfirmed < c.Down:
 		return fmt.Errorf("liveness: timeouts must satisfy 0 < Heartbeat < ProbeAfter <= Suspect < DownUnanswered <= Down <= DownUnconfirmed, but are %s, %s, %s, %s, %s, %s",
 			c.Heartbeat, c.ProbeAfter, c.Suspect, c.DownUnanswered, c.Down, c.DownUnconfirmed)
 	case c.DownUnanswered < c.ProbeAfter+c.Heartbeat:
@@ -220,7 +221,8 @@ func (m *Monitor) RecordUnanswered(node string, at time.Time) {
 // strings. It considers the members of the last Assess call.
 func (m *Monitor) PartitionedNode(at time.Time) (node, by string) {
 	for name, tracked := range m.nodes {
-		if tracked.probe != nil && tracked.probe.reachable && at.Sub(tracked.probe.at) < m.config.Suspect && at.Sub(m.silentSince(tracked)) >= m.config.TransferAfter && (node == "" || name < node) {
+		if tracked.probe != nil && tracked.probe.reachable && at.Sub(tracked.probe.at) < m.config.Suspect &&
+			at.Sub(m.silentSince(tracked)) >= m.config.TransferAfter && (node == "" || name < node) {
 			node, by = name, tracked.probe.by
 		}
 	}

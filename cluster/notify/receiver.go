@@ -127,7 +127,8 @@ func (r *receiver) enqueueLocked(m message) {
 // messageID derives a message's ID from the fact and its previous delivery. Leaders that know the
 // same delivery history compute the same ID.
 func messageID(cluster, receiver string, f fact) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "jaco notification 1\x00%s\x00%s\x00%s\x00%s\x00%d\x00%d", cluster, receiver, f.subject, f.value, f.previous.index, f.previous.queued))
+	sum := sha256.Sum256(fmt.Appendf(nil, "jaco notification 1\x00%s\x00%s\x00%s\x00%s\x00%d\x00%d",
+		cluster, receiver, f.subject, f.value, f.previous.index, f.previous.queued))
 	return "msg_" + hex.EncodeToString(sum[:16])
 }
 

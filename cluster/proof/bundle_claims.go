@@ -84,7 +84,9 @@ func (v *bundleVerifier) checkEnvironments() error {
 	case want == nil && len(have) > 0:
 		v.warn("the environments (%s) were taken from the bundle itself: pass the environments that you expect with --environment", strings.Join(have, ", "))
 	case want != nil && !slices.Equal(want, have) && !slices.Equal(want, v.meta.Environments):
-		return &VerificationError{Record: 1, What: fmt.Sprintf("the bundle's environments are [%s], expected [%s]", strings.Join(have, ", "), strings.Join(want, ", "))}
+		return &VerificationError{
+			Record: 1, What: fmt.Sprintf("the bundle's environments are [%s], expected [%s]", strings.Join(have, ", "), strings.Join(want, ", ")),
+		}
 	}
 	return nil
 }

@@ -43,7 +43,8 @@ func VerifyBundle(r io.Reader, opts BundleOptions) (*BundleReport, error) {
 	defer func() { _ = requests.Close() }() // a temporary file
 	v := &bundleVerifier{
 		opts: opts, r: bufio.NewReader(r), chain: bundleStart(), objects: objects, claims: claims, requests: requests,
-		keys: make(map[[32]byte]string), refusedBy: make(map[string]string), untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*cluster.NameSet),
+		keys: make(map[[32]byte]string), refusedBy: make(map[string]string),
+		untimely: make(map[claimKey]map[string]string), moved: make(map[signing.Hash]*cluster.NameSet),
 		report: BundleReport{Claims: []BundleClaim{}, Requests: []BundleRequest{}, Signatures: []BundleSignature{}, Warnings: []string{}},
 	}
 	if err := v.read(); err != nil {

@@ -138,7 +138,8 @@ func explainIngress(server string, untrusted *tls.CertificateVerificationError, 
 	case code == codes.Unavailable && untrusted != nil:
 		return fmt.Errorf("%s: %w; if a private CA issued the certificate, set SSL_CERT_FILE to a file with the CA's certificate", server, untrusted)
 	case code == codes.Unavailable, code == codes.Internal: // gRPC reports a reset stream as Internal
-		return fmt.Errorf("%s: %w: check that this is the dashboard's domain, and that jacod is running and up to date on the ingress nodes (%s)", server, ErrUnreachable, s.Message())
+		return fmt.Errorf("%s: %w: check that this is the dashboard's domain, and that jacod is running and up to date on the ingress nodes (%s)",
+			server, ErrUnreachable, s.Message())
 	case code == codes.PermissionDenied:
 		return fmt.Errorf("%s: %w", server, forbidden("add this machine's address to dashboard.allow in cluster.yaml"))
 	case code == codes.Unimplemented:

@@ -236,7 +236,8 @@ func CheckToken(stored *cluster.Token, id string, secret Secret, kind cluster.To
 
 // RevokedError returns the error for a client that presents a revoked token.
 func RevokedError(stored *cluster.Token) error {
-	return advisedError{fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked, stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, newTokenAdvice(stored.Kind))}
+	return advisedError{fmt.Errorf("%w: %s token %s (%s): %s; %s", cluster.ErrTokenRevoked,
+		stored.Kind, stored.DisplayName(), stored.ID, stored.RevokeReason, newTokenAdvice(stored.Kind))}
 }
 
 // CheckOffer verifies a join token by its ID, before the joining node sends the secret. Errors wrap

@@ -145,7 +145,8 @@ func backupTagWarnings(in Input) []string {
 		out = append(out, fmt.Sprintf("the backup of %s/%s for tag %s failed: %s", s.Deployment, s.Volume, s.Tag, s.Reason))
 	}
 	if more := len(failed) - maxTagWarnings; more > 0 {
-		out = append(out, fmt.Sprintf("%d more requested %s failed\nRun `jaco status backup-requests` to list them.", more, cluster.OneOrMany(more, "backup", "backups")))
+		out = append(out, fmt.Sprintf("%d more requested %s failed\nRun `jaco status backup-requests` to list them.",
+			more, cluster.OneOrMany(more, "backup", "backups")))
 	}
 	return out
 }

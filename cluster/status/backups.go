@@ -150,7 +150,9 @@ func backupStatuses(in Input) []Backup {
 }
 
 // volumeBackupStatus also returns when the volume's next scheduled backup is or was due, or zero.
-func volumeBackupStatus(in Input, view *verified.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string) (s Backup, due time.Time) {
+func volumeBackupStatus(
+	in Input, view *verified.View, records []cluster.Backup, deployment string, v *desired.Volume, engine string,
+) (s Backup, due time.Time) {
 	record, found := in.Snapshot.Backup(deployment, v.Name)
 	if !found || !record.Describes(engine) {
 		record = cluster.Backup{}
@@ -190,7 +192,8 @@ func markQueued(all []Backup, queue []dueBackup) {
 			first[lane] = b
 		} else if b.State == BackupOK || b.State == BackupWaits {
 			b.State, b.Next = BackupQueued, optionalTime(due.since)
-			b.Reason = fmt.Sprintf("waiting for the backup of %s/%s, because node %s makes one backup at a time to target %s", ahead.Deployment, ahead.Volume, b.Node, b.Target)
+			b.Reason = fmt.Sprintf("waiting for the backup of %s/%s, because node %s makes one backup at a time to target %s",
+				ahead.Deployment, ahead.Volume, b.Node, b.Target)
 		}
 	}
 }
@@ -217,7 +220,8 @@ func stateBackupStatus(in Input, node string, plan *desired.VolumeBackup) Backup
 // backupOverdueDelay.
 func backupStatus(in Input, record *cluster.Backup, plan *desired.VolumeBackup, since time.Time) Backup {
 	s := Backup{
-		Deployment: record.Deployment, Volume: record.Volume, Node: record.Node, Target: cmp.Or(plan.Target, record.Target), Schedule: plan.Schedule.String(), State: BackupOK,
+		Deployment: record.Deployment, Volume: record.Volume, Node: record.Node,
+		Target: cmp.Or(plan.Target, record.Target), Schedule: plan.Schedule.String(), State: BackupOK,
 		BeganAt: optionalTime(record.Began), EndedAt: optionalTime(record.Ended), SavedAt: optionalTime(record.Saved), Size: record.Size, Added: record.Added,
 		ProvedAt: optionalTime(record.Proved), Kept: append([]time.Time{}, record.Kept...),
 		Warnings: append([]cluster.BackupWarning{}, record.Warnings...), Entries: []BackupEntry{},

@@ -151,7 +151,8 @@ func (s *Certificate) setSuppliedState(now time.Time, tls routeTLS, expiring edg
 	if !now.Before(expiring.NotAfter) {
 		s.State = CertificateExpired
 	}
-	s.Reason = fmt.Sprintf("JACO does not renew certificates that you supply; commit a renewed certificate as secret %s of deployment %s", tls.Secret, tls.deployment)
+	s.Reason = fmt.Sprintf("JACO does not renew certificates that you supply; commit a renewed certificate as secret %s of deployment %s",
+		tls.Secret, tls.deployment)
 }
 
 // issuedName identifies an issued certificate by its name in storage and whether the internal

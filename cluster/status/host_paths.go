@@ -77,7 +77,8 @@ func SplitPathWarnings(view *verified.View, mounts []PathMount, detected map[str
 			continue
 		}
 		for _, o := range mounts {
-			if o.Node == w.Node || detected[o.Path] != "" || !desired.PathsOverlap(w.Path, o.Path) || w.Separate && o.Separate && (!o.ReadOnly || hasWriterBeside(o, mounts)) {
+			if o.Node == w.Node || detected[o.Path] != "" || !desired.PathsOverlap(w.Path, o.Path) ||
+				w.Separate && o.Separate && (!o.ReadOnly || hasWriterBeside(o, mounts)) {
 				continue
 			}
 			path := max(w.Path, o.Path) // the inner path
@@ -150,7 +151,8 @@ func hostPathState(in Input, h *cluster.HostPath, local bool) (HostPathState, st
 	case !member:
 		return HostPathLive, "the node is no longer a cluster member; copy the data to another node, and name that node in a node.hostname constraint"
 	}
-	return HostPathLive, fmt.Sprintf("its services run only on this node; if the path is shared storage, set `%s` in cluster.yaml", cluster.SharedPathSetting(&in.View.Cluster, h.Path))
+	return HostPathLive, fmt.Sprintf("its services run only on this node; if the path is shared storage, set `%s` in cluster.yaml",
+		cluster.SharedPathSetting(&in.View.Cluster, h.Path))
 }
 
 // hostPathImpact describes the effect of removing a node on the services that use its host paths. It

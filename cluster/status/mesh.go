@@ -37,7 +37,8 @@ func (s *Node) addMesh(m *edgestate.MeshStatus) {
 func (s *Node) dropUnfoundedProbes(in Input) {
 	stale := func(name string) bool {
 		n, _ := in.Snapshot.Node(name)
-		return n.Cause == cluster.NodeNoEngine || name == in.Soft.Node && in.Soft.Fault != "" || in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[name].Fault != ""
+		return n.Cause == cluster.NodeNoEngine || name == in.Soft.Node && in.Soft.Fault != "" ||
+			in.Soft.FromLeader != nil && in.Soft.FromLeader.Nodes[name].Fault != ""
 	}
 	for i := range s.Peers {
 		if p := &s.Peers[i]; p.Unreachable && p.MTU > 0 && (stale(s.Name) || stale(p.Node)) { // packets reach the node itself
@@ -100,7 +101,8 @@ func meshWarnings(in Input, nodes []Node) []string {
 		}
 	}
 	if more := len(seen) - len(out); more > 0 {
-		out = append(out, fmt.Sprintf("%d more broken mesh %s\nRun `jaco status nodes -o wide` to list them.", more, cluster.OneOrMany(more, "connection", "connections")))
+		out = append(out, fmt.Sprintf("%d more broken mesh %s\nRun `jaco status nodes -o wide` to list them.",
+			more, cluster.OneOrMany(more, "connection", "connections")))
 	}
 	return out
 }

@@ -76,7 +76,8 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 			}
 		}
 	}
-	if !in.Soft.Quorum && s.State.Alive() && in.Soft.Mesh != nil && slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
+	if !in.Soft.Quorum && s.State.Alive() && in.Soft.Mesh != nil &&
+		slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
 		// Without a leader, nobody updates the record.
 		s.State, reasons = cluster.NodeSuspect, []string{"node " + in.Soft.Node + " cannot reach it"}
 	}

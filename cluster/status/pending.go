@@ -71,7 +71,8 @@ func reviewCommand(view *verified.View, p signing.Pending) string {
 	command := "git fetch origin && " + diff(cmp.Or(hashText(view.Approved[p.Unit]), emptyTree), paths)
 	if p.Unit == signing.ClusterUnit && view.OwnClusterFile {
 		// Without the environment's own file, cluster.yaml applies again, and nobody has approved its lines.
-		command += fmt.Sprintf(" && { git cat-file -e %s:%s 2>/dev/null || %s; }", p.Revision, signing.ClusterFilePath(view.Environments[0]), diff(emptyTree, "cluster.yaml"))
+		command += fmt.Sprintf(" && { git cat-file -e %s:%s 2>/dev/null || %s; }",
+			p.Revision, signing.ClusterFilePath(view.Environments[0]), diff(emptyTree, "cluster.yaml"))
 	}
 	return command
 }

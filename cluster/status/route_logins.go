@@ -59,7 +59,8 @@ func forwardAuthReasons(in Input, routes []edgestate.Route) map[edgestate.AuthSe
 		name := pool.Service + " of deployment " + pool.Deployment
 		switch runs := declares(running, pool.AuthService); {
 		case !runs && declares(in.View, pool.AuthService):
-			reasons[pool.AuthService] = "the auth service " + name + " is only in a revision that was rolled back or waits for a backup: see `jaco status " + pool.Deployment + "`"
+			reasons[pool.AuthService] = "the auth service " + name +
+				" is only in a revision that was rolled back or waits for a backup: see `jaco status " + pool.Deployment + "`"
 		case !runs:
 			reasons[pool.AuthService] = "the auth service " + name + " does not exist: deploy it, or correct auth.forward.service in jaco.yaml"
 		case !slices.ContainsFunc(pool.Backends, func(b edgestate.Backend) bool { return b.Ready }):
@@ -77,7 +78,8 @@ func loginPageReason(r *edgestate.Route, nodes []Node) string {
 	for i := range nodes {
 		if n := &nodes[i]; n.State.Alive() && n.Ingress != nil && slices.Contains(n.Ingress.LoginPageRoutes, place) {
 			return fmt.Sprintf("the auth service %s responds to %s with a web page, even without a login: "+
-				"set auth.forward.path to the path that checks requests, such as /api/authz/forward-auth for Authelia", r.Route.Auth.Forward.Service, r.Route.Auth.Forward.Path)
+				"set auth.forward.path to the path that checks requests, such as /api/authz/forward-auth for Authelia",
+				r.Route.Auth.Forward.Service, r.Route.Auth.Forward.Path)
 		}
 	}
 	return ""
@@ -107,7 +109,8 @@ func passwordFileReason(r *edgestate.Route, nodes []Node) string {
 		}
 	}
 	for i, reason := range reasons {
-		reasons[i] = fmt.Sprintf("the password file %s of deployment %s is unusable on %s: %s", r.Route.Auth.Basic, r.Deployment, strings.Join(affected[reason], ", "), reason)
+		reasons[i] = fmt.Sprintf("the password file %s of deployment %s is unusable on %s: %s",
+			r.Route.Auth.Basic, r.Deployment, strings.Join(affected[reason], ", "), reason)
 	}
 	return cluster.JoinReasons(reasons...)
 }

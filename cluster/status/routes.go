@@ -102,7 +102,8 @@ func unservedBy(n *Node, port uint16) (reason string, failed bool) {
 		failed = n.State == cluster.NodeNotReady && n.Firewall.Reason != "" && n.Firewall.Reason != edgestate.NotConnectedYet
 		return "node " + n.Name + " does not serve this route: " + cmp.Or(n.Firewall.Reason, "its ingress has not started yet"), failed
 	case !slices.Contains(n.Ingress.Ports, port):
-		return fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port, cmp.Or(n.Ingress.Reason, "its ingress has not opened the port yet")), n.Ingress.Reason != ""
+		return fmt.Sprintf("node %s does not listen on port %d: %s", n.Name, port,
+			cmp.Or(n.Ingress.Reason, "its ingress has not opened the port yet")), n.Ingress.Reason != ""
 	}
 	return "", false
 }

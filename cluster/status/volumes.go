@@ -94,12 +94,15 @@ func (in *VolumeInput) volumes() []cluster.Volume {
 	for i := range in.Replicas {
 		r := &in.Replicas[i]
 		for _, engine := range in.View.EngineVolumes(r) {
-			v := cluster.Volume{Node: r.Node, DockerName: engine, Service: r.Service, Slot: r.Slot, State: cluster.VolumePlanned, Since: r.CreatedAt, UsedAt: r.CreatedAt}
+			v := cluster.Volume{
+				Node: r.Node, DockerName: engine, Service: r.Service, Slot: r.Slot, State: cluster.VolumePlanned, Since: r.CreatedAt, UsedAt: r.CreatedAt,
+			}
 			if r.Phase.Live() || !r.StartedAt.IsZero() {
 				v.State = cluster.VolumePresent
 			}
 			old, known := found[cluster.VolumeKey(r.Node, engine)]
-			if r.Phase.Final() && v.State == cluster.VolumePlanned || known && (old.PinsService() && !v.PinsService() || old.PinsService() == v.PinsService() && old.UsedAt.After(v.UsedAt)) {
+			if r.Phase.Final() && v.State == cluster.VolumePlanned ||
+				known && (old.PinsService() && !v.PinsService() || old.PinsService() == v.PinsService() && old.UsedAt.After(v.UsedAt)) {
 				continue
 			}
 			found[cluster.VolumeKey(r.Node, engine)] = v

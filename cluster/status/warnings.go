@@ -10,6 +10,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // clusterWarnings returns the warnings that concern the cluster as a whole.
@@ -52,7 +53,8 @@ func clusterWarnings(in Input, nodes []Node) []string {
 				"Stop jacod on this machine, and remove its containers and its data directory. It can then join as a new node, with a new join token.", in.Soft.Node))
 		}
 		if in.Soft.Fault != "" { // the other nodes may well have a leader
-			return append(out, fmt.Sprintf("node %s cannot take part in the cluster: %s\nThis status may be out of date. Run `jaco status` on another node.", in.Soft.Node, in.Soft.Fault))
+			return append(out, fmt.Sprintf("node %s cannot take part in the cluster: %s\nThis status may be out of date. Run `jaco status` on another node.",
+				in.Soft.Node, in.Soft.Fault))
 		}
 		return append(out, noLeaderWarning(in))
 	}
@@ -250,7 +252,8 @@ func quotaWarnings(leader *liveness.LeaderStatus) []string {
 	var out []string
 	for _, node := range slices.Sorted(maps.Keys(leader.OverQuota)) {
 		out = append(out, fmt.Sprintf("node %[1]s exceeded its quota for %[2]s entries in the log, so its reports are delayed\n"+
-			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/security/trust-model.md#quotas.", node, leader.OverQuota[node]))
+			"Run `jaco audit --actor node:%[1]s` to see what it writes, and remove the node if it is compromised. See docs/security/trust-model.md#quotas.",
+			node, leader.OverQuota[node]))
 	}
 	return out
 }
@@ -265,4 +268,40 @@ func voters(in Input, qualifies func(string) bool) []string {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// divergenceWarnings reports the nodes whose audit chain differs from the majority's or, if there is no
+// majority, from that of the answering node.
+func divergenceWarnings(in Input) (out []string) {
+	leader := in.Soft.FromLeader
+	if leader == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(leader.Diverged)) {
+		out = append(out, fmt.Sprintf("the cluster state of node %s differs from that of the other voters\n"+
+			"The node fetches the state again by itself. Check its memory and disk.", name))
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(leader.Nodes)), func(name string) bool {
+		return name == in.Soft.Node || in.Snapshot.CompareAudit(leader.Nodes[name].Audit.Head()) != cluster.ChainDiffers
+	})
+	if len(out) > 0 || len(others) == 0 {
+		return out
+	}
+	return []string{fmt.Sprintf("the cluster state of node %s differs from that of %s, and no majority of the voters shows which is right\n"+
+		"Start any voter that is down. Otherwise see \"The state of two nodes differs\" in docs/operate/failures.md.", in.Soft.Node, strings.Join(others, ", "))}
+}
+
+// metricsWarnings returns a warning if a deployment has the privilege "metrics" although the metrics
+// listener is disabled.
+func metricsWarnings(view *verified.View) []string {
+	if view == nil || view.Cluster.Metrics != nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(view.Deployments)) {
+		if slices.Contains(view.Deployments[name].Allowed, desired.PrivilegeMetrics) {
+			return []string{fmt.Sprintf("deployment %s has the privilege metrics, but the metrics listener is disabled\n"+
+				"Add `metrics: {enabled: true}` to cluster.yaml, or remove the privilege from trust.yaml.", name)}
+		}
+	}
+	return nil
 }

@@ -53,7 +53,8 @@ func checkRetry(s *cluster.Snapshot, a *Accepted, tagged []signing.Hash) error {
 	case !slices.Contains(tagged, a.Revision):
 		return fmt.Errorf("the files of the tagged commit differ from those of the failed revision: tag commit %s instead", a.Revision.Short())
 	case a.Outdated != nil:
-		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag", a.Revision.Short(), a.Outdated.Reason)
+		return fmt.Errorf("the trust policy no longer approves revision %s: %s; follow the advice of jaco status, then push a new tag",
+			a.Revision.Short(), a.Outdated.Reason)
 	case a.RolledBack(status) && !a.CanRetry(status):
 		return fmt.Errorf("revision %s changes or backs up a volume, and clients may have written data since its rollback: push a commit that changes the deployment instead",
 			a.Revision.Short())

@@ -34,9 +34,9 @@ func (v *View) trusts(record *cluster.Backup, name cluster.DataName) bool {
 // RestoreSource returns the name of the volume whose backups x-jaco-restore selects from.
 func RestoreSource(deployment string, v *desired.Volume) cluster.DataName {
 	if source, volume, ok := strings.Cut(v.Restore.Volume, "/"); ok {
-		return cluster.DataName{source, volume}
+		return cluster.DataName{Deployment: source, Volume: volume}
 	}
-	return cluster.DataName{deployment, v.Name}
+	return cluster.DataName{Deployment: deployment, Volume: v.Name}
 }
 
 // ChooseFailover returns the index of the backup from which to restore a volume whose node was
@@ -74,7 +74,7 @@ func (v *View) SignedBackupNames(deployment, volume string) []cluster.DataName {
 }
 
 func (v *View) backupNames(records []cluster.Backup, deployment, volume string, unsigned bool) []cluster.DataName {
-	names := []cluster.DataName{{deployment, volume}}
+	names := []cluster.DataName{{Deployment: deployment, Volume: volume}}
 	declared := v.DeclaredVolume(names[0])
 	if declared == nil {
 		return names
@@ -87,24 +87,24 @@ func (v *View) backupNames(records []cluster.Backup, deployment, volume string, 
 	base := desired.BaseVolume(v.Deployments[deployment].Desired.EngineVolume(volume))
 	for i := range records {
 		if b := &records[i]; strings.HasPrefix(b.DockerName, base) && desired.BaseVolume(b.DockerName) == base {
-			add(cluster.DataName{b.Deployment, b.Volume})
+			add(cluster.DataName{Deployment: b.Deployment, Volume: b.Volume})
 			for _, e := range b.Entries {
 				if from, name, renamed := strings.Cut(e.FormerName, "/"); renamed {
-					add(cluster.DataName{from, name})
+					add(cluster.DataName{Deployment: from, Volume: name})
 				}
 			}
 		}
 	}
 	if holder := v.Holders[base]; holder != "" && unsigned { // a recovery may have lost the holder's record
-		add(cluster.DataName{holder, volume})
+		add(cluster.DataName{Deployment: holder, Volume: volume})
 	}
 	for _, s := range v.Skipped {
 		if unsigned && desired.BaseVolume(s.DockerName) == base {
-			add(cluster.DataName{s.Deployment, s.Volume})
+			add(cluster.DataName{Deployment: s.Deployment, Volume: s.Volume})
 		}
 	}
 	if from, name, ok := strings.Cut(desired.VolumeFrom(base), "/"); ok {
-		add(cluster.DataName{from, name})
+		add(cluster.DataName{Deployment: from, Volume: name})
 	}
 	return names
 }

@@ -74,7 +74,7 @@ func TestBackupsFollowRenames(t *testing.T) {
 		{Deployment: "blog", Volume: "data", DockerName: "jaco_blog_data", Saved: clustertest.Start.Add(time.Hour)},
 		{Deployment: "store", Volume: "data", DockerName: "jaco_shop_data", Saved: clustertest.Start},
 	}
-	want := []cluster.DataName{{"market", "data"}, {"store", "data"}, {"shop", "data"}}
+	want := []cluster.DataName{{Deployment: "market", Volume: "data"}, {Deployment: "store", Volume: "data"}, {Deployment: "shop", Volume: "data"}}
 	if diff := cmp.Diff(want, view.BackupNames(records, "market", "data")); diff != "" {
 		t.Errorf("after two renames (-want +got):\n%s", diff)
 	}

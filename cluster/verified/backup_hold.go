@@ -71,7 +71,7 @@ func (v *View) BackupHolds(s HoldState) map[string]*BackupHold {
 			deployed = make(map[cluster.ServiceKey]string, len(s.Services))
 			for i := range s.Services {
 				record := &s.Services[i]
-				deployed[cluster.ServiceKey{record.Deployment, record.Name}] = record.Rollout.SpecHash
+				deployed[cluster.ServiceKey{Deployment: record.Deployment, Service: record.Name}] = record.Rollout.SpecHash
 			}
 		}
 		if hold := s.backupHold(a, deployed); hold != nil {
@@ -163,7 +163,7 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]stri
 		if hold.Running != nil && hold.Running.VolumeOf(engine) == nil {
 			continue // the revision switches to another copy and leaves the current copy untouched
 		}
-		if result := cluster.FindBackupResult(s.Results, cluster.DataName{a.Name, v.Name}, cluster.BackupCause{Revision: a.Revision}); !result.Done() {
+		if result := cluster.FindBackupResult(s.Results, cluster.DataName{Deployment: a.Name, Volume: v.Name}, cluster.BackupCause{Revision: a.Revision}); !result.Done() {
 			hold.Pending = append(hold.Pending, s.PendingBackup(v.Name, engine, &result))
 		}
 	}
@@ -178,7 +178,7 @@ func (s *HoldState) backupHold(a *Accepted, deployed map[cluster.ServiceKey]stri
 func changedServices(a *Accepted, deployed map[cluster.ServiceKey]string) []*desired.Service {
 	var changed []*desired.Service
 	for i := range a.Desired.Services {
-		if spec := &a.Desired.Services[i]; !spec.Triggered() && deployed[cluster.ServiceKey{a.Name, spec.Name}] != spec.SpecHash {
+		if spec := &a.Desired.Services[i]; !spec.Triggered() && deployed[cluster.ServiceKey{Deployment: a.Name, Service: spec.Name}] != spec.SpecHash {
 			changed = append(changed, spec)
 		}
 	}

@@ -17,7 +17,7 @@ func TestHoldsVolume(t *testing.T) {
 	}
 	current, previous := revision(desired.Volume{Name: "data"}), revision(desired.Volume{Name: "old"})
 	view := &View{Deployments: map[string]*Accepted{"shop": {Name: "shop", Desired: current, Previous: &Accepted{Name: "shop", Desired: previous}}}}
-	data, old := cluster.DataName{"shop", "data"}, cluster.DataName{"shop", "old"}
+	data, old := cluster.DataName{Deployment: "shop", Volume: "data"}, cluster.DataName{Deployment: "shop", Volume: "old"}
 	holds := func(node, engine string, name cluster.DataName) bool {
 		return HoldsVolume(s.State.Read(), view, node, engine, name)
 	}
@@ -46,7 +46,7 @@ func TestHoldsVolume(t *testing.T) {
 			t.Errorf("node-2 may write the record of %s with its volume %s", data, engine)
 		}
 	}
-	if holds("node-2", "anything", cluster.DataName{"invented", "data"}) {
+	if holds("node-2", "anything", cluster.DataName{Deployment: "invented", Volume: "data"}) {
 		t.Error("node-2 may create a record for a volume that no file declares")
 	}
 	if holds("node-2", "jaco_shop_old", old) {

@@ -25,7 +25,7 @@ func HoldsVolume(s *cluster.Snapshot, view *View, node, engine string, name clus
 	if a := view.InForce(s.DeploymentStatuses()).Deployments[name.Deployment]; a != nil && declares(a.Desired) {
 		return true
 	}
-	removed := view.DeclaredVolume(name) == nil && (cluster.DataName{live.Deployment, live.Name}) == name
+	removed := view.DeclaredVolume(name) == nil && (cluster.DataName{Deployment: live.Deployment, Volume: live.Name}) == name
 	return !live.Found() && (removed || slices.ContainsFunc(slices.Collect(view.Deployments[name.Deployment].Revisions()), declares))
 }
 

@@ -63,7 +63,7 @@ func (w *Witness) Objection(deployment string, v *desired.Volume) string {
 	if !w.Applies(deployment, v) {
 		return ""
 	}
-	record := w.record(cluster.DataName{deployment, v.Name})
+	record := w.record(cluster.DataName{Deployment: deployment, Volume: v.Name})
 	if why := w.foreignStart(deployment, v, &record); why != "" {
 		return why
 	}
@@ -92,14 +92,15 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *cl
 		return ""
 	}
 	candidates := w.formerVolumes(deployment, v)
-	if w.Predates(cluster.DataName{deployment, v.Name}) {
+	if w.Predates(cluster.DataName{Deployment: deployment, Volume: v.Name}) {
 		candidates = append(candidates, w.View.Skipped...)
 	}
 	for _, l := range w.View.LeftVolumes {
-		if l.Deployment != deployment || l.Volume != v.Name || slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool { return o.DockerName == l.DockerName && o.HasData }) {
+		if l.Deployment != deployment || l.Volume != v.Name ||
+			slices.ContainsFunc(w.Volumes, func(o cluster.Volume) bool { return o.DockerName == l.DockerName && o.HasData }) {
 			continue
 		}
-		if old := w.record(cluster.DataName{l.From, l.Volume}); len(w.ownEntries(&old)) > 0 {
+		if old := w.record(cluster.DataName{Deployment: l.From, Volume: l.Volume}); len(w.ownEntries(&old)) > 0 {
 			candidates = append(candidates, SkippedVolume{Deployment: l.From, Volume: l.Volume, DockerName: l.DockerName})
 		}
 	}
@@ -110,7 +111,8 @@ func (w *Witness) skippedRename(deployment string, v *desired.Volume, record *cl
 		renamed := s.Volume == v.Name && w.View.Deployments[s.Deployment] == nil && (its == environment || folder == own)
 		if _, taken := w.View.nameOf(s.DockerName); !taken && (renamed || s.Deployment == deployment) {
 			return fmt.Sprintf("volume %s would start empty, but it may have been renamed from %s, whose data is in its backups; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
-				v.Name, cluster.DataName{s.Deployment, s.Volume}, w.View.VolumePlace(deployment, v.Name), w.View.TakeOverLine(deployment, desired.BaseVolume(s.DockerName)), desired.FromNothing)
+				v.Name, cluster.DataName{Deployment: s.Deployment, Volume: s.Volume}, w.View.VolumePlace(deployment, v.Name),
+				w.View.TakeOverLine(deployment, desired.BaseVolume(s.DockerName)), desired.FromNothing)
 		}
 	}
 	return ""
@@ -132,7 +134,7 @@ func (w *Witness) formerVolumes(deployment string, v *desired.Volume) (former []
 				if at < 0 || old.Path != uses[at].Path || old.Name == v.Name {
 					continue
 				}
-				if record := w.record(cluster.DataName{deployment, old.Name}); len(w.ownEntries(&record)) > 0 {
+				if record := w.record(cluster.DataName{Deployment: deployment, Volume: old.Name}); len(w.ownEntries(&record)) > 0 {
 					former = slices.Insert(former, 0, SkippedVolume{Deployment: deployment, Volume: old.Name, DockerName: old.DockerName})
 				}
 			}
@@ -152,7 +154,8 @@ func (w *Witness) foreignStart(deployment string, v *desired.Volume, record *clu
 	var own *cluster.Volume
 	for i := range w.Volumes {
 		o := &w.Volumes[i]
-		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.PinsService() && desired.BaseVolume(o.DockerName) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
+		if o.Deployment == deployment && o.Name == v.Name && o.Written && o.PinsService() &&
+			desired.BaseVolume(o.DockerName) != base && (own == nil || o.UsedAt.After(own.UsedAt)) {
 			own = o
 		}
 	}
@@ -179,7 +182,7 @@ func (w *Witness) unwantedStart(deployment string, v *desired.Volume, record *cl
 	case w.wasRestored(record, v.EngineName(deployment)):
 		return "was already restored with its x-jaco-restore line, and JACO uses each line only once", time.Time{}, w.Now
 	case v.Restore.Volume != "" || v.Restore.Cluster != "" && v.Restore.Cluster != w.Cluster.ID:
-		if w.Predates(cluster.DataName{deployment, v.Name}) { // the line may have been used, and the locked repository would show that
+		if w.Predates(cluster.DataName{Deployment: deployment, Volume: v.Name}) { // the line may have been used, and the locked repository would show that
 			return "", time.Time{}, covered
 		}
 		return "", time.Time{}, w.Now
@@ -289,7 +292,7 @@ func (w *Witness) RestoreAdvice(deployment, volume string) RestoreAdvice {
 
 // restoreAdviceSince is like RestoreAdvice, but prefers any backup since the given time to earlier backups.
 func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time) RestoreAdvice {
-	name := cluster.DataName{deployment, volume}
+	name := cluster.DataName{Deployment: deployment, Volume: volume}
 	v := w.View.DeclaredVolume(name)
 	if v == nil || v.Backup == nil && !v.Restores() {
 		return RestoreAdvice{}
@@ -354,7 +357,8 @@ func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, de
 func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment string, v *desired.Volume) []cluster.BackupEntry {
 	engine := v.EngineName(deployment)
 	own := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool { return e.DockerName != engine })
-	if v.Restore == nil && engine == desired.BaseVolume(engine) || !slices.ContainsFunc(own, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
+	if v.Restore == nil && engine == desired.BaseVolume(engine) ||
+		!slices.ContainsFunc(own, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
 		return entries
 	}
 	// A return to an earlier copy was rolled back if only another copy has been backed up since that commit.
@@ -367,7 +371,8 @@ func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment stri
 // Predates reports whether a volume may have been used before the last recovery.
 func (w *Witness) Predates(name cluster.DataName) bool {
 	v := w.View.DeclaredVolume(name)
-	return w.Cluster.Recovered && v != nil && w.askedAt(name.Deployment, v).Before(w.Cluster.Since) && v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second))
+	return w.Cluster.Recovered && v != nil && w.askedAt(name.Deployment, v).Before(w.Cluster.Since) &&
+		v.IgnoreBackups.Before(w.Cluster.Since.Truncate(time.Second))
 }
 
 // withoutAbandoned omits the backups of copies that replaced a lost volume for a while, before the
@@ -375,7 +380,8 @@ func (w *Witness) Predates(name cluster.DataName) bool {
 func (w *Witness) withoutAbandoned(entries []cluster.BackupEntry, engine string) []cluster.BackupEntry {
 	var lost *cluster.Volume
 	for i := range w.Volumes {
-		if o := &w.Volumes[i]; o.DockerName == engine && (o.State == cluster.VolumePresent || o.State == cluster.VolumeMissing) && (lost == nil || o.UsedAt.After(lost.UsedAt)) {
+		if o := &w.Volumes[i]; o.DockerName == engine && (o.State == cluster.VolumePresent || o.State == cluster.VolumeMissing) &&
+			(lost == nil || o.UsedAt.After(lost.UsedAt)) {
 			lost = o
 		}
 	}
@@ -566,7 +572,7 @@ func (v *View) nameOf(engine string) (name cluster.DataName, found bool) {
 				continue
 			}
 			if desired.BaseVolume(o.EngineName(deployment)) == desired.BaseVolume(engine) {
-				name, found = cluster.DataName{deployment, o.Name}, true
+				name, found = cluster.DataName{Deployment: deployment, Volume: o.Name}, true
 			}
 		}
 	}
@@ -580,7 +586,7 @@ func (w *Witness) IsLost(deployment string, v *desired.Volume) bool {
 	if live := cluster.LiveCopy(w.Volumes, engine); live != nil && w.IsMember(live.Node) {
 		return false
 	}
-	lost := w.Cluster.Recovered || w.record(cluster.DataName{deployment, v.Name}).Deployment != ""
+	lost := w.Cluster.Recovered || w.record(cluster.DataName{Deployment: deployment, Volume: v.Name}).Deployment != ""
 	for i := range w.Volumes {
 		switch o := &w.Volumes[i]; {
 		case o.DockerName != engine:

@@ -35,7 +35,7 @@ func (w *Witness) CopyObjection(deployment string, v *desired.Volume, held *clus
 	}
 	later := w.laterBackups(deployment, v, held, backups)
 	if len(later) == 0 {
-		if record := w.record(cluster.DataName{deployment, v.Name}); isLockedAfter(v, &record, newest) {
+		if record := w.record(cluster.DataName{Deployment: deployment, Volume: v.Name}); isLockedAfter(v, &record, newest) {
 			return subject + " may be out of date, because " + cluster.JoinReasons(passwordAdvice(&record), ignore(record.Listing.LockedAt))
 		}
 		return ""
@@ -69,7 +69,8 @@ func (w *Witness) LockedObjection(deployment string, v *desired.Volume, held *cl
 	if !isLockedAfter(v, &record, time.Time{}) {
 		return ""
 	}
-	return cluster.JoinReasons(fmt.Sprintf("the disk of node %s may have been reverted to a snapshot from before a key rotation, because %s", held.Node, passwordAdvice(&record)),
+	return cluster.JoinReasons(fmt.Sprintf("the disk of node %s may have been reverted to a snapshot from before a key rotation, because %s",
+		held.Node, passwordAdvice(&record)),
 		"to continue with this copy of volume "+v.Name+", add `"+ignoreLine(record.Listing.LockedAt)+"` "+w.View.VolumePlace(deployment, v.Name))
 }
 

@@ -52,7 +52,7 @@ func TestWitnessObjects(t *testing.T) {
 			v.Engine = v.Restore.EngineAfter("jaco_shop_data")
 		}
 		report := cluster.ReportBackupList{
-			Name: cluster.DataName{"shop", "data"}, DockerName: v.EngineName("shop"), Target: "main", Entries: test.entries,
+			Name: cluster.DataName{Deployment: "shop", Volume: "data"}, DockerName: v.EngineName("shop"), Target: "main", Entries: test.entries,
 			Listing: cluster.BackupListing{At: ago(-2), LockedAt: test.locked},
 		}
 		w := Witness{
@@ -171,7 +171,7 @@ func TestVolumeRenamedBeforeRecovery(t *testing.T) {
 		if got := w.Objection("shop", &v); strings.Contains(got, "`x-jaco-from: shop/data`") != waits {
 			t.Errorf("x-jaco-from: %s: the objection is %q", from, got)
 		}
-		if names := w.View.BackupNames(nil, "shop", "store"); slices.Contains(names, cluster.DataName{"shop", "files"}) != (v.Engine != "") {
+		if names := w.View.BackupNames(nil, "shop", "store"); slices.Contains(names, cluster.DataName{Deployment: "shop", Volume: "files"}) != (v.Engine != "") {
 			t.Errorf("x-jaco-from: %s: the backups have the names %v", from, names)
 		}
 	}

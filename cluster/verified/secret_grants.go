@@ -106,11 +106,11 @@ func needsOf(s *cluster.Snapshot, node string) nodeNeeds {
 	}
 	for _, r := range s.ReplicasOnNode(node) {
 		if !r.Phase.Final() {
-			n.services[cluster.ServiceKey{r.Deployment, cluster.DeclaredService(r.Service)}] = true
+			n.services[cluster.ServiceKey{Deployment: r.Deployment, Service: cluster.DeclaredService(r.Service)}] = true
 		}
 	}
 	for _, service := range s.MovesTo(node) {
-		n.services[cluster.ServiceKey{service.Deployment, service.Name}] = true
+		n.services[cluster.ServiceKey{Deployment: service.Deployment, Service: service.Name}] = true
 	}
 	all := s.Volumes()
 	n.all = all
@@ -132,9 +132,10 @@ func (n nodeNeeds) holds(deployment, engine string) bool {
 // replaces reports whether a replica on the node waits for a volume that was given up there. The replica
 // creates the volume again, and must check its backups first.
 func (n nodeNeeds) replaces(deployment string, d *desired.Deployment, engine string) bool {
-	return n.runs[deployment] && slices.Contains(n.givenUp, engine) && !slices.ContainsFunc(n.all, func(v cluster.Volume) bool { return v.DockerName == engine && v.PinsService() }) &&
+	return n.runs[deployment] && slices.Contains(n.givenUp, engine) &&
+		!slices.ContainsFunc(n.all, func(v cluster.Volume) bool { return v.DockerName == engine && v.PinsService() }) &&
 		slices.ContainsFunc(d.Services, func(s desired.Service) bool {
-			return n.services[cluster.ServiceKey{deployment, s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.DockerName == engine })
+			return n.services[cluster.ServiceKey{Deployment: deployment, Service: s.Name}] && slices.ContainsFunc(VolumesOf(d, &s), func(u VolumeUse) bool { return u.DockerName == engine })
 		})
 }
 
@@ -147,8 +148,10 @@ func (g SecretGrants) addRegistries(c *desired.Cluster, deployment string, d *de
 	}
 	for i := range d.Services {
 		service := &d.Services[i]
-		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool { return needs.holds(deployment, u.DockerName) || needs.incoming[u.DockerName] })
-		if !usesVolume && !needs.services[cluster.ServiceKey{deployment, service.Name}] {
+		usesVolume := slices.ContainsFunc(VolumesOf(d, service), func(u VolumeUse) bool {
+			return needs.holds(deployment, u.DockerName) || needs.incoming[u.DockerName]
+		})
+		if !usesVolume && !needs.services[cluster.ServiceKey{Deployment: deployment, Service: service.Name}] {
 			continue
 		}
 		if registry := c.Registry(service.Container.Image); registry != nil {
@@ -184,8 +187,9 @@ func (g SecretGrants) addBackups(c *desired.Cluster, deployment string, d *desir
 	for i := range d.Volumes {
 		v := &d.Volumes[i]
 		engine := d.EngineVolume(v.Name)
-		if v.Backup != nil && (needs.holds(deployment, engine) || v.Home == needs.node && needs.runs[deployment] || needs.planned[engine] || needs.replaces(deployment, d, engine)) {
-			grant(v.Backup.Target, cluster.DataName{deployment, v.Name}, BackupManage)
+		if v.Backup != nil && (needs.holds(deployment, engine) || v.Home == needs.node && needs.runs[deployment] || needs.planned[engine] ||
+			needs.replaces(deployment, d, engine)) {
+			grant(v.Backup.Target, cluster.DataName{Deployment: deployment, Volume: v.Name}, BackupManage)
 		}
 		if v.Restores() && needs.planned[engine] {
 			grant(v.RestoreTarget(), RestoreSource(deployment, v), BackupRead)

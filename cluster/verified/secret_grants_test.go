@@ -52,7 +52,9 @@ func TestSecretGrants(t *testing.T) {
 		}
 		return set
 	}
-	series := func(deployment string) BackupSeries { return BackupSeries{"s3", cluster.DataName{deployment, "data"}} }
+	series := func(deployment string) BackupSeries {
+		return BackupSeries{"s3", cluster.DataName{Deployment: deployment, Volume: "data"}}
+	}
 	shop := SecretGrants{
 		Values:       values("shop registry", "s3 key"),
 		Repositories: map[BackupRepository]bool{{"s3", "shop"}: true},

@@ -210,7 +210,8 @@ func decodeCheckpoint(data []byte, hash [32]byte) (*Checkpoint, error) {
 	case len(data) > cluster.MaxCheckpointBytes:
 		return nil, fmt.Errorf("%w: the data has %d bytes, the limit is %d", ErrCheckpoint, len(data), cluster.MaxCheckpointBytes)
 	case CheckpointHash(data) != hash:
-		return nil, fmt.Errorf("%w: the data does not match the hash in the join token: the token belongs to another cluster, or the server sent forged data", ErrCheckpoint)
+		return nil, fmt.Errorf("%w: the data does not match the hash in the join token: the token belongs to another cluster, or the server sent forged data",
+			ErrCheckpoint)
 	}
 	var version struct {
 		Version int `json:"version"`
@@ -219,7 +220,8 @@ func decodeCheckpoint(data []byte, hash [32]byte) (*Checkpoint, error) {
 		return nil, fmt.Errorf("%w: malformed: %w", ErrCheckpoint, err)
 	}
 	if version.Version != checkpointVersion {
-		return nil, fmt.Errorf("%w: the encoding has version %d, but this jacod reads version %d: install the jacod version that the cluster runs", ErrCheckpoint, version.Version, checkpointVersion)
+		return nil, fmt.Errorf("%w: the encoding has version %d, but this jacod reads version %d: install the jacod version that the cluster runs",
+			ErrCheckpoint, version.Version, checkpointVersion)
 	}
 	c := &Checkpoint{}
 	if err := json.Unmarshal(data, c); err != nil {

@@ -115,7 +115,10 @@ func (v *Verifier) reconsider(snapshot *claimLog) error {
 
 // retractClockRefusal writes the journal entry that retracts a claim's timestamp refusal.
 func (v *Verifier) retractClockRefusal(claim cluster.Claim) error {
-	return v.reportEntry(JournalEntry{Claim: claim.Number, Commit: claim.Commit, Reason: ReasonClockRight, Detail: "this node's clock was wrong and has been corrected, so it withdraws its refusal"})
+	return v.reportEntry(JournalEntry{
+		Claim: claim.Number, Commit: claim.Commit, Reason: ReasonClockRight,
+		Detail: "this node's clock was wrong and has been corrected, so it withdraws its refusal",
+	})
 }
 
 // wasTimely reports whether a claim's timestamp was correct when the claim arrived, judged by this

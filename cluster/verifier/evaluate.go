@@ -109,7 +109,9 @@ type compiled struct {
 // evaluate verifies the commits from the record's accepted commit to the tip. An error does not
 // mean that the commits are bad: it is either temporary, or wraps signing.ErrNotFound for a missing
 // git object. The units in "previous", which may be nil, are not read again.
-func evaluate(src signing.Source, record *Record, tip signing.Hash, options signing.Options, cache compileCache, previous *cluster.Content) (*Evaluation, error) {
+func evaluate(
+	src signing.Source, record *Record, tip signing.Hash, options signing.Options, cache compileCache, previous *cluster.Content,
+) (*Evaluation, error) {
 	verdict, err := signing.Verify(src, record.Position, tip, options)
 	if err != nil {
 		return nil, fmt.Errorf("verify %s: %w", tip.Short(), err)

@@ -60,7 +60,9 @@ func (v *Verifier) checkHistory(snapshot *claimLog) (bool, error) {
 			return false, nil
 		}
 		v.markDiverged()
-		return false, v.reportLogProblem(JournalEntry{Reason: ReasonHistory, Detail: "the cluster state is empty, although this node had already verified entries in it"})
+		return false, v.reportLogProblem(JournalEntry{
+			Reason: ReasonHistory, Detail: "the cluster state is empty, although this node had already verified entries in it",
+		})
 	}
 	record := v.Record()
 	if foreign := record.foreignReason(meta); foreign != "" {

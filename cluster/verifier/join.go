@@ -38,7 +38,8 @@ func (v *Verifier) checkJoined(snapshot *claimLog) (bool, error) {
 	case pinned.Problem != "":
 		return false, nil
 	case snapshot.Meta() == nil || snapshot.AuditHead().Number < pinned.Audit.Number:
-		v.setProblem(fmt.Errorf("%w: the audit log is at entry %d, but the join token's checkpoint is at entry %d", ErrWaiting, snapshot.AuditHead().Number, pinned.Audit.Number))
+		v.setProblem(fmt.Errorf("%w: the audit log is at entry %d, but the join token's checkpoint is at entry %d",
+			ErrWaiting, snapshot.AuditHead().Number, pinned.Audit.Number))
 		return false, nil
 	}
 	wrong, err := v.checkPinned(snapshot, &record)

@@ -78,7 +78,9 @@ func (e *Evaluation) candidates() []string {
 // conflicts with another deployment. A conflict is the use of a name that the other deployment
 // holds, the takeover of a volume without the necessary approvals, or growth past the size limit of
 // the fleet.
-func (e *Evaluation) refuseConflicts(src signing.Source, record *Record, results map[string]*compiled, options signing.Options, known func(string, *Pin) *desired.Deployment) error {
+func (e *Evaluation) refuseConflicts(
+	src signing.Source, record *Record, results map[string]*compiled, options signing.Options, known func(string, *Pin) *desired.Deployment,
+) error {
 	claims, limited := false, e.Rules >= signing.RulesFleetSize
 	for _, result := range results {
 		claims = claims || result.deployment != nil && result.invalid == nil && (limited || result.deployment.ClaimsNames())

@@ -127,7 +127,9 @@ func (u UnitRecord) pins() []*Pin {
 
 // verifyCommand checks that enough signers signed the same command for the service and for the
 // content of q.Revision. It returns the command, and the request followed by its valid approvals.
-func verifyCommand(verify func(*cluster.TagRequest) (*signing.RequestTag, int, error), q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []*cluster.TagRequest, error) {
+func verifyCommand(
+	verify func(*cluster.TagRequest) (*signing.RequestTag, int, error), q *cluster.TagRequest, approvals []cluster.TagRequest,
+) (signing.Command, []*cluster.TagRequest, error) {
 	tag, need, err := verify(q)
 	if err != nil {
 		return signing.Command{}, nil, err

@@ -60,7 +60,9 @@ func (p *Pin) withStanding(name string, trust *signing.Trust, at signing.Positio
 // recomputeStandings checks every stored revision against a new trust policy, and returns a copy of
 // the map "units" with Pin.Standing updated. No deployment is stopped as a result. The callback
 // "content" returns the compiled content of a revision.
-func recomputeStandings(units map[string]UnitRecord, trust *signing.Trust, at signing.Position, content func(name string, pin *Pin) *desired.Deployment) map[string]UnitRecord {
+func recomputeStandings(
+	units map[string]UnitRecord, trust *signing.Trust, at signing.Position, content func(name string, pin *Pin) *desired.Deployment,
+) map[string]UnitRecord {
 	judged := maps.Clone(units)
 	for name, unit := range judged {
 		unit.Active = unit.Active.withStanding(name, trust, at, content(name, unit.Active))

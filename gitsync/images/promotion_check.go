@@ -160,5 +160,6 @@ func (c promotionCheck) checkFileAccepted(accepted signing.Hash, reason string) 
 	if err != nil || same {
 		return err
 	}
-	return fmt.Errorf("%s is not approved, because the commit after %s is not accepted: %s; run `jaco status sync` for the remedy", c.target.file(), accepted.Short(), reason)
+	return fmt.Errorf("%s is not approved, because the commit after %s is not accepted: %s; run `jaco status sync` for the remedy",
+		c.target.file(), accepted.Short(), reason)
 }

@@ -175,7 +175,8 @@ func (u *Updater) copyTags(source, head *snapshot, p Promotion, edits editSet) e
 			continue
 		}
 		if strings.Contains(tag, "@") && offered[i].Image != image.Image {
-			return fmt.Errorf("%s is the tag of %s in %s, but of %s in %s, and a digest belongs to one image; use --set instead", image.Variable, offered[i].Image, p.From, image.Image, p.To)
+			return fmt.Errorf("%s is the tag of %s in %s, but of %s in %s, and a digest belongs to one image; use --set instead",
+				image.Variable, offered[i].Image, p.From, image.Image, p.To)
 		}
 		if copied[image.Variable] {
 			continue

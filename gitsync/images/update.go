@@ -304,7 +304,8 @@ func (u *Updater) newest(ctx context.Context, w trackedImage) (string, error) {
 		newest := choose(w.Versions, tag, tags)
 		switch {
 		case newest == "" && tag != "":
-			return "", fmt.Errorf("tag %s is not a version, so it cannot be compared with other tags; set a version in %s: %s=1.2.3", tag, desired.ImagesFile, w.Variable)
+			return "", fmt.Errorf("tag %s is not a version, so it cannot be compared with other tags; set a version in %s: %s=1.2.3",
+				tag, desired.ImagesFile, w.Variable)
 		case newest == "":
 			return "", fmt.Errorf("none of the image's %d tags is a version in the range %s", len(tags), w.Versions)
 		}

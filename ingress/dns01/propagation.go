@@ -37,7 +37,8 @@ func (s *Solver) Wait(ctx context.Context, challenge acme.Challenge) error {
 		}
 	}
 	if ctx.Err() == nil {
-		s.order.Log.Warn("this node cannot see the TXT record on all nameservers; continuing with the order", "domain", s.order.Domain, "record", s.name, "nameservers", missing)
+		s.order.Log.Warn("this node cannot see the TXT record on all nameservers; continuing with the order",
+			"domain", s.order.Domain, "record", s.name, "nameservers", missing)
 	}
 	return ctx.Err()
 }

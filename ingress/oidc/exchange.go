@@ -106,7 +106,8 @@ func redeem(ctx context.Context, config *oauth2.Config, code, verifier string) (
 		}
 	}
 	if refusesClient(refusal) {
-		return nil, &setupError{"the last OIDC login failed because the issuer refused the client (" + refusal.ErrorCode + "); check oidc.client_id and client_secret"}
+		return nil, &setupError{"the last OIDC login failed because the issuer refused the client (" + refusal.ErrorCode +
+			"); check oidc.client_id and client_secret"}
 	}
 	return nil, fmt.Errorf("%w: %w", errInvalidCode, refusal)
 }

@@ -282,7 +282,8 @@ func (b *builder) published() *builder { return b.direction("original", 0).trans
 func (b *builder) newWithoutSYN() *builder {
 	b.needTransport(unix.IPPROTO_TCP)
 	const fin, syn, rst, ack = 1, 2, 4, 16
-	b.add("tcp flags != syn / fin,syn,rst,ack", load(expr.PayloadBaseTransportHeader, 13, 1, register1), masked([]byte{fin | syn | rst | ack}), equal(expr.CmpOpNeq, syn))
+	b.add("tcp flags != syn / fin,syn,rst,ack", load(expr.PayloadBaseTransportHeader, 13, 1, register1),
+		masked([]byte{fin | syn | rst | ack}), equal(expr.CmpOpNeq, syn))
 	return b.state("new", expr.CtStateBitNEW)
 }
 

@@ -176,7 +176,8 @@ func (k *kernel) addressesOn(bridge int, subnet netip.Prefix) (used []netip.Addr
 
 // addressesIn returns the addresses in subnet that exist in another network namespace.
 func (k *kernel) addressesIn(namespace int, subnet netip.Prefix) (found []netip.Addr, err error) {
-	messages, err := k.dump(unix.RTM_GETADDR, unix.RTM_NEWADDR, nl.NewIfAddrmsg(unix.AF_INET), nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
+	messages, err := k.dump(unix.RTM_GETADDR, unix.RTM_NEWADDR, nl.NewIfAddrmsg(unix.AF_INET),
+		nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
 	if errors.Is(err, unix.EINVAL) { // the namespace was just deleted
 		return nil, nil
 	}

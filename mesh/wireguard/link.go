@@ -64,7 +64,8 @@ func (d *Device) chooseLink(ctx context.Context, config *Config, found *network,
 		// A TUN device that we did not create. Taking it over fails if another process has it open.
 		return true, d.makeUserspace(ctx, config, result)
 	default:
-		return false, fmt.Errorf("interface %s already exists and is of kind %q: delete it (ip link del %s), or set wireguard.interface to another name", name, found.kind, name)
+		return false, fmt.Errorf("interface %s already exists and is of kind %q: delete it (ip link del %s), or set wireguard.interface to another name",
+			name, found.kind, name)
 	}
 	if config.Mode != Userspace {
 		err := d.handle.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name, MTU: result.MTU}})

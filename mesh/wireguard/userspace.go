@@ -123,7 +123,8 @@ func removeStaleSocket(ctx context.Context, name string) error {
 		return fmt.Errorf("connect to socket %s: %w", path, err)
 	}
 	defer c.Close()
-	return fmt.Errorf("socket %s belongs to %s, and all network namespaces share WireGuard's sockets: stop that process, or set wireguard.interface", path, socketOwner(c))
+	return fmt.Errorf("socket %s belongs to %s, and all network namespaces share WireGuard's sockets: stop that process, or set wireguard.interface",
+		path, socketOwner(c))
 }
 
 // socketOwner describes the process at the other end of a Unix socket.
