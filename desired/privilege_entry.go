@@ -2,8 +2,9 @@ package desired
 
 import (
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // maxAllowEntry is the maximum length of an `allow` entry in a message. A truncated entry could not
@@ -63,24 +64,14 @@ func grantAdvice(deployment string, granted []string, needed ...string) string {
 // Deployment.Reference.
 func allowEntry(deployment string, privileges []string) string {
 	folder, environment, found := strings.Cut(deployment, "@")
-	subject := yamlWord(folder)
+	subject := yamlhint.Word(folder)
 	if found {
-		subject += ", environments: [" + yamlWord(environment) + "]"
+		subject += ", environments: [" + yamlhint.Word(environment) + "]"
 	}
 	words := make([]string, len(privileges))
 	for i, privilege := range privileges {
-		words[i] = yamlWord(privilege)
+		words[i] = yamlhint.Word(privilege)
 	}
 	slices.Sort(words)
 	return "- {deployment: " + subject + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
-}
-
-// yamlWord quotes text unless YAML reads it as the same string in a flow sequence.
-func yamlWord(text string) string {
-	const letters = "abcdefghijklmnopqrstuvwxyz"
-	plain := text != "" && strings.Contains(letters, text[:1]) && strings.Trim(text, letters+"0123456789_-") == ""
-	if !plain || text == "true" || text == "false" || text == "null" {
-		return strconv.Quote(text)
-	}
-	return text
 }

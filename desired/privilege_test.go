@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // privileged returns a compose file with one service that has the given lines, followed by rest.
@@ -56,7 +58,7 @@ func TestPrivileges(t *testing.T) {
 			text := privileged(test.lines, "")
 			_, err := compose(text)
 			wantProblem(t, err, "compose.yaml:", test.field+": refused: ", "needs the privilege "+test.privilege+";",
-				"- {deployment: shop, privileges: ["+yamlWord(test.privilege)+"]}")
+				"- {deployment: shop, privileges: ["+yamlhint.Word(test.privilege)+"]}")
 			others := slices.DeleteFunc([]string{"privileged", "cap:SYS_ADMIN", "bind:/srv", "bind:/srv/x/y", "volume:sharedd", "network:prox", "devices"},
 				func(p string) bool { return p == test.privilege })
 			if _, err := CompileWith(files("compose.yaml", text), "shop", "deployments/shop", Options{Privileges: others}); err == nil {

@@ -29,17 +29,3 @@ func TestRouteScheme(t *testing.T) {
 		}
 	}
 }
-
-func TestSchemeIsSuggested(t *testing.T) {
-	const label = "traefik.http.services.web.loadbalancer.server.scheme="
-	const open, secure = `{domain: "a.example.com", service: web, port: 80}`, `{domain: "a.example.com", service: web, port: 80, scheme: https}`
-	for services, want := range map[string]string{
-		traefik(label + "http"): open, traefik(label + "https"): secure, nginxProxy("VIRTUAL_PROTO: https"): secure,
-		// A servers transport may verify the certificate or present a client certificate.
-		traefik(label+"https", "traefik.http.services.web.loadbalancer.serverstransport=mtls@file"): "",
-	} {
-		if routes, notes := suggestions(t, services); strings.Join(routes, " ") != want {
-			t.Errorf("%s: want %s, notes:\n%s", services, want, notes)
-		}
-	}
-}

@@ -72,7 +72,7 @@ var heavy = map[string][]string{
 
 // pure lists the packages whose results must depend only on their arguments.
 var pure = []string{
-	"signing", "desired", "desired/sops",
+	"signing", "desired", "desired/proxyimport", "desired/sops",
 	"cluster", "cluster/claimcheck", "cluster/edgestate", "cluster/liveness", "cluster/proof", "cluster/status", "cluster/verified",
 }
 

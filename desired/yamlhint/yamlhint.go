@@ -1,5 +1,5 @@
 // Package yamlhint names the causes of YAML errors that are hard to see in an editor: tabs,
-// non-breaking spaces, and quotes around a number.
+// non-breaking spaces, and quotes around a number. It also quotes values for the YAML that a message suggests.
 package yamlhint
 
 import (
@@ -99,4 +99,14 @@ func UTF8(data []byte) []byte {
 		}
 	}
 	return bytes.TrimPrefix(data, []byte("\ufeff"))
+}
+
+// Word quotes text unless YAML reads it as the same string in a flow sequence.
+func Word(text string) string {
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	plain := text != "" && strings.Contains(letters, text[:1]) && strings.Trim(text, letters+"0123456789_-") == ""
+	if !plain || text == "true" || text == "false" || text == "null" {
+		return strconv.Quote(text)
+	}
+	return text
 }

@@ -1,4 +1,4 @@
-package desired
+package proxyimport_test
 
 import (
 	"fmt"
@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
+
+	"github.com/jaco-sh/jaco/desired"
 )
 
 // labelled returns a service with labels, given as KEY=VALUE. R. and M. abbreviate the prefixes of
@@ -37,7 +40,7 @@ func nginxProxy(variables string) string {
 func suggestions(t *testing.T, services string, more ...string) (routes []string, notes string) {
 	t.Helper()
 	all := append([]string{"compose.yaml", "services:\n" + services}, more...)
-	d, err := CompileWith(files(all...), "shop", "deployments/shop", Options{Ungated: true})
+	d, err := desired.CompileWith(files(all...), "shop", "deployments/shop", desired.Options{Ungated: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,9 +52,9 @@ func suggestions(t *testing.T, services string, more ...string) (routes []string
 	}
 	slices.Sort(routes)
 	if len(routes) > 0 {
-		all = append(withPasswordFiles(t, all, notes), OverlayFile, "routes: ["+strings.Join(routes, ", ")+"]")
-		if _, err := CompileWith(files(all...), "shop", "deployments/shop", Options{Ungated: true}); err != nil {
-			t.Errorf("%s refuses %s: %v", OverlayFile, routes, err)
+		all = append(withPasswordFiles(t, all, notes), desired.OverlayFile, "routes: ["+strings.Join(routes, ", ")+"]")
+		if _, err := desired.CompileWith(files(all...), "shop", "deployments/shop", desired.Options{Ungated: true}); err != nil {
+			t.Errorf("%s refuses %s: %v", desired.OverlayFile, routes, err)
 		}
 	}
 	return routes, notes
@@ -96,7 +99,7 @@ func TestSuggestedRoutes(t *testing.T) {
 }
 
 func TestExistingRouteIsNotSuggested(t *testing.T) {
-	if _, notes := suggestions(t, caddy(), OverlayFile, "routes: [{domain: a.example.com, service: web, port: 80}]\n"); notes != "" {
+	if _, notes := suggestions(t, caddy(), desired.OverlayFile, "routes: [{domain: a.example.com, service: web, port: 80}]\n"); notes != "" {
 		t.Errorf("notes %q", notes)
 	}
 }
@@ -176,4 +179,13 @@ func TestSuggestionsAreNeverCut(t *testing.T) {
 	if len(routes) != len(hosts) || strings.Count(notes, `allow: ["10.0.0.0/8"]}`) != len(hosts) {
 		t.Errorf("notes:\n%s", notes)
 	}
+}
+
+// files returns a file system from pairs of a name and its content.
+func files(pairs ...string) fstest.MapFS {
+	fsys := fstest.MapFS{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		fsys[pairs[i]] = &fstest.MapFile{Data: []byte(pairs[i+1]), Mode: 0o644}
+	}
+	return fsys
 }

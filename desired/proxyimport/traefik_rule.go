@@ -1,8 +1,9 @@
-package desired
+package proxyimport
 
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -16,12 +17,12 @@ var (
 
 // parseTraefikRule returns one route for each alternative of a router's rule. An empty or
 // unreadable rule may match any request.
-func parseTraefikRule(rule string) []proxyRoute {
+func parseTraefikRule(rule string, rules *Rules) []proxyRoute {
 	if rule == "" {
 		return []proxyRoute{{}}
 	}
 	if len(rule) <= maxTraefikRule {
-		p := &ruleParser{rest: rule}
+		p := &ruleParser{rules: rules, rest: rule}
 		if routes := p.or(); !p.failed && strings.TrimSpace(p.rest) == "" {
 			return routes
 		}
@@ -31,6 +32,7 @@ func parseTraefikRule(rule string) []proxyRoute {
 
 // ruleParser parses matchers that are combined with ||, &&, ! and parentheses.
 type ruleParser struct {
+	rules  *Rules
 	rest   string
 	failed bool
 }
@@ -101,12 +103,12 @@ func (p *ruleParser) operand() []proxyRoute {
 	for _, argument := range traefikArgument.FindAllString(m[2], -1) {
 		arguments = append(arguments, argument[1:len(argument)-1])
 	}
-	return matcherRoutes(m[1], arguments)
+	return p.matcherRoutes(m[1], arguments)
 }
 
 // matcherRoutes returns the alternatives of one matcher.
-func matcherRoutes(matcher string, arguments []string) []proxyRoute {
-	routes := make([]proxyRoute, len(arguments))
+func (p *ruleParser) matcherRoutes(matcher string, arguments []string) []proxyRoute {
+	routes := slices.Repeat([]proxyRoute{{rules: p.rules}}, len(arguments))
 	for i, argument := range arguments {
 		switch r := &routes[i]; strings.ToLower(matcher) {
 		case "host":
@@ -122,7 +124,7 @@ func matcherRoutes(matcher string, arguments []string) []proxyRoute {
 			r.restrict(arguments)
 			return routes[:1]
 		default:
-			r.block("the matcher " + quoted(matcher))
+			r.block("the matcher " + r.rules.Quote(matcher))
 			return routes[:1]
 		}
 	}

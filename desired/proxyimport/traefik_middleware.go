@@ -1,4 +1,4 @@
-package desired
+package proxyimport
 
 import (
 	"cmp"
@@ -26,17 +26,17 @@ var (
 var traefikRequiredOption = map[string]string{"forwardauth": "address", "ratelimit": "average", "redirectregex": "regex", "headers": "stsseconds"}
 
 // traefikSecurityHeaders maps the options of the headers middleware to the response header that they
-// set. An entry with a Value is a boolean option.
-var traefikSecurityHeaders = map[string]HeaderEdit{
-	"framedeny":                       {Name: "X-Frame-Options", Value: "DENY"},
-	"contenttypenosniff":              {Name: "X-Content-Type-Options", Value: "nosniff"},
-	"browserxssfilter":                {Name: "X-Xss-Protection", Value: "1; mode=block"},
-	"customframeoptionsvalue":         {Name: "X-Frame-Options"},
-	"custombrowserxssvalue":           {Name: "X-Xss-Protection"},
-	"contentsecuritypolicy":           {Name: "Content-Security-Policy"},
-	"contentsecuritypolicyreportonly": {Name: "Content-Security-Policy-Report-Only"},
-	"referrerpolicy":                  {Name: "Referrer-Policy"},
-	"permissionspolicy":               {Name: "Permissions-Policy"},
+// set. An entry with a value is a boolean option.
+var traefikSecurityHeaders = map[string]struct{ name, value string }{
+	"framedeny":                       {name: "X-Frame-Options", value: "DENY"},
+	"contenttypenosniff":              {name: "X-Content-Type-Options", value: "nosniff"},
+	"browserxssfilter":                {name: "X-Xss-Protection", value: "1; mode=block"},
+	"customframeoptionsvalue":         {name: "X-Frame-Options"},
+	"custombrowserxssvalue":           {name: "X-Xss-Protection"},
+	"contentsecuritypolicy":           {name: "Content-Security-Policy"},
+	"contentsecuritypolicyreportonly": {name: "Content-Security-Policy-Report-Only"},
+	"referrerpolicy":                  {name: "Referrer-Policy"},
+	"permissionspolicy":               {name: "Permissions-Policy"},
 }
 
 // applyTraefikOption translates one option of the named middleware, and reports whether it could.
@@ -132,8 +132,8 @@ func (r *proxyRoute) applyTraefikHeader(option string, options map[string]string
 		}
 	case !known:
 		return false
-	case header.Value == "" && value != "", enabled(option):
-		r.setHeader(header.Name, cmp.Or(header.Value, value))
+	case header.value == "" && value != "", enabled(option):
+		r.setHeader(header.name, cmp.Or(header.value, value))
 	}
 	return true
 }

@@ -1,4 +1,4 @@
-package desired
+package proxyimport
 
 import (
 	"cmp"
@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 var (
@@ -23,14 +25,21 @@ var (
 
 // proxyOptions holds the login and the options of a proxyRoute.
 type proxyOptions struct {
-	passwords string       // the secret that the user must create for basic auth
-	forward   *ForwardAuth // Deployment is not set
+	passwords string // the secret that the user must create for basic auth
+	forward   *forwardAuth
 	// headers and requestHeaders hold values by canonical name. The value "" removes the header.
 	headers, requestHeaders map[string]string
 	compress, sticky        bool
 	rateLimit               string // as in jaco.yaml
 	redirectTo              string // the domain to which all requests are redirected
 	redirectFrom            []string
+}
+
+// forwardAuth is a login that another service of the deployment checks.
+type forwardAuth struct {
+	service, path string
+	port          uint16
+	headers       []string // copied from the service's response to the admitted request
 }
 
 // requirePassword adds basic auth. The parameter source identifies the list of users.
@@ -40,7 +49,7 @@ func (r *proxyRoute) requirePassword(source string) {
 		r.block("two logins on one route")
 	}
 	if !passwordFileName.MatchString(name) {
-		r.block("the name " + quoted(source))
+		r.block("the name " + r.rules.Quote(source))
 	}
 	r.passwords = name
 }
@@ -55,8 +64,8 @@ func (r *proxyRoute) requireForwardAuth(address string, headers []string) {
 		r.block("the address of the auth service")
 		return
 	}
-	r.forward = &ForwardAuth{Service: u.Hostname(), Path: u.RequestURI(), Headers: headers}
-	if _, err := fmt.Sscan(cmp.Or(u.Port(), "80"), &r.forward.Port); err != nil {
+	r.forward = &forwardAuth{service: u.Hostname(), path: u.RequestURI(), headers: headers}
+	if _, err := fmt.Sscan(cmp.Or(u.Port(), "80"), &r.forward.port); err != nil {
 		r.block("the port of the auth service")
 	}
 }
@@ -76,8 +85,8 @@ func (r *proxyRoute) setRequestHeader(name, value string) {
 func (r *proxyRoute) withHeader(headers map[string]string, name, value string) map[string]string {
 	name = textproto.CanonicalMIMEHeaderKey(name)
 	before, twice := headers[name]
-	if twice && before != value || len(headers) >= maxHeaderEdits || !plainHeaderValue.MatchString(value) || value != "" && credentialHeader.MatchString(name) {
-		r.block("the header " + quoted(name))
+	if twice && before != value || len(headers) >= r.rules.MaxHeaderEdits || !plainHeaderValue.MatchString(value) || value != "" && credentialHeader.MatchString(name) {
+		r.block("the header " + r.rules.Quote(name))
 		return headers
 	}
 	edited := map[string]string{name: value}
@@ -97,7 +106,7 @@ func (r *proxyRoute) limitRate(requests int, period time.Duration, burst int) {
 		name   string
 		length time.Duration
 	}{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}} {
-		n := int(min(float64(burst), float64(requests)*unit.length.Seconds()/period.Seconds(), maxRateLimit))
+		n := int(min(float64(burst), float64(requests)*unit.length.Seconds()/period.Seconds(), float64(r.rules.MaxRateLimit)))
 		if reached := float64(n) / unit.length.Seconds(); reached > best {
 			best, r.rateLimit = reached, fmt.Sprintf("%d/%s", n, unit.name)
 		}
@@ -109,7 +118,7 @@ func (r *proxyRoute) limitRate(requests int, period time.Duration, burst int) {
 
 // redirect makes the route redirect all requests to a domain.
 func (r *proxyRoute) redirect(domain string) {
-	domain, _ = parseDomain(domain)
+	domain = r.rules.Domain(domain)
 	if domain == "" || r.redirectTo != "" || r.path != "" {
 		r.block("the redirect")
 		return
@@ -122,8 +131,7 @@ func (r *proxyRoute) checkForwardAuth(d *Deployment) {
 	if r.forward == nil {
 		return
 	}
-	rep := newReport(OverlayFile)
-	if checkReachable(d, r.forward.Service, place{}, rep); rep.failed() {
+	if !d.service(r.forward.service).Reachable {
 		r.block("an auth service that is not a reachable service of this deployment")
 	}
 	if r.strip || len(r.requestHeaders) > 0 { // the auth service of a route sees the original request
@@ -137,43 +145,30 @@ func (r *proxyRoute) checkSyntax() {
 	if r.obstacle != "" || r.service == "" || r.domain == "" {
 		return
 	}
-	field := refusedRouteField(r.yaml())
+	field := r.rules.RefusedField(r.yaml())
 	if field == "tls" && r.tls == "" {
-		r.tls = TLSInternal
-		field = refusedRouteField(r.yaml())
+		r.tls = tlsInternal
+		field = r.rules.RefusedField(r.yaml())
 	}
 	if field != "" {
 		r.block("the value for " + field)
 	}
-	if len(suggestion(r.yaml())) > maxMessage {
+	if len(suggestion(r.yaml())) > r.rules.MaxNoteBytes {
 		r.block("a route of this length")
 	}
-}
-
-// refusedRouteField returns the first field of a route that jaco.yaml refuses, or "".
-func refusedRouteField(route string) string {
-	rep := newReport(OverlayFile)
-	if tree := parseDocument([]byte("routes: ["+route+"]"), rep); tree != nil {
-		new(overlay).read(tree, "", rep)
-	}
-	if !rep.failed() {
-		return ""
-	}
-	_, field, _ := strings.Cut((*rep.problems)[0].Field, ".")
-	return cmp.Or(field, "routes")
 }
 
 // login returns the value of the route's auth field, or "".
 func (o *proxyOptions) login() string {
 	switch f := o.forward; {
 	case o.passwords != "":
-		return "{basic: " + yamlWord(o.passwords) + "}"
+		return "{basic: " + yamlhint.Word(o.passwords) + "}"
 	case f == nil:
 		return ""
-	case len(f.Headers) == 0:
-		return fmt.Sprintf("{forward: {service: %s, port: %d, path: %s}}", yamlWord(f.Service), f.Port, yamlWord(f.Path))
+	case len(f.headers) == 0:
+		return fmt.Sprintf("{forward: {service: %s, port: %d, path: %s}}", yamlhint.Word(f.service), f.port, yamlhint.Word(f.path))
 	default:
-		return fmt.Sprintf("{forward: {service: %s, port: %d, path: %s, headers: %s}}", yamlWord(f.Service), f.Port, yamlWord(f.Path), yamlList(f.Headers))
+		return fmt.Sprintf("{forward: {service: %s, port: %d, path: %s, headers: %s}}", yamlhint.Word(f.service), f.port, yamlhint.Word(f.path), yamlList(f.headers))
 	}
 }
 
@@ -211,7 +206,7 @@ func (o *proxyOptions) fields() string {
 func yamlList(items []string) string {
 	words := make([]string, len(items))
 	for i, item := range items {
-		words[i] = yamlWord(item)
+		words[i] = yamlhint.Word(item)
 	}
 	return "[" + strings.Join(words, ", ") + "]"
 }
@@ -221,9 +216,9 @@ func yamlHeaders(headers map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value := "null"
 		if headers[name] != "" {
-			value = yamlWord(headers[name])
+			value = yamlhint.Word(headers[name])
 		}
-		entries = append(entries, yamlWord(name)+": "+value)
+		entries = append(entries, yamlhint.Word(name)+": "+value)
 	}
 	return "{" + strings.Join(entries, ", ") + "}"
 }

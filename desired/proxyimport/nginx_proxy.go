@@ -1,4 +1,4 @@
-package desired
+package proxyimport
 
 import (
 	"maps"
@@ -23,18 +23,16 @@ var (
 )
 
 // nginxProxyRoutes returns the routes of nginx-proxy's environment variables.
-func nginxProxyRoutes(services []proxiedService) (routes []proxyRoute) {
-	files := nginxProxyFiles(services)
+func nginxProxyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
+	files := nginxProxyFiles(services, rules)
 	for _, s := range services {
 		env := map[string]string{}
-		maps.Copy(env, s.container.Environment)
-		r := proxyRoute{proxy: proxyNginx, service: s.name, field: "environment", port: number(env["VIRTUAL_PORT"]), strip: env["VIRTUAL_DEST"] == "/"}
-		r.https = env["VIRTUAL_PROTO"] == "https"
-		for _, file := range s.container.SecretEnvironment {
-			for _, name := range file.Names {
-				if env[name] = "?"; nginxProxyVariable.MatchString(name) {
-					r.block("the encrypted variable " + name)
-				}
+		maps.Copy(env, s.Environment)
+		r := proxyRoute{rules: rules, proxy: proxyNginx, service: s.Name, field: "environment", port: number(env["VIRTUAL_PORT"])}
+		r.strip, r.https = env["VIRTUAL_DEST"] == "/", env["VIRTUAL_PROTO"] == "https"
+		for _, name := range s.EncryptedVariables {
+			if env[name] = "?"; nginxProxyVariable.MatchString(name) {
+				r.block("the encrypted variable " + name)
 			}
 		}
 		hosts := commaList(env["VIRTUAL_HOST"])
@@ -46,9 +44,9 @@ func nginxProxyRoutes(services []proxiedService) (routes []proxyRoute) {
 				r.block("the variable " + name)
 			}
 		}
-		for _, key := range slices.Sorted(maps.Keys(s.labels)) {
+		for _, key := range slices.Sorted(maps.Keys(s.Labels)) {
 			if strings.HasPrefix(key, "com.github.nginx-proxy.") && !nginxProxyHarmlessLabel.MatchString(key) {
-				r.block("the label " + quoted(key))
+				r.block("the label " + rules.Quote(key))
 			}
 		}
 		r.block(files)
@@ -65,20 +63,13 @@ func nginxProxyRoutes(services []proxiedService) (routes []proxyRoute) {
 
 // nginxProxyFiles looks for a mounted file that may hold nginx-proxy access rules for any host. It
 // returns a description of the mount, or "" if no service has such a mount.
-func nginxProxyFiles(services []proxiedService) string {
+func nginxProxyFiles(services []Service, rules *Rules) string {
 	for _, s := range services {
-		var targets []string
-		for _, m := range s.container.Mounts {
-			targets = append(targets, m.Target)
-		}
-		for _, secret := range s.container.Secrets {
-			targets = append(targets, secret.Target)
-		}
-		isProxy := strings.Contains(s.container.Image, proxyNginx)
-		if i := slices.IndexFunc(targets, func(target string) bool {
+		isProxy := strings.Contains(s.Image, proxyNginx)
+		if i := slices.IndexFunc(s.MountTargets, func(target string) bool {
 			return nginxProxyFile.MatchString(target) || isProxy && nginxProxyOwnFile.MatchString(target)
 		}); i >= 0 {
-			return quoted(targets[i]) + " in service " + s.name
+			return rules.Quote(s.MountTargets[i]) + " in service " + s.Name
 		}
 	}
 	return ""

@@ -1,4 +1,4 @@
-package desired
+package proxyimport
 
 import (
 	"maps"
@@ -50,7 +50,7 @@ type traefikLabels struct {
 
 // readTraefikLabels groups a service's Traefik labels by router and service. Middleware definitions
 // are added to the given map, because the whole deployment shares them.
-func readTraefikLabels(labels map[string]string, middlewares traefikObjects) traefikLabels {
+func readTraefikLabels(labels map[string]string, middlewares traefikObjects, rules *Rules) traefikLabels {
 	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
 	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
 	for _, written := range slices.Sorted(maps.Keys(labels)) {
@@ -61,7 +61,7 @@ func readTraefikLabels(labels map[string]string, middlewares traefikObjects) tra
 		if m := traefikObject.FindStringSubmatch(key); m != nil {
 			kinds[m[1]].add(m[2], m[3], value)
 		} else if !traefikHarmlessLabel.MatchString(key) {
-			l.unknown = "the label " + quoted(written)
+			l.unknown = "the label " + rules.Quote(written)
 		} else if key == "traefik.enable" {
 			enabled, _ := strconv.ParseBool(value)
 			l.disabled = !enabled
@@ -71,19 +71,19 @@ func readTraefikLabels(labels map[string]string, middlewares traefikObjects) tra
 }
 
 // traefikRoutes returns the routes of Traefik's HTTP routers.
-func traefikRoutes(services []proxiedService) (routes []proxyRoute) {
+func traefikRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 	middlewares, entryPoint := traefikObjects{}, ""
 	labels := make([]traefikLabels, len(services))
 	for i, s := range services {
-		labels[i] = readTraefikLabels(s.labels, middlewares)
-		settings := strings.Join(slices.Concat(s.container.Entrypoint, s.container.Command), " ")
-		for name, value := range s.container.Environment {
+		labels[i] = readTraefikLabels(s.Labels, middlewares, rules)
+		settings := strings.Join(s.Arguments, " ")
+		for name, value := range s.Environment {
 			if strings.HasPrefix(name, "TRAEFIK_") {
 				settings += " " + name + "=" + value
 			}
 		}
 		if traefikEntryPointSetting.MatchString(strings.ReplaceAll(settings, "0.0.0.0:", ":")) {
-			entryPoint = "the entry point settings of service " + s.name
+			entryPoint = "the entry point settings of service " + s.Name
 		}
 	}
 	for i, l := range labels {
@@ -91,8 +91,8 @@ func traefikRoutes(services []proxiedService) (routes []proxyRoute) {
 			if l.disabled || len(routes) > maxProxyRoutes {
 				break
 			}
-			for _, r := range parseTraefikRule(l.routers[name]["rule"]) {
-				r.proxy, r.service, r.field = proxyTraefik, services[i].name, "labels"
+			for _, r := range parseTraefikRule(l.routers[name]["rule"], rules) {
+				r.rules, r.proxy, r.service, r.field = rules, proxyTraefik, services[i].Name, "labels"
 				r.applyTraefikRouter(l.routers[name], middlewares)
 				r.applyTraefikService(l.routers[name]["service"], l.services)
 				r.block(l.unknown)
@@ -118,11 +118,11 @@ func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares t
 		case option == "entrypoints":
 			for _, name := range commaList(value) {
 				if !slices.Contains(traefikPublicEntryPoints, strings.ToLower(name)) {
-					r.block("the entry point " + quoted(name))
+					r.block("the entry point " + r.rules.Quote(name))
 				}
 			}
 		default:
-			r.block("the router option " + quoted(option))
+			r.block("the router option " + r.rules.Quote(option))
 		}
 	}
 }
@@ -140,13 +140,13 @@ func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefik
 		}
 		options := middlewares[traefikName(names[i])]
 		if options == nil {
-			r.block("the middleware " + quoted(names[i]) + " (defined elsewhere)")
+			r.block("the middleware " + r.rules.Quote(names[i]) + " (defined elsewhere)")
 		}
 		for _, option := range slices.Sorted(maps.Keys(options)) {
 			if option == "chain.middlewares" {
 				names = append(names, commaList(options[option])...)
 			} else if !r.applyTraefikOption(traefikName(names[i]), option, options) {
-				r.block("the option " + quoted(option) + " of middleware " + quoted(names[i]))
+				r.block("the option " + r.rules.Quote(option) + " of middleware " + r.rules.Quote(names[i]))
 			}
 		}
 	}
@@ -159,7 +159,7 @@ func (r *proxyRoute) applyTraefikService(reference string, services traefikObjec
 	switch {
 	case reference == "noop@internal" && r.redirectTo != "":
 	case reference != "" && options == nil:
-		r.block("the service " + quoted(reference) + " (defined elsewhere)")
+		r.block("the service " + r.rules.Quote(reference) + " (defined elsewhere)")
 	case reference == "" && len(services) > 1:
 		r.block("a router that names none of several services")
 	case reference == "":
@@ -176,7 +176,7 @@ func (r *proxyRoute) applyTraefikService(reference string, services traefikObjec
 		case traefikHarmlessService.MatchString(option):
 			r.sticky = r.sticky || strings.HasPrefix(option, "loadbalancer.sticky.cookie.") || strings.HasPrefix(option, "loadbalancer.sticky") && value != "false"
 		default:
-			r.block("the service option " + quoted(option))
+			r.block("the service option " + r.rules.Quote(option))
 		}
 	}
 }

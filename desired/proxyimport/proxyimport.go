@@ -1,4 +1,10 @@
-package desired
+// Package proxyimport suggests routes for jaco.yaml from the settings of other proxies.
+//
+// Traefik, caddy-docker-proxy and nginx-proxy read routes from labels and variables. JACO ignores
+// those settings, and suggests the equivalent routes for jaco.yaml. A suggested route must never be
+// less protected than the original. No route is therefore suggested if the original has any setting
+// that is not known to be harmless.
+package proxyimport
 
 import (
 	"cmp"
@@ -10,20 +16,60 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
-// Traefik, caddy-docker-proxy and nginx-proxy read routes from labels and variables. JACO ignores
-// those settings, and suggests the equivalent routes for jaco.yaml. A suggested route must never be
-// less protected than the original. No route is therefore suggested if the original has any setting
-// that is not known to be harmless.
+// tlsInternal is the value of a route's tls field that selects the cluster's CA.
+const tlsInternal = "internal"
 
 // maxProxyRoutes limits how many routes of other proxies are examined, because every route is
 // compared with every other route.
 const maxProxyRoutes = 200
 
+// Deployment is the input of Suggest.
+type Deployment struct {
+	Services      []Service
+	RoutedDomains []string // the domains that already have a route in jaco.yaml
+	// HasDeployLabels is set if a service has deploy.labels, whose values the compiler has dropped.
+	HasDeployLabels bool
+}
+
+// Service is the part of a service that another proxy reads.
+type Service struct {
+	Name, Image        string
+	Arguments          []string          // the entrypoint and the command
+	Labels             map[string]string // including label_file
+	Environment        map[string]string
+	EncryptedVariables []string // names only
+	MountTargets       []string // of mounts and secrets
+	LikelyPort         string   // the port on which the service most likely listens; "" means 80
+	HTTPOnOneAddress   bool     // container port 80 or 443 is published on a single host address
+	Reachable          bool     // the ingress can connect to the service
+}
+
+// Rules describes the routes that jaco.yaml accepts, and the form of a note.
+type Rules struct {
+	// Domain returns the canonical form of a domain, or "" if it is invalid.
+	Domain func(text string) string
+	// IsPath reports whether a path has a valid length and valid characters.
+	IsPath func(text string) bool
+	// RefusedField returns the first refused field of a route, which is given as YAML, or "".
+	RefusedField func(route string) string
+	// Quote shortens and quotes a user's value for a note.
+	Quote func(text string) string
+
+	MaxNoteBytes, MaxHeaderEdits, MaxRateLimit int
+}
+
+// Note is a message about a field of the compose file.
+type Note struct {
+	Field   []string // the path of the field, such as services, web, labels
+	Message string
+}
+
 // proxyRoute is a route in the configuration of another proxy.
 type proxyRoute struct {
+	rules    *Rules
 	proxy    string
 	service  string // "" if the entry only restricts other routes
 	field    string // the service field that the note refers to
@@ -32,7 +78,7 @@ type proxyRoute struct {
 	port     string
 	https    bool // the service expects TLS
 	strip    bool
-	tls      RouteTLSMode
+	tls      string         // "" or tlsInternal
 	allow    []netip.Prefix // nil allows all clients
 	priority int            // the proxy uses the matching route with the highest priority
 	proxyOptions
@@ -48,7 +94,7 @@ func (r *proxyRoute) block(obstacle string) { r.obstacle = cmp.Or(r.obstacle, ob
 // as untranslatable.
 func (r *proxyRoute) setPath(prefix string) {
 	prefix = strings.TrimSuffix(prefix, "/")
-	if prefix != "" && (!path.IsAbs(prefix) || path.Clean(prefix) != prefix || len(prefix) > maxRoutePath || strings.Trim(prefix, routePathCharacters) != "") {
+	if prefix != "" && (!path.IsAbs(prefix) || path.Clean(prefix) != prefix || !r.rules.IsPath(prefix)) {
 		r.block("the path pattern")
 		return
 	}
@@ -113,63 +159,59 @@ func (r *proxyRoute) address() string { return cmp.Or(r.domain, "*") + r.path }
 
 // yaml returns the route as an entry of `routes` in jaco.yaml.
 func (r *proxyRoute) yaml() string {
-	text := "{domain: " + yamlWord(r.domain)
+	text := "{domain: " + yamlhint.Word(r.domain)
 	if r.path != "" {
-		text += ", path: " + yamlWord(r.path)
+		text += ", path: " + yamlhint.Word(r.path)
 		if r.strip {
 			text += ", strip_path: true"
 		}
 	}
 	if r.tls != "" {
-		text += ", tls: " + string(r.tls)
+		text += ", tls: " + r.tls
 	}
-	text += fmt.Sprintf(", service: %s, port: %s", yamlWord(r.service), r.port)
+	text += fmt.Sprintf(", service: %s, port: %s", yamlhint.Word(r.service), r.port)
 	if r.https {
 		text += ", scheme: https"
 	}
 	if r.allow != nil {
 		words := make([]string, len(r.allow))
 		for i, prefix := range r.allow {
-			words[i] = yamlWord(prefix.String())
+			words[i] = yamlhint.Word(prefix.String())
 		}
 		text += ", allow: [" + strings.Join(words, ", ") + "]"
 	}
 	return text + r.fields() + "}"
 }
 
-// proxiedService is the part of a service that another proxy reads.
-type proxiedService struct {
-	name      string
-	labels    map[string]string // including label_file
-	container *Container
-}
-
 // proxyRoutes returns the routes that the deployment's services configure in other proxies.
-func (b *builder) proxyRoutes(d *Deployment) []proxyRoute {
-	var services []proxiedService
-	for i := range d.Services {
-		s := &d.Services[i]
-		services = append(services, proxiedService{s.Name, s.Container.Labels, &s.Container})
-	}
-	routes := slices.Concat(traefikRoutes(services), caddyRoutes(services), nginxProxyRoutes(services))
+func proxyRoutes(d *Deployment, rules *Rules) []proxyRoute {
+	routes := slices.Concat(traefikRoutes(d.Services, rules), caddyRoutes(d.Services, rules), nginxProxyRoutes(d.Services, rules))
 	obstacles := map[string]string{}
 	for _, proxy := range []string{proxyTraefik, proxyCaddy, proxyNginx} {
-		obstacles[proxy] = listenerObstacle(services, proxy)
+		obstacles[proxy] = listenerObstacle(d.Services, proxy)
 	}
-	// In Swarm mode these two proxies also read deploy.labels, which the compiler has dropped by now.
-	if slices.ContainsFunc(*b.rep.notes, func(n Note) bool { return strings.HasSuffix(n.Field, ".deploy.labels") }) {
+	// In Swarm mode these two proxies also read deploy.labels.
+	if d.HasDeployLabels {
 		obstacles[proxyTraefik], obstacles[proxyCaddy] = "deploy.labels", "deploy.labels"
 	}
 	for i := range routes {
 		r := &routes[i]
-		r.domain, _ = parseDomain(r.domain)
-		r.port = cmp.Or(r.port, firstPort(b.project.Services[r.service]))
+		r.domain = rules.Domain(r.domain)
+		r.port = cmp.Or(r.port, d.service(r.service).LikelyPort, "80")
 		r.block(obstacles[r.proxy])
 		r.loginText = r.login()
 		r.checkForwardAuth(d)
 		r.checkSyntax()
 	}
 	return routes
+}
+
+// service returns the service with the given name, or the zero value.
+func (d *Deployment) service(name string) Service {
+	if i := slices.IndexFunc(d.Services, func(s Service) bool { return s.Name == name }); i >= 0 {
+		return d.Services[i]
+	}
+	return Service{}
 }
 
 // The supported proxies. Each value is a substring of the proxy's image name.
@@ -182,56 +224,57 @@ const (
 // listenerObstacle checks whether the deployment runs the given proxy and publishes its HTTP ports
 // on only one host address. That restricts access, so no route can be suggested. It returns a
 // description of the setting, or "".
-func listenerObstacle(services []proxiedService, proxy string) string {
+func listenerObstacle(services []Service, proxy string) string {
 	for _, s := range services {
-		if strings.Contains(s.container.Image, proxy) && slices.ContainsFunc(s.container.Ports, func(p Port) bool {
-			return (p.Container == 80 || p.Container == 443) && !isAnyAddress(p.HostIP)
-		}) {
-			return "the host address in ports of service " + s.name
+		if strings.Contains(s.Image, proxy) && s.HTTPOnOneAddress {
+			return "the host address in ports of service " + s.Name
 		}
 	}
 	return ""
 }
 
-func isAnyAddress(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
-
 func suggestion(routes ...string) string {
-	return "ignored: these configure another proxy; unless that proxy's own configuration restricts access, use in " +
-		OverlayFile + ": routes: [" + strings.Join(routes, ", ") + "]"
+	return "ignored: these configure another proxy; unless that proxy's own configuration restricts access, use in jaco.yaml: routes: [" +
+		strings.Join(routes, ", ") + "]"
 }
 
-// suggestRoutes adds a note for each route that is configured for another proxy, such as Traefik.
+// Suggest returns a note for each route that is configured for another proxy, such as Traefik.
 // The note gives either the equivalent route for jaco.yaml, or the reason why none can be
 // suggested. Domains that already have a route in jaco.yaml are skipped.
-func (b *builder) suggestRoutes(d *Deployment) {
-	routes := b.proxyRoutes(d)
+func Suggest(d *Deployment, rules *Rules) (notes []Note) {
+	routes := proxyRoutes(d, rules)
 	if len(routes) > maxProxyRoutes {
-		b.notef([]string{"services"}, "no route is suggested: the services configure more than %d in other proxies", maxProxyRoutes)
-		return
+		message := fmt.Sprintf("no route is suggested: the services configure more than %d in other proxies", maxProxyRoutes)
+		return []Note{{[]string{"services"}, message}}
 	}
-	chosen, refusals := chooseRoutes(routes, d.Routes)
+	chosen, refusals := chooseRoutes(routes, d.RoutedDomains)
 	for r, reason := range refusals {
 		if chosen[r.address()] == nil {
-			b.notef([]string{"services", r.service, r.field}, "ignored, and no route is suggested for %s: %s; keep the other proxy in front of the service",
-				r.address(), reason)
+			notes = append(notes, r.notef("ignored, and no route is suggested for %s: %s; keep the other proxy in front of the service",
+				r.address(), reason))
 		}
 	}
 	for _, r := range foldRedirects(chosen) {
-		b.notef([]string{"services", r.service, r.field}, "ignored, and no route is suggested for %s, which redirects to %s: add it to redirect_from of that domain's route",
-			r.domain, r.redirectTo)
+		notes = append(notes, r.notef("ignored, and no route is suggested for %s, which redirects to %s: add it to redirect_from of that domain's route",
+			r.domain, r.redirectTo))
 	}
-	b.noteSuggestions(chosen)
+	return append(notes, suggestionNotes(chosen, rules.MaxNoteBytes)...)
+}
+
+// notef returns a note about the field that configures the route.
+func (r *proxyRoute) notef(format string, args ...any) Note {
+	return Note{[]string{"services", r.service, r.field}, fmt.Sprintf(format, args...)}
 }
 
 // chooseRoutes returns one route for each address that can be translated, and the reasons for the routes
 // that cannot.
-func chooseRoutes(routes []proxyRoute, existing []Route) (chosen map[string]*proxyRoute, refusals map[*proxyRoute]string) {
+func chooseRoutes(routes []proxyRoute, routedDomains []string) (chosen map[string]*proxyRoute, refusals map[*proxyRoute]string) {
 	chosen, refusals = map[string]*proxyRoute{}, map[*proxyRoute]string{}
 	for i := range routes {
 		r := &routes[i]
 		exposed := slices.IndexFunc(routes, func(other proxyRoute) bool { return r.exposes(&other) })
 		switch rival := chosen[r.address()]; {
-		case r.service == "" || r.domain != "" && slices.ContainsFunc(existing, func(have Route) bool { return have.Domain == r.domain }):
+		case r.service == "" || r.domain != "" && slices.Contains(routedDomains, r.domain):
 		case r.obstacle != "":
 			refusals[r] = "cannot translate " + r.obstacle + ", which may restrict access"
 		case r.domain == "":
@@ -269,8 +312,8 @@ func foldRedirects(chosen map[string]*proxyRoute) (left []*proxyRoute) {
 	return left
 }
 
-// noteSuggestions adds the notes that list the routes, and the secrets that they need.
-func (b *builder) noteSuggestions(routes map[string]*proxyRoute) {
+// suggestionNotes returns the notes that list the routes, and the secrets that they need.
+func suggestionNotes(routes map[string]*proxyRoute, maxBytes int) (notes []Note) {
 	type place struct{ service, field string }
 	suggested, secrets := map[place][]string{}, map[string]bool{}
 	for _, address := range slices.Sorted(maps.Keys(routes)) {
@@ -279,20 +322,21 @@ func (b *builder) noteSuggestions(routes map[string]*proxyRoute) {
 		suggested[at] = append(suggested[at], r.yaml())
 		if r.passwords != "" && !secrets[r.passwords] {
 			secrets[r.passwords] = true
-			b.notef([]string{"services", r.service, r.field}, "the suggested login for %s needs the secret %s: an encrypted htpasswd file with the same users, "+
-				"as htpasswd -nB prints them", address, r.passwords)
+			notes = append(notes, r.notef("the suggested login for %s needs the secret %s: an encrypted htpasswd file with the same users, "+
+				"as htpasswd -nB prints them", address, r.passwords))
 		}
 	}
 	for at, lines := range suggested {
 		for len(lines) > 0 {
 			n := 1
-			for n < len(lines) && len(suggestion(lines[:n+1]...)) <= maxMessage {
+			for n < len(lines) && len(suggestion(lines[:n+1]...)) <= maxBytes {
 				n++
 			}
-			b.notef([]string{"services", at.service, at.field}, "%s", suggestion(lines[:n]...))
+			notes = append(notes, Note{[]string{"services", at.service, at.field}, suggestion(lines[:n]...)})
 			lines = lines[n:]
 		}
 	}
+	return notes
 }
 
 // number returns text if it is a port number, and "" otherwise.
@@ -301,14 +345,6 @@ func number(text string) string {
 		return ""
 	}
 	return text
-}
-
-// firstPort returns the port on which a service most likely listens.
-func firstPort(svc types.ServiceConfig) string {
-	for _, p := range svc.Ports {
-		return strconv.Itoa(int(p.Target))
-	}
-	return "80"
 }
 
 // commaList splits a comma-separated list and drops spaces and empty entries.

@@ -1,4 +1,4 @@
-package desired
+package proxyimport
 
 import (
 	"maps"
@@ -87,7 +87,8 @@ func (s *caddySite) restrictByMatcher(r *proxyRoute, name string, start ...strin
 
 // routes returns the settings of the whole site, and a route for each reverse_proxy directive. The
 // parameter owner identifies the site in the deployment.
-func (s *caddySite) routes(owner string) (site proxyRoute, proxied []proxyRoute) {
+func (s *caddySite) routes(owner string, rules *Rules) (site proxyRoute, proxied []proxyRoute) {
+	site.rules = rules
 	var upstreams [][]string
 	blocks := &caddyBlocks{forward: map[string]string{}, zone: map[string]string{}, labels: map[string]string{}}
 	proxyOption := "" // the label of an option that applies to one reverse_proxy directive
@@ -98,19 +99,19 @@ func (s *caddySite) routes(owner string) (site proxyRoute, proxied []proxyRoute)
 		case isProxy && upstream != nil:
 			upstreams = append(upstreams, upstream)
 		case d.line == "tls internal":
-			site.tls = TLSInternal
+			site.tls = tlsInternal
 		case caddyHarmless.MatchString(d.line):
 			site.compress = site.compress || strings.HasPrefix(d.line, "encode")
 		case deny != nil && s.restrictByMatcher(&site, deny[1]+deny[2], "not", "remote_ip"):
 		case !site.applyCaddyOption(d, owner, blocks):
-			site.block("the label " + quoted(d.label))
+			site.block("the label " + rules.Quote(d.label))
 		case isProxy:
 			proxyOption = d.label
 		}
 	}
 	site.applyCaddyBlocks(blocks)
 	if proxyOption != "" && len(upstreams) > 1 {
-		site.block("the label " + quoted(proxyOption))
+		site.block("the label " + rules.Quote(proxyOption))
 	}
 	for _, upstream := range upstreams {
 		r, matcher := site, upstream[1]
@@ -130,9 +131,9 @@ func (s *caddySite) routes(owner string) (site proxyRoute, proxied []proxyRoute)
 }
 
 // caddyRoutes returns the routes of caddy-docker-proxy's labels.
-func caddyRoutes(services []proxiedService) (routes []proxyRoute) {
+func caddyRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
 	for _, s := range services {
-		sites := readCaddySites(s.labels)
+		sites := readCaddySites(s.Labels)
 		for _, prefix := range slices.Sorted(maps.Keys(sites)) {
 			addresses := commaList(sites[prefix].addresses)
 			switch {
@@ -141,12 +142,12 @@ func caddyRoutes(services []proxiedService) (routes []proxyRoute) {
 			case strings.HasPrefix(addresses[0], "("): // a snippet; a site that imports it gets no suggestion
 				continue
 			}
-			site, proxied := sites[prefix].routes(prefix + "-" + s.name)
+			site, proxied := sites[prefix].routes(prefix+"-"+s.Name, rules)
 			for i := range proxied {
-				proxied[i].service = s.name
+				proxied[i].service = s.Name
 			}
 			if (site.obstacle != "" || site.redirectTo != "") && len(proxied) == 0 {
-				site.service = s.name // so that suggestRoutes adds a note for the site
+				site.service = s.Name // so that Suggest adds a note for the site
 			}
 			// Caddy merges the site blocks of all services, so this site's restrictions also apply
 			// to other services' routes on the same address.

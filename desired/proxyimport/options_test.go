@@ -1,4 +1,4 @@
-package desired
+package proxyimport_test
 
 import (
 	"os"
@@ -19,7 +19,7 @@ func withPasswordFiles(t *testing.T, all []string, notes string) []string {
 	if names == nil {
 		return all
 	}
-	encrypted, err := os.ReadFile("sops/testdata/good/binary/token.sops.txt")
+	encrypted, err := os.ReadFile("../sops/testdata/good/binary/token.sops.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,23 +149,16 @@ func TestPrivateDomainIsSuggestedWithInternalTLS(t *testing.T) {
 	}
 }
 
-// FuzzProxyLabels checks that jaco.yaml accepts each suggested route.
-func FuzzProxyLabels(f *testing.F) {
-	for _, seeds := range []map[string]string{translatedOptions(), untranslatedOptions()} {
-		for services := range seeds {
-			f.Add(services)
+func TestSchemeIsSuggested(t *testing.T) {
+	const label = "traefik.http.services.web.loadbalancer.server.scheme="
+	const open, secure = `{domain: "a.example.com", service: web, port: 80}`, `{domain: "a.example.com", service: web, port: 80, scheme: https}`
+	for services, want := range map[string]string{
+		traefik(label + "http"): open, traefik(label + "https"): secure, nginxProxy("VIRTUAL_PROTO: https"): secure,
+		// A servers transport may verify the certificate or present a client certificate.
+		traefik(label+"https", "traefik.http.services.web.loadbalancer.serverstransport=mtls@file"): "",
+	} {
+		if routes, notes := suggestions(t, services); strings.Join(routes, " ") != want {
+			t.Errorf("%s: want %s, notes:\n%s", services, want, notes)
 		}
 	}
-	f.Fuzz(func(t *testing.T, services string) {
-		d, err := CompileWith(files("compose.yaml", "services:\n"+services), "shop", "deployments/shop", Options{Ungated: true})
-		if err != nil {
-			return
-		}
-		for _, note := range d.Ignored {
-			list, found := strings.CutPrefix(note.Message, strings.TrimSuffix(suggestion(), "]"))
-			if field := refusedRouteField(strings.TrimSuffix(list, "]")); found && field != "" {
-				t.Errorf("%s is refused in %s", field, note.Message)
-			}
-		}
-	})
 }
