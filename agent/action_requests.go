@@ -7,7 +7,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -99,7 +98,7 @@ func (l *loop) verifyRollout(snapshot Snapshot, r cluster.Replica) (verifiedRequ
 // have accepted the tag under an earlier trust policy.
 func tagRefusal(q *cluster.TagRequest, err error) refusedRun {
 	return refusedRun{
-		reason: display.Cut(sanitize(fmt.Sprintf("this node does not accept the tag %s: %v", q.Tag, err)), maxReasonBytes),
+		reason: engine.Reason(fmt.Sprintf("this node does not accept the tag %s: %v", q.Tag, err)),
 		early:  errors.Is(err, ErrTooEarly),
 	}
 }
@@ -114,7 +113,7 @@ func (l *loop) auditCommand(r cluster.Replica, o outcome) {
 		}
 		l.events = append(l.events, cluster.Event{
 			Type: cluster.EventExecEnded, Node: l.cfg.Node, Deployment: r.Deployment, Service: cluster.DeclaredService(r.Service), Replica: r.ID, Revision: r.Revision,
-			Message: display.Cut(sanitize(fmt.Sprintf("the command of tag %s ended on node %s: %s", q.Tag, l.cfg.Node, reason)), maxReasonBytes),
+			Message: engine.Reason(fmt.Sprintf("the command of tag %s ended on node %s: %s", q.Tag, l.cfg.Node, reason)),
 		})
 	}
 }

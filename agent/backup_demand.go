@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -113,7 +114,7 @@ func (d *demands) assign(r *backupRun, open []demand, now time.Time) (at time.Ti
 				r.cause, r.reason, r.keepUntil = o.cause, reason, now.Add(r.volume.Backup.OnDemandRetention())
 				return time.Time{}
 			}
-			last = d.recordLocked(key, r.engine, cluster.BackupResult{Problem: problemText(err)})
+			last = d.recordLocked(key, r.engine, cluster.BackupResult{Problem: engine.ErrorReason(err)})
 		}
 		at = earliest(at, last.retryAt)
 	}
@@ -142,7 +143,7 @@ func (d *demands) finish(r *backupRun, b *cluster.Backup) {
 	case b.Saved.Equal(r.before.Saved): // nothing new was saved
 		result.Problem = b.Problem
 	case b.Unproved != "":
-		result.Problem = display.Cut("verification failed: "+b.Unproved, maxReasonBytes)
+		result.Problem = display.Cut("verification failed: "+b.Unproved, engine.MaxReasonBytes)
 	default:
 		result.Saved, result.KeepUntil = b.Saved, r.keepUntil
 	}

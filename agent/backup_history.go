@@ -1,14 +1,15 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -88,7 +89,7 @@ func listBackups(ctx context.Context, archive Archive, target *desired.BackupTar
 			if err = fmt.Errorf("list the backups of %s: %w", name, err); !errors.Is(err, ErrListIncomplete) {
 				return nil, err
 			}
-			incomplete = firstError(incomplete, err)
+			incomplete = cmp.Or(incomplete, err)
 		}
 		for _, b := range saved {
 			b.Name = name
@@ -168,7 +169,7 @@ func (h *backupHistory) entries(name DataName) []cluster.BackupEntry {
 // entry describes a backup for the cluster's backup record. The parameter name is the volume's present
 // name, and self is this cluster's ID.
 func (b *BackupInfo) entry(name DataName, self string) cluster.BackupEntry {
-	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: display.Cut(sanitize(b.Reason), maxReasonBytes)}
+	e := cluster.BackupEntry{At: b.At, Size: b.Size, Branch: b.Branch, Verification: b.Verification, KeepUntil: b.KeepUntil, Reason: engine.Reason(b.Reason)}
 	if b.Cluster != self {
 		e.Cluster = b.Cluster
 	}

@@ -1,14 +1,15 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 )
 
 // runSet saves the volumes of a set. For each volume, it then verifies the backup, applies
@@ -28,16 +29,9 @@ func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
 		}
-		b.Problem, b.Ended = problemText(result.err), time.Now()
+		b.Problem, b.Ended = engine.ErrorReason(result.err), time.Now()
 		k.finish(ctx, r, b)
 	}
-}
-
-func problemText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return display.Cut(sanitize(err.Error()), maxReasonBytes)
 }
 
 // save saves the volumes of a set, and returns the results in the order of its runs.
@@ -101,7 +95,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 	h, err := k.readHistory(ctx, r)
 	if err == nil && !r.isStateBackup() {
 		if err := checkReplaced(k.State.Read(), k.Views.View(), k.cfg.Node, r, h.own); err != nil {
-			return firstError(k.Archive.Remove(ctx, r.target, r.name, []string{saved.ID}), err)
+			return cmp.Or(k.Archive.Remove(ctx, r.target, r.name, []string{saved.ID}), err)
 		}
 	}
 	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
@@ -111,7 +105,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 	}
 	b.Warnings = k.inspectSource(ctx, r, saved)
 	if err == nil && !slices.ContainsFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID }) {
-		err = firstError(h.incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.target.Name))
+		err = cmp.Or(h.incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.target.Name))
 	}
 	if err != nil {
 		if w := r.before.Warning(cluster.BackupShrank); w != nil {
@@ -126,7 +120,7 @@ func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *Backup
 	}
 	if h.incomplete != nil {
 		b.Warnings = append(b.Warnings, cluster.BackupWarning{
-			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + problemText(h.incomplete),
+			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + engine.ErrorReason(h.incomplete),
 			Remedy: "they cannot be restored or deleted until that is fixed; see docs/operate/troubleshooting.md#older-backups-cannot-be-read",
 		})
 	}
@@ -197,11 +191,11 @@ func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *BackupIn
 		b.Proved = saved.At
 		return cluster.VerifiedReadBack
 	case isBadBackup(err) && ctx.Err() == nil:
-		b.Unproved = problemText(err)
+		b.Unproved = engine.ErrorReason(err)
 		return cluster.VerificationFailed
 	default:
 		b.Warnings = append(b.Warnings, cluster.BackupWarning{
-			Kind: cluster.BackupNotVerified, Message: "the verification could not run: " + problemText(err),
+			Kind: cluster.BackupNotVerified, Message: "the verification could not run: " + engine.ErrorReason(err),
 			Remedy: "fix the cause, and the next backup will be verified",
 		})
 		return cluster.NotVerified
@@ -230,7 +224,7 @@ func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *back
 				ids = append(ids, b.ID)
 			}
 		}
-		err = firstError(err, k.Archive.Remove(ctx, r.target, name, ids))
+		err = cmp.Or(err, k.Archive.Remove(ctx, r.target, name, ids))
 	}
 	// Drop the expired backups from the history even after an error. They may already be deleted,
 	// so a failover must not choose them.

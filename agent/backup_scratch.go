@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -343,7 +344,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 	for passes := 0; ; {
 		c, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (engine.Container, error) { return s.engine.Inspect(ctx, id) })
 		if err != nil {
-			return firstError(context.Cause(ctx), err)
+			return cmp.Or(context.Cause(ctx), err)
 		}
 		if c.Status != engine.StatusRunning {
 			return errorWithOutput(s.log, s.cfg.Node, fmt.Sprintf("the container exited with status %d", c.ExitCode), s.logTail(ctx, id))
@@ -369,7 +370,7 @@ func (s *scratch) waitReady(ctx context.Context, id string) error {
 			if time.Since(initializingAt) < scratchReadyDelay {
 				timeout = fmt.Errorf("its entrypoint script was still running after %s: the script must start the server with exec", limit)
 			}
-			return firstError(context.Cause(ctx), timeout)
+			return cmp.Or(context.Cause(ctx), timeout)
 		}
 	}
 }
@@ -382,15 +383,6 @@ func (s *scratch) initializing(ctx context.Context, id string) bool {
 	}
 	running, err := call(ctx, s.cfg.CallTimeout, func(ctx context.Context) (bool, error) { return inspector.Initializing(ctx, id) })
 	return running || err != nil
-}
-
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // logTail returns the last lines of a container's log.
@@ -439,7 +431,7 @@ func isFalseResult(answer string) bool {
 }
 
 func commandText(command []string) string {
-	return display.Cut(sanitize(strings.Join(command, " ")), 80)
+	return display.Cut(engine.Sanitize(strings.Join(command, " ")), 80)
 }
 
 // commandError describes the failure of a command, or returns nil if it succeeded.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,7 @@ func (k *backupKeeper) savePaused(ctx context.Context, set backupSet) []saveResu
 	frozenAt := time.Now()
 	for i, r := range set.runs {
 		result := &results[i]
-		if result.err = firstError(result.err, err); result.err != nil {
+		if result.err = cmp.Or(result.err, err); result.err != nil {
 			continue
 		}
 		contents, added := r.contents(), result.saved.Added

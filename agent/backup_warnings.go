@@ -10,7 +10,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -137,7 +136,7 @@ func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *B
 	}
 	for i := range warnings { // file names come from containers
 		w := &warnings[i]
-		w.Path, w.Message = display.Cut(sanitize(w.Path), maxReasonBytes), display.Cut(sanitize(w.Message), maxReasonBytes)
+		w.Path, w.Message = engine.Reason(w.Path), engine.Reason(w.Message)
 	}
 	return warnings
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -94,29 +95,29 @@ func backupTargetOf(view *verified.View, v *desired.Volume) (*desired.BackupTarg
 }
 
 // readCached is like read, but reuses a result for relistDelay.
-func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
+func (l *backupLister) readCached(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
 	l.mu.Lock()
 	maps.DeleteFunc(l.recent, func(_ string, r recentListing) bool {
 		return time.Since(r.at) >= relistDelay || r.claim != w.View.Claim
 	})
-	recent, found := l.recent[engine]
+	recent, found := l.recent[engineName]
 	l.mu.Unlock()
 	if found {
 		return recent
 	}
-	recent = l.read(ctx, w, target, name, engine)
+	recent = l.read(ctx, w, target, name, engineName)
 	recent.at, recent.claim = time.Now(), w.View.Claim
 	if ctx.Err() == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.recent[engine] = recent
+		l.recent[engineName] = recent
 	}
 	return recent
 }
 
 // readInto is like readCached, and adds the listing to w.Records.
-func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
-	listed := l.readCached(ctx, w, target, name, engine)
+func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+	listed := l.readCached(ctx, w, target, name, engineName)
 	record, _ := l.state.Read().Backup(name.Deployment, name.Volume)
 	w.Records = slices.Insert(w.Records, 0, listed.report.Update(record))
 	return listed
@@ -125,27 +126,27 @@ func (l *backupLister) readInto(ctx context.Context, w *verified.Witness, target
 // read lists the backups of a volume in its target, and in the targets that it may have used before. Those
 // are the target in its record or, after a recovery, all targets. The report describes the target with the
 // newest backup of the latest copy.
-func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
-	best, record := l.readTarget(ctx, w, target, name, engine), w.View.BackupsOf(w.Records, name)
+func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+	best, record := l.readTarget(ctx, w, target, name, engineName), w.View.BackupsOf(w.Records, name)
 	if best.report.Listing.At.IsZero() {
 		return best
 	}
-	rank := copyRank(best.own, engine)
+	rank := copyRank(best.own, engineName)
 	for i := range w.View.Cluster.Backup.Targets {
 		other := &w.View.Cluster.Backup.Targets[i]
 		recorded := other.Name == record.Target && !record.Saved.IsZero()
 		if other.Name == target.Name || !recorded && !w.Predates(name) {
 			continue
 		}
-		listed := l.readTarget(ctx, w, other, name, engine)
+		listed := l.readTarget(ctx, w, other, name, engineName)
 		switch failed := listed.report.Listing.At.IsZero(); {
 		case failed && recorded: // a worker has no access to the previous target
 			listed.report.Entries, listed.report.Listing = record.Listed(), cluster.BackupListing{At: time.Now()}
 		case failed && !record.Listing.At.After(w.Cluster.Since):
 			best.unread = listed.report.Listing.Problem
 		}
-		if cmp.Or(cmp.Compare(copyRank(listed.own, engine), rank), newestOwn(listed.report).Compare(newestOwn(best.report))) > 0 {
-			best.report, rank = listed.report, copyRank(listed.own, engine)
+		if cmp.Or(cmp.Compare(copyRank(listed.own, engineName), rank), newestOwn(listed.report).Compare(newestOwn(best.report))) > 0 {
+			best.report, rank = listed.report, copyRank(listed.own, engineName)
 		}
 		best.own = append(best.own, listed.own...)
 	}
@@ -155,9 +156,9 @@ func (l *backupLister) read(ctx context.Context, w *verified.Witness, target *de
 
 // copyRank orders lists of backups by their latest copy of a Docker volume. It is 0 if they have no backup
 // of that volume.
-func copyRank(backups []verified.CopyBackup, engine string) (rank uint64) {
+func copyRank(backups []verified.CopyBackup, engineName string) (rank uint64) {
 	for _, b := range backups {
-		if b.DockerName == engine {
+		if b.DockerName == engineName {
 			rank = max(rank, b.Generation+1)
 		}
 	}
@@ -184,8 +185,8 @@ func (r recentListing) complete() *cluster.ReportBackupList {
 }
 
 // readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
-func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engine string) recentListing {
-	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engine, Target: target.Name}
+func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
+	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engineName, Target: target.Name}
 	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
 	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
 		err = nil
@@ -199,7 +200,7 @@ func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, targ
 		}
 	}
 	if err != nil {
-		report.Listing.Problem = problemText(err)
+		report.Listing.Problem = engine.ErrorReason(err)
 		return recentListing{report: report}
 	}
 	report.Listing.At = time.Now()
@@ -295,16 +296,16 @@ func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before
 			if err != nil || !w.IsLost(deployment, v) {
 				continue
 			}
-			engine := v.EngineName(deployment)
-			next := before[engine]
+			engineName := v.EngineName(deployment)
+			next := before[engineName]
 			if !next.at.After(time.Now()) {
 				next.delay = wait.Backoff{Min: relistDelay, Max: maxRelistDelay}.After(next.delay)
-				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engine).complete(), w.Cluster) != nil {
+				if l.report(ctx, l.read(ctx, w, target, DataName{Deployment: deployment, Volume: v.Name}, engineName).complete(), w.Cluster) != nil {
 					next.delay = relistDelay
 				}
 				next.at = time.Now().Add(next.delay)
 			}
-			after[engine], wake = next, earliest(wake, next.at)
+			after[engineName], wake = next, earliest(wake, next.at)
 		}
 	}
 	return after, wake

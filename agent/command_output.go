@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/display"
 )
 
@@ -16,7 +17,7 @@ const maxLoggedOutput = 1000
 // refers to that log. The output must not be part of the error: errors reach status, the audit
 // log, notifications and the dashboard pages that need no login.
 func errorWithOutput(log *slog.Logger, node, problem, output string) error {
-	if output = display.Cut(sanitize(strings.TrimSpace(output)), maxLoggedOutput); output == "" {
+	if output = display.Cut(engine.Sanitize(strings.TrimSpace(output)), maxLoggedOutput); output == "" {
 		return errors.New(problem)
 	}
 	log.Warn("a command in a container failed", "problem", problem, "output", output)

@@ -180,11 +180,11 @@ func (f *volumeCopy) advance(ctx context.Context, v *cluster.Volume) (delay time
 	case ctx.Err() != nil:
 		return 0, true
 	case err != nil && last: // the service was stopped for this pass, so retry slowly
-		r.Problem = display.Cut(problemText(err), cluster.MaxCopyProblem)
+		r.Problem = display.Cut(engine.ErrorReason(err), cluster.MaxCopyProblem)
 		delay = wait.Backoff{Min: time.Minute, Max: maxFinalPassBackoff}.Delay(f.finalFailures)
 		f.finalFailures++
 	case err != nil:
-		r.Problem = display.Cut(problemText(err), cluster.MaxCopyProblem)
+		r.Problem = display.Cut(engine.ErrorReason(err), cluster.MaxCopyProblem)
 		f.failures++
 		delay = f.cfg.backoff(f.failures)
 	case last:

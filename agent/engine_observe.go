@@ -93,7 +93,7 @@ func (l *loop) onEngineLost(err error) {
 	}
 	l.wasLost = true
 	l.Log.Error("Docker Engine is unreachable", "error", err)
-	reason := display.Cut(sanitize("Docker Engine is unreachable: "+err.Error()), 512)
+	reason := display.Cut(engine.Sanitize("Docker Engine is unreachable: "+err.Error()), 512)
 	l.reports.nodeState(NodeStatus{Reason: reason, Info: l.info, EngineLost: true},
 		cluster.Event{Type: cluster.EventEngineLost, Node: l.cfg.Node, Message: "node " + l.cfg.Node + ": " + reason})
 }

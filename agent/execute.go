@@ -10,7 +10,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -425,7 +424,7 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
-		d.outcome = &outcome{phase: cluster.Failed, reason: display.Cut(sanitize(final.Error()), maxReasonBytes), code: reasonCodeOf(err)}
+		d.outcome = &outcome{phase: cluster.Failed, reason: engine.Reason(final.Error()), code: reasonCodeOf(err)}
 	default:
 		d.err = err
 		if errors.As(err, &later) {

@@ -2,20 +2,14 @@ package agent
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 )
 
-// maxReasonBytes limits the length of a reason, because every node stores it. maxHealthOutputBytes
-// limits the retained output of a failed healthcheck.
-const (
-	maxReasonBytes       = 2 << 10
-	maxHealthOutputBytes = 4 << 10
-)
+// maxHealthOutputBytes limits the retained output of a failed healthcheck.
+const maxHealthOutputBytes = 4 << 10
 
 // These constants determine whether a signal caused a container's exit. Any signal is the cause if
 // the exit follows within signalWindow. A terminating signal is the cause if the exit follows
@@ -67,7 +61,7 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
 		o.exitCode = exitInterrupted
 	}
-	o.reason = display.Cut(sanitize(o.reason), maxReasonBytes)
+	o.reason = engine.Reason(o.reason)
 	return o
 }
 
@@ -75,19 +69,4 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 // It returns false if the signal's time is zero or after the end.
 func within(signal, end time.Time, window time.Duration) bool {
 	return !signal.IsZero() && !end.Before(signal) && end.Sub(signal) <= window
-}
-
-// sanitize makes container output safe to print on one terminal line. The result is valid UTF-8
-// without control characters.
-func sanitize(line string) string {
-	line = strings.ToValidUTF8(strings.TrimRight(line, "\r\n"), "�")
-	return strings.Map(func(r rune) rune {
-		if r == '\t' || r == '\n' {
-			return ' '
-		}
-		if r < 0x20 || r >= 0x7f && r < 0xa0 {
-			return -1
-		}
-		return r
-	}, line)
 }

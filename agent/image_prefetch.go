@@ -9,7 +9,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -37,7 +36,7 @@ func (c *prefetch) recordResult(err error) {
 	if err != nil {
 		var final *finalError
 		var unknown *unknownImageError
-		c.lastError = display.Cut(sanitize(err.Error()), maxReasonBytes)
+		c.lastError = engine.Reason(err.Error())
 		c.unknown = errors.As(err, &final) && errors.As(err, &unknown)
 	}
 }

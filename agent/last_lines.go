@@ -112,7 +112,7 @@ func limitLines(lines []engine.LogLine) []engine.LogLine {
 func healthLines(c *engine.Container) []engine.LogLine {
 	var lines []engine.LogLine
 	for text := range strings.Lines(display.Cut(c.HealthOutput, maxHealthOutputBytes)) {
-		lines = append(lines, engine.LogLine{Time: time.Now(), Text: "healthcheck: " + sanitize(text)})
+		lines = append(lines, engine.LogLine{Time: time.Now(), Text: "healthcheck: " + engine.Sanitize(text)})
 	}
 	return lines
 }

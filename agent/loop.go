@@ -8,7 +8,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -427,7 +426,7 @@ func (l *loop) auditUnconfirmedStop(d actionResult) {
 	r := d.action.replica
 	l.events = append(l.events, cluster.Event{
 		Type: cluster.EventStopUnconfirmed, Node: l.cfg.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID, Revision: r.Revision,
-		Message: display.Cut(sanitize(serviceName(r)+": "+d.unconfirmed), maxReasonBytes),
+		Message: engine.Reason(serviceName(r) + ": " + d.unconfirmed),
 	})
 }
 
@@ -460,7 +459,7 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 		m.retryAt = time.Now().Add(l.cfg.backoff(m.tries))
 	}
 	before := m.lastError
-	m.lastError, m.lastCode = display.Cut(sanitize(d.err.Error()), maxReasonBytes), reasonCodeOf(d.err)
+	m.lastError, m.lastCode = engine.Reason(d.err.Error()), reasonCodeOf(d.err)
 	if closed != nil && sameReason(before, m.lastError) {
 		return // still waiting for the same reason, which was logged before
 	}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -157,7 +158,7 @@ func (e *Engine) Pipe(ctx context.Context, id string, command []string, in io.Re
 	}
 	kept := &tailWriter{limit: maxStderr}
 	if _, err := stdcopy.StdCopy(out, kept, stream); err != nil || ctx.Err() != nil {
-		return 0, string(kept.data), firstError(ctx.Err(), translate(err))
+		return 0, string(kept.data), cmp.Or(ctx.Err(), translate(err))
 	}
 	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	switch {

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -71,7 +72,7 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 	// The hijacked connection does not observe ctx.
 	defer context.AfterFunc(ctx, attached.Close)()
 	if _, err := io.Copy(output, attached.Reader); err != nil || ctx.Err() != nil {
-		return 0, firstError(ctx.Err(), translate(err))
+		return 0, cmp.Or(ctx.Err(), translate(err))
 	}
 	ran, err := e.api.ExecInspect(ctx, execID, client.ExecInspectOptions{})
 	if err != nil {
@@ -81,16 +82,6 @@ func (e *Engine) exec(ctx context.Context, id string, options client.ExecCreateO
 		return 0, fmt.Errorf("the command closed its output but is still running")
 	}
 	return ran.ExitCode, nil
-}
-
-// firstError returns the first non-nil error.
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkCommand returns the command of a container's healthcheck, or nil if it has none. It

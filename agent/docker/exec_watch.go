@@ -176,7 +176,7 @@ func (w *execWatch) inspectProbe(ctx context.Context, id string) error {
 	defer cancel()
 	in, err := w.api.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
-		return firstError(ctx.Err(), translate(err))
+		return cmp.Or(ctx.Err(), translate(err))
 	}
 	probe := &probeSchedule{}
 	if command := checkCommand(in.Container.Config); command != nil {

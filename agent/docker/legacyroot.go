@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func (e *Engine) watchLegacyRoots(ctx context.Context) error {
 		select {
 		case <-stream.Messages:
 		case err := <-stream.Err:
-			return firstError(translate(err), engine.ErrUnavailable)
+			return cmp.Or(translate(err), engine.ErrUnavailable)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -81,7 +82,7 @@ func (r *readAhead) fill(stream io.Reader) {
 			if errors.Is(err, io.EOF) && total > engineBuffer && time.Since(r.runningAt) >= drainTimeout {
 				err = errOutputUnconfirmed
 			}
-			r.err = firstError(r.err, err)
+			r.err = cmp.Or(r.err, err)
 		})
 	}
 }
@@ -135,5 +136,5 @@ func (r *readAhead) Read(p []byte) (int, error) {
 // close stops reading and polling.
 func (r *readAhead) close() {
 	r.stop()
-	r.update(func() { r.err = firstError(r.err, io.ErrClosedPipe) })
+	r.update(func() { r.err = cmp.Or(r.err, io.ErrClosedPipe) })
 }
