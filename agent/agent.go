@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/liveness"
@@ -179,7 +180,7 @@ type Deps struct {
 	ReportPrefetch func(*liveness.PrefetchStatus)
 	// Archive and Data enable backups. Cluster additionally enables backups of the cluster's own
 	// state.
-	Archive Archive
+	Archive backup.Archive
 	Data    engine.DataEngine
 	Cluster ClusterState
 	// ConfirmedCopies, if set, keeps a restart of jacod from repeating the check of volumes after a
@@ -288,7 +289,7 @@ func (c Config) Validate() error {
 
 // Agent runs this node's replicas.
 type Agent struct {
-	demands *demands // set by Run if the node can make backups
+	demands *backup.Demands // set by Run if the node can make backups
 
 	Deps
 	cfg      Config
@@ -345,8 +346,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		g.Go(func() error { return images.run(ctx) })
 	}
 	if backups := newBackupKeeper(a, l.exec); backups != nil {
-		a.demands = newDemands(a)
-		g.Go(func() error { return a.demands.report(ctx) })
+		a.demands = backup.NewDemands(backup.DemandsDeps{Node: a.cfg.Node, VerifyTag: a.VerifyTag, Propose: a.Reporter.BackupResult})
+		g.Go(func() error { return a.demands.Report(ctx) })
 		g.Go(func() error { return backups.run(ctx) })
 	}
 	if a.lister != nil && a.Cluster != nil {

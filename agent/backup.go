@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
@@ -20,9 +22,9 @@ type backupKeeper struct {
 	ended chan struct{} // signalled when a backup finishes
 
 	mu       sync.Mutex                  // guards the fields below
-	busy     map[string]bool             // the targets with a backup in progress, keyed by backupRun.lane
+	busy     map[string]bool             // the targets with a backup in progress, keyed by backup.Run.Lane
 	last     map[DataName]cluster.Backup // the latest backup result of each volume in this process
-	verified map[DataName]BackupInfo     // the last backup that this process verified
+	verified map[DataName]backup.Info    // the last backup that this process verified
 }
 
 // newBackupKeeper returns nil if the agent cannot make backups.
@@ -32,7 +34,7 @@ func newBackupKeeper(a *Agent, x *executor) *backupKeeper {
 	}
 	return &backupKeeper{
 		Agent: a, scratch: x.scratch, ended: make(chan struct{}, 1), busy: map[string]bool{}, last: map[DataName]cluster.Backup{},
-		verified: map[DataName]BackupInfo{},
+		verified: map[DataName]backup.Info{},
 	}
 }
 
@@ -70,22 +72,22 @@ func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	in := k.readInputLocked()
-	due, wake := dueBackups(in)
-	for _, set := range groupBackups(&in, due) {
-		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.busy[r.lane()] }) {
+	due, wake := backup.Due(in)
+	for _, set := range backup.Group(&in, due) {
+		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.busy[r.Lane()] }) {
 			continue // the loop wakes again when the running backup finishes
 		}
-		if slices.ContainsFunc(set.runs, func(r *backupRun) bool { return k.scratch.fence.blockReason([]string{r.engine}) != "" }) {
+		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.scratch.fence.blockReason([]string{r.DockerName}) != "" }) {
 			// The volume may have failed over to another node.
 			if again := time.Now().Add(fenceCheckInterval); wake.IsZero() || again.Before(wake) {
 				wake = again
 			}
 			continue
 		}
-		for _, r := range set.runs {
-			k.busy[r.lane()] = true
-			if own := k.last[r.name]; own.Began.Equal(r.before.Began) && len(r.before.Entries) == 0 && len(own.Entries) > 0 {
-				r.before = own // log formats before FormatRelease3 do not store the list of backups
+		for _, r := range set.Runs {
+			k.busy[r.Lane()] = true
+			if own := k.last[r.Name]; own.Began.Equal(r.Before.Began) && len(r.Before.Entries) == 0 && len(own.Entries) > 0 {
+				r.Before = own // log formats before FormatRelease3 do not store the list of backups
 			}
 		}
 		k.wg.Go(func() {
@@ -97,32 +99,73 @@ func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 }
 
 // release marks the backup targets of a finished set as free, and wakes the loop.
-func (k *backupKeeper) release(set backupSet) {
+func (k *backupKeeper) release(set backup.Set) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, r := range set.runs {
-		delete(k.busy, r.lane())
+	for _, r := range set.Runs {
+		delete(k.busy, r.Lane())
 	}
 	wait.Wake(k.ended)
 }
 
 // finish reports the result of a backup to the cluster. It also keeps the result in memory, in case
 // the report fails.
-func (k *backupKeeper) finish(ctx context.Context, r *backupRun, b cluster.Backup) {
+func (k *backupKeeper) finish(ctx context.Context, r *backup.Run, b cluster.Backup) {
 	if ctx.Err() != nil {
 		return
 	}
 	if b.Problem+b.Unproved != "" {
-		k.Log.Error("backup failed", "volume", r.name.String(), "target", r.target.Name, "problem", b.Problem, "unproved", b.Unproved)
+		k.Log.Error("backup failed", "volume", r.Name.String(), "target", r.Target.Name, "problem", b.Problem, "unproved", b.Unproved)
 	}
-	report := &cluster.ReportBackup{Node: k.cfg.Node, DockerName: r.engine, Backup: b}
+	report := &cluster.ReportBackup{Node: k.cfg.Node, DockerName: r.DockerName, Backup: b}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := k.Reporter.Backup(ctx, report); err != nil {
-		k.Log.Warn("cannot report a backup to the cluster", "volume", r.name.String(), "error", err)
+		k.Log.Warn("cannot report a backup to the cluster", "volume", r.Name.String(), "error", err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.last[r.name] = b
-	k.demands.finish(r, &b)
+	k.last[r.Name] = b
+	k.demands.Finish(r, &b)
 }
+
+// readInputLocked reads the input of backup.Due from the current state and view.
+func (k *backupKeeper) readInputLocked() backup.Input {
+	snapshot, view := k.State.Read(), k.Views.View()
+	in := backup.Input{Node: k.cfg.Node, Now: time.Now(), Format: snapshot.Format(), Demands: k.demands, IsUnchecked: k.checker.isUnchecked}
+	if view == nil || in.Format < cluster.FormatRelease2 || !backup.IsConfigured(view) {
+		k.demands.ForgetClosed(nil)
+		return in
+	}
+	statuses := snapshot.DeploymentStatuses()
+	in.View, in.Volumes = view.InForce(statuses), snapshot.Volumes()
+	in.HasFullState = k.Cluster != nil && k.Cluster.Complete()
+	if in.HasFullState {
+		in.Keys = k.Cluster.Keys()
+	}
+	in.Last = func(name DataName) cluster.Backup {
+		known, _ := snapshot.Backup(name.Deployment, name.Volume)
+		if a := in.View.Deployments[name.Deployment]; a != nil && a.Desired != nil && !known.Describes(a.Desired.EngineVolume(name.Volume)) {
+			known = cluster.Backup{}
+		}
+		// Prefer this process's own result if the cluster's record does not reflect it, as after a
+		// failed report. Otherwise the backup would be repeated.
+		own := k.last[name]
+		if own.Began.After(known.Began) || own.Saved.After(known.Saved) || !own.Began.IsZero() && backup.IsInFuture(known.Began, in.Now) {
+			return own
+		}
+		return known
+	}
+	if in.Format >= cluster.FormatRelease3 {
+		results := snapshot.BackupResults()
+		if view.BacksUpBeforeUpdate() {
+			in.Holds = view.BackupHolds(verified.HoldState{Format: in.Format, Statuses: statuses, Services: snapshot.Services(), Volumes: in.Volumes, Results: results})
+		}
+		in.Open = backup.OpenDemands(snapshot.TagRequests(), in.Holds, results, in.Now)
+	}
+	k.demands.ForgetClosed(in.Open)
+	return in
+}
+
+// DataName identifies the volume that a backup belongs to.
+type DataName = cluster.DataName

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -144,7 +145,7 @@ func TestBackupTagIsRetriedUntilItExpires(t *testing.T) {
 			t.Fatalf("reported %+v", r)
 		}
 		w.archive.breaks("main", nil)
-		w.advance(retryBackupMax + time.Minute)
+		w.advance(backup.MaxRetryDelay + time.Minute)
 		if r := w.lastResult(); !r.Done() {
 			t.Fatalf("the backup was not retried: %+v", r)
 		}

@@ -1,43 +1,41 @@
 package agent
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
 
 // saveDump backs up the output of the dump command, which runs in the service's container.
-func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Contents) (BackupInfo, error) {
-	plan := r.volume.Backup
+func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents backup.Contents) (backup.Info, error) {
+	plan := r.Volume.Backup
 	all, err := call(ctx, k.cfg.CallTimeout, k.Engine.Mounted)
 	if err != nil {
-		return BackupInfo{}, fmt.Errorf("list the containers of service %s: %w", plan.Service, err)
+		return backup.Info{}, fmt.Errorf("list the containers of service %s: %w", plan.Service, err)
 	}
 	id := ""
 	for _, c := range all {
-		if c.Status == engine.StatusRunning && c.Labels[engine.LabelCluster] == k.cfg.Cluster && c.Labels[engine.LabelDeployment] == r.name.Deployment && c.Labels[engine.LabelService] == plan.Service {
+		if c.Status == engine.StatusRunning && c.Labels[engine.LabelCluster] == k.cfg.Cluster && c.Labels[engine.LabelDeployment] == r.Name.Deployment && c.Labels[engine.LabelService] == plan.Service {
 			id = c.ID
 		}
 	}
 	if id == "" {
-		return BackupInfo{}, fmt.Errorf("cannot dump the data: service %s is not running on this node", plan.Service)
+		return backup.Info{}, fmt.Errorf("cannot dump the data: service %s is not running on this node", plan.Service)
 	}
 	if err := k.awaitHealthy(ctx, plan.Service, id); err != nil {
-		return BackupInfo{}, err
+		return backup.Info{}, err
 	}
 	d := &dump{run: func(out io.Writer) error {
 		start := &strings.Builder{}
-		status, stderr, err := k.Data.Pipe(ctx, id, withPipefail(plan.Dump), nil, io.MultiWriter(out, &head{Builder: start, left: maxEmptyDump + 1}))
-		if err := commandError(k.Log, k.cfg.Node, plan.Dump, status, stderr, err); err != nil || !isEmptyDump(start.String()) {
+		status, stderr, err := k.Data.Pipe(ctx, id, backup.WithPipefail(plan.Dump), nil, io.MultiWriter(out, &head{Builder: start, left: backup.MaxEmptyDump + 1}))
+		if err := commandError(k.Log, k.cfg.Node, plan.Dump, status, stderr, err); err != nil || !backup.IsEmptyDump(start.String()) {
 			return err
 		}
 		if strings.TrimSpace(stderr) != "" {
@@ -48,8 +46,8 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backupRun, contents Cont
 	d.PipeReader, d.writer = io.Pipe()
 	defer func() { _ = d.Close() }() // cannot fail
 	contents.Stream = d
-	k.checker.markSaving(ctx, r.engine)
-	return k.Archive.Save(ctx, r.target, r.name, contents)
+	k.checker.markSaving(ctx, r.DockerName)
+	return k.Archive.Save(ctx, r.Target, r.Name, contents)
 }
 
 // dumpHealthTimeout limits the wait for the first result of a container's healthcheck.
@@ -88,29 +86,4 @@ func (d *dump) Read(p []byte) (int, error) {
 		go func() { d.writer.CloseWithError(d.run(d.writer)) }() // the goroutine exits when the reader is closed
 	})
 	return d.PipeReader.Read(p)
-}
-
-// maxEmptyDump is more than the size of any compressed empty stream.
-const maxEmptyDump = 512
-
-// emptyStream matches, in hexadecimal, a compressed stream whose header is followed by its end
-// marker.
-var emptyStream = regexp.MustCompile(`^(` + strings.Join([]string{
-	`425a68..177245385090.{8}`,                // bzip2
-	`fd377a585a00.{12}0000.*`,                 // xz
-	`28b52ffd.{4}010000(.{8})?`,               // zstd
-	`04224d18.{6}(0{16})?00000000(055dcc02)?`, // lz4
-}, "|") + `)$`)
-
-// isEmptyDump reports whether the output of a dump command is blank, or is a compressed stream
-// without data.
-func isEmptyDump(output string) bool {
-	if len(output) > maxEmptyDump {
-		return false
-	}
-	if reader, err := gzip.NewReader(strings.NewReader(output)); err == nil {
-		plain, err := io.ReadAll(reader)
-		return err == nil && len(bytes.TrimSpace(plain)) == 0
-	}
-	return strings.TrimSpace(output) == "" || emptyStream.MatchString(fmt.Sprintf("%x", output))
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
@@ -12,7 +13,7 @@ func TestBackupWithUnlistedRepository(t *testing.T) {
 		w.state.mu.Lock()
 		w.state.format = cluster.FormatNewest
 		w.state.mu.Unlock()
-		w.store("old", 48*time.Hour, BackupInfo{})
+		w.store("old", 48*time.Hour, backup.Info{})
 		w.archive.mu.Lock()
 		w.archive.unlisted = "old"
 		w.archive.mu.Unlock()
@@ -28,8 +29,8 @@ func TestBackupWithUnlistedRepository(t *testing.T) {
 func TestRestoreWithUnlistedRepository(t *testing.T) {
 	for unlisted, want := range map[string]string{"older": "planned", "planned": ""} {
 		withRestore(t, enableFailover, func(w *world) {
-			w.store("older", 2*time.Hour, BackupInfo{Branch: 7})
-			planned := w.store("planned", time.Hour, BackupInfo{Branch: 7})
+			w.store("older", 2*time.Hour, backup.Info{Branch: 7})
+			planned := w.store("planned", time.Hour, backup.Info{Branch: 7})
 			w.archive.unlisted = unlisted
 			w.planFailover(planned)
 			w.state.assign(assigned("a")...)
@@ -40,8 +41,8 @@ func TestRestoreWithUnlistedRepository(t *testing.T) {
 		})
 	}
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("older", 2*time.Hour, BackupInfo{})
-		w.store("newest", time.Hour, BackupInfo{})
+		w.store("older", 2*time.Hour, backup.Info{})
+		w.store("newest", time.Hour, backup.Info{})
 		w.archive.unlisted = "newest"
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)

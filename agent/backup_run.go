@@ -8,23 +8,24 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
 // runSet saves the volumes of a set. For each volume, it then verifies the backup, applies
 // retention, and reports the result.
-func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
+func (k *backupKeeper) runSet(ctx context.Context, set backup.Set) {
 	began := time.Now()
 	for i, result := range k.save(ctx, set) {
-		r := set.runs[i]
-		b := r.before
+		r := set.Runs[i]
+		b := r.Before
 		b.Listing = cluster.BackupListing{}
-		b.Deployment, b.Volume, b.Began = r.name.Deployment, r.name.Volume, began
-		if result.err == nil || b.Saved.IsZero() || b.Target == r.target.Name {
-			b.Target = r.target.Name
+		b.Deployment, b.Volume, b.Began = r.Name.Deployment, r.Name.Volume, began
+		if result.err == nil || b.Saved.IsZero() || b.Target == r.Target.Name {
+			b.Target = r.Target.Name
 		} else { // the record still describes the backups in the previous target
-			result.err = fmt.Errorf("new target %s: %w", r.target.Name, result.err)
+			result.err = fmt.Errorf("new target %s: %w", r.Target.Name, result.err)
 		}
 		if result.err == nil {
 			result.err = k.complete(ctx, r, &result.saved, &b)
@@ -35,156 +36,130 @@ func (k *backupKeeper) runSet(ctx context.Context, set backupSet) {
 }
 
 // save saves the volumes of a set, and returns the results in the order of its runs.
-func (k *backupKeeper) save(ctx context.Context, set backupSet) (results []saveResult) {
+func (k *backupKeeper) save(ctx context.Context, set backup.Set) (results []saveResult) {
 	var result saveResult
-	for _, r := range set.runs {
-		if r.isStateBackup() {
+	for _, r := range set.Runs {
+		if r.IsStateBackup() {
 			continue
 		}
 		// The record of a copy that was found after a recovery can have a lower generation than its data.
-		if mark, err := k.Data.VolumeMark(ctx, r.engine); err == nil {
-			r.generation = max(r.generation, mark.Generation)
+		if mark, err := k.Data.VolumeMark(ctx, r.DockerName); err == nil {
+			r.Generation = max(r.Generation, mark.Generation)
 		}
-		if err := k.checker.checkBeforeBackup(ctx, r.engine); err != nil {
-			return slices.Repeat([]saveResult{{err: err}}, set.due) // its backup would hide the newer data
+		if err := k.checker.checkBeforeBackup(ctx, r.DockerName); err != nil {
+			return slices.Repeat([]saveResult{{err: err}}, set.Due) // its backup would hide the newer data
 		}
 	}
 	defer func() {
 		saved := slices.ContainsFunc(results, func(r saveResult) bool { return r.err == nil })
-		for _, r := range set.runs {
-			if !r.isStateBackup() {
-				k.checker.markSaved(context.WithoutCancel(ctx), r.engine, saved)
+		for _, r := range set.Runs {
+			if !r.IsStateBackup() {
+				k.checker.markSaved(context.WithoutCancel(ctx), r.DockerName, saved)
 			}
 		}
 	}()
-	switch r := set.runs[0]; {
-	case r.isStateBackup():
+	switch r := set.Runs[0]; {
+	case r.IsStateBackup():
 		result.saved, result.err = k.saveState(ctx, r)
-	case r.volume.Backup.Dump != nil:
-		result.saved, result.err = k.saveDump(ctx, r, r.contents())
-	case r.volume.Backup.Pause:
+	case r.Volume.Backup.Dump != nil:
+		result.saved, result.err = k.saveDump(ctx, r, r.Contents())
+	case r.Volume.Backup.Pause:
 		return k.savePaused(ctx, set)
 	default:
-		result.saved, result.err = k.saveFiles(ctx, r, r.contents())
+		result.saved, result.err = k.saveFiles(ctx, r, r.Contents())
 	}
 	return []saveResult{result}
 }
 
-// contents returns the options for saving a run's backup.
-func (r *backupRun) contents() Contents {
-	return Contents{Repair: r.before.Unproved != "", Engine: r.engine, Branch: r.branch, Generation: r.generation, KeepUntil: r.keepUntil, Reason: r.reason, Pending: r.markPending}
-}
-
-func (k *backupKeeper) saveFiles(ctx context.Context, r *backupRun, contents Contents) (saved BackupInfo, err error) {
-	if contents.Directory, err = k.Data.VolumePath(ctx, r.engine); err != nil {
-		return BackupInfo{}, fmt.Errorf("volume %s: %w", r.engine, err)
+func (k *backupKeeper) saveFiles(ctx context.Context, r *backup.Run, contents backup.Contents) (saved backup.Info, err error) {
+	if contents.Directory, err = k.Data.VolumePath(ctx, r.DockerName); err != nil {
+		return backup.Info{}, fmt.Errorf("volume %s: %w", r.DockerName, err)
 	}
-	k.checker.markSaving(ctx, r.engine)
-	saved, err = k.Archive.Save(ctx, r.target, r.name, contents)
-	if errors.Is(err, ErrBackupDamaged) && !contents.Repair { // the previous backup is damaged
+	k.checker.markSaving(ctx, r.DockerName)
+	saved, err = k.Archive.Save(ctx, r.Target, r.Name, contents)
+	if errors.Is(err, backup.ErrDamaged) && !contents.Repair { // the previous backup is damaged
 		contents.Repair = true
-		k.checker.markSaving(ctx, r.engine)
-		return k.Archive.Save(ctx, r.target, r.name, contents)
+		k.checker.markSaving(ctx, r.DockerName)
+		return k.Archive.Save(ctx, r.Target, r.Name, contents)
 	}
 	return saved, err
 }
 
 // complete finishes a backup that was just saved. It verifies the backup if a verification is due,
 // then applies retention, and updates the backup record b.
-func (k *backupKeeper) complete(ctx context.Context, r *backupRun, saved *BackupInfo, b *cluster.Backup) error {
+func (k *backupKeeper) complete(ctx context.Context, r *backup.Run, saved *backup.Info, b *cluster.Backup) error {
 	h, err := k.readHistory(ctx, r)
-	if err == nil && !r.isStateBackup() {
-		if err := checkReplaced(k.State.Read(), k.Views.View(), k.cfg.Node, r, h.own); err != nil {
-			return cmp.Or(k.Archive.Remove(ctx, r.target, r.name, []string{saved.ID}), err)
+	if err == nil && !r.IsStateBackup() {
+		if err := checkReplaced(k.State.Read(), k.Views.View(), k.cfg.Node, r, h.Own); err != nil {
+			return cmp.Or(k.Archive.Remove(ctx, r.Target, r.Name, []string{saved.ID}), err)
 		}
 	}
 	b.Saved, b.Size, b.Added, b.Repository, b.Place = saved.At, saved.Size, saved.Added, saved.Repository, saved.Place
 	b.Folder = saved.Folder
-	if isInFuture(b.Proved, saved.At) {
+	if backup.IsInFuture(b.Proved, saved.At) {
 		b.Proved = time.Time{}
 	}
 	b.Warnings = k.inspectSource(ctx, r, saved)
-	if err == nil && !slices.ContainsFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID }) {
-		err = cmp.Or(h.incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.target.Name))
+	if err == nil && !slices.ContainsFunc(h.Own, func(o backup.Info) bool { return o.ID == saved.ID }) {
+		err = cmp.Or(h.Incomplete, fmt.Errorf("the new backup is missing from the listing of target %s", r.Target.Name))
 	}
 	if err != nil {
-		if w := r.before.Warning(cluster.BackupShrank); w != nil {
+		if w := r.Before.Warning(cluster.BackupShrank); w != nil {
 			b.Warnings = append(b.Warnings, *w)
 		}
-		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.branch, KeepUntil: r.keepUntil, Reason: r.reason}
-		if r.markPending {
+		entry := cluster.BackupEntry{At: saved.At, Size: saved.Size, Branch: r.Branch, KeepUntil: r.KeepUntil, Reason: r.Reason}
+		if r.MarkPending {
 			entry.Verification = cluster.VerificationPending
 		}
-		b.SetEntries(append(slices.Clone(r.before.Listed()), entry), time.Now())
+		b.SetEntries(append(slices.Clone(r.Before.Listed()), entry), time.Now())
 		return fmt.Errorf("the backup was saved, but not verified: %w", err)
 	}
-	if h.incomplete != nil {
+	if h.Incomplete != nil {
 		b.Warnings = append(b.Warnings, cluster.BackupWarning{
-			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + engine.ErrorReason(h.incomplete),
+			Kind: cluster.BackupOlderUnlisted, Message: "older backups could not be listed: " + engine.ErrorReason(h.Incomplete),
 			Remedy: "they cannot be restored or deleted until that is fixed; see docs/operate/troubleshooting.md#older-backups-cannot-be-read",
 		})
 	}
 	b.Proved = time.Time{} // recomputed, because an earlier release may have deleted the verified backup
-	if verified := newestVerified(h.before(saved.At)); verified != nil {
+	if verified := backup.NewestVerified(h.Before(saved.At)); verified != nil {
 		b.Proved = verified.At
 	}
 	saved.Verification = cluster.NotVerified
-	if r.verificationDue(h, saved, b.Proved) {
+	if r.VerificationDue(h, saved, b.Proved) {
 		saved.Verification = k.verify(ctx, r, saved, b)
 	}
-	if saved.Verification != cluster.NotVerified || r.markPending {
-		h.own[slices.IndexFunc(h.own, func(o BackupInfo) bool { return o.ID == saved.ID })].Verification = saved.Verification
-		h.unstored = append(h.unstored, *saved)
+	if saved.Verification != cluster.NotVerified || r.MarkPending {
+		h.Own[slices.IndexFunc(h.Own, func(o backup.Info) bool { return o.ID == saved.ID })].Verification = saved.Verification
+		h.Unstored = append(h.Unstored, *saved)
 		k.mu.Lock()
-		k.verified[r.name] = *saved
+		k.verified[r.Name] = *saved
 		k.mu.Unlock()
 	}
-	b.Warnings = append(b.Warnings, h.checkGaps(saved)...)
-	if !r.isStateBackup() { // the state shrinks whenever its log is compacted
-		previous := r.before.Warnings
-		for _, earlier := range h.before(saved.At) {
-			if earlier.At.After(r.before.Saved) { // this backup's report was lost, so repeat its check
-				previous = h.checkShrinkage(&earlier, previous)
+	b.Warnings = append(b.Warnings, h.CheckGaps(saved)...)
+	if !r.IsStateBackup() { // the state shrinks whenever its log is compacted
+		previous := r.Before.Warnings
+		for _, earlier := range h.Before(saved.At) {
+			if earlier.At.After(r.Before.Saved) { // this backup's report was lost, so repeat its check
+				previous = h.CheckShrinkage(&earlier, previous)
 			}
 		}
-		b.Warnings = append(b.Warnings, h.checkShrinkage(saved, previous)...)
+		b.Warnings = append(b.Warnings, h.CheckShrinkage(saved, previous)...)
 	}
 	err = k.applyRetention(ctx, r, h)
-	b.SetEntries(h.entries(r.name), time.Now())
+	b.SetEntries(h.Entries(r.Name), time.Now())
 	return err
-}
-
-// verificationDue reports whether a new backup must be verified. verifiedAt is the time of the
-// newest verified backup.
-func (r *backupRun) verificationDue(h *backupHistory, saved *BackupInfo, verifiedAt time.Time) bool {
-	switch {
-	case r.before.Unproved != "" || r.before.Warning(cluster.BackupNotVerified) != nil || r.reason != "":
-		return true
-	case r.isStateBackup():
-		return saved.At.Sub(verifiedAt) >= verifyStateInterval
-	}
-	// Count the backups since the last verification. Retention may have deleted some of them, so
-	// also count the scheduled times in that period, and use the larger number.
-	schedule, at, scheduled := &r.volume.Backup.Schedule, verifiedAt, 0
-	for ; scheduled < r.volume.Backup.Every; scheduled++ {
-		if at = schedule.Next(at); verifiedAt.IsZero() || at.IsZero() || at.After(saved.At) {
-			break
-		}
-	}
-	listed := len(h.before(saved.At)) - len(h.before(verifiedAt.Add(time.Nanosecond))) + 1
-	return verifiedAt.IsZero() || max(listed, scheduled) >= r.volume.Backup.Every
 }
 
 // verify verifies a backup and records the outcome in b. It returns NotVerified if the verification
 // could not run.
-func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *BackupInfo, b *cluster.Backup) cluster.Verification {
+func (k *backupKeeper) verify(ctx context.Context, r *backup.Run, saved *backup.Info, b *cluster.Backup) cluster.Verification {
 	verify := k.scratch.verify
-	if r.isStateBackup() {
+	if r.IsStateBackup() {
 		verify = k.verifyState
 	}
 	b.Unproved = ""
 	switch err := verify(ctx, r, saved); {
-	case err == nil && r.volume.Backup.Check != nil:
+	case err == nil && r.Volume.Backup.Check != nil:
 		b.Proved = saved.At
 		return cluster.VerifiedChecked
 	case err == nil:
@@ -204,33 +179,48 @@ func (k *backupKeeper) verify(ctx context.Context, r *backupRun, saved *BackupIn
 
 // applyRetention stores new verification results, then deletes expired backups from the repository
 // and from h.
-func (k *backupKeeper) applyRetention(ctx context.Context, r *backupRun, h *backupHistory) error {
-	for _, b := range h.unstored {
-		if err := k.Archive.SetVerification(ctx, r.target, b.ID, b.Verification); err != nil {
+func (k *backupKeeper) applyRetention(ctx context.Context, r *backup.Run, h *backup.History) error {
+	for _, b := range h.Unstored {
+		if err := k.Archive.SetVerification(ctx, r.Target, b.ID, b.Verification); err != nil {
 			return fmt.Errorf("the backup was saved, but storing a verification result failed: %w", err)
 		}
 	}
-	expired := h.expired(r.volume.Backup.Keep, time.Now())
-	// A replaced copy on a node that is cut off may have made a later backup.
-	own := slices.DeleteFunc(slices.Clone(h.own), func(b BackupInfo) bool { return b.Engine != r.engine || b.Generation != r.generation })
-	if newest := newestVerified(own); newest != nil && !h.unconfirmed[newest.ID] {
-		expired = slices.DeleteFunc(expired, func(id string) bool { return id == newest.ID })
-	}
+	expired := h.Expired(r, time.Now())
 	var err error
-	for _, name := range h.names {
+	for _, name := range h.Names {
 		var ids []string
-		for _, b := range h.own {
+		for _, b := range h.Own {
 			if b.Name == name && slices.Contains(expired, b.ID) {
 				ids = append(ids, b.ID)
 			}
 		}
-		err = cmp.Or(err, k.Archive.Remove(ctx, r.target, name, ids))
+		err = cmp.Or(err, k.Archive.Remove(ctx, r.Target, name, ids))
 	}
 	// Drop the expired backups from the history even after an error. They may already be deleted,
 	// so a failover must not choose them.
-	h.own = slices.DeleteFunc(h.own, func(b BackupInfo) bool { return slices.Contains(expired, b.ID) })
+	h.Own = slices.DeleteFunc(h.Own, func(b backup.Info) bool { return slices.Contains(expired, b.ID) })
 	if err != nil {
 		return fmt.Errorf("the backup was saved, but deleting old backups failed: %w", err)
 	}
 	return nil
+}
+
+// readHistory lists a volume's backups from the repository. It adds the verification results and
+// retention holds (KeepUntil) that are stored only in the cluster's backup records.
+func (k *backupKeeper) readHistory(ctx context.Context, r *backup.Run) (*backup.History, error) {
+	snapshot := k.State.Read()
+	view, records := k.Views.View().InForce(snapshot.DeploymentStatuses()), snapshot.Backups()
+	all, err := backup.List(ctx, k.Archive, r.Target, view, records, r.Name)
+	// The name may have belonged to a volume that another deployment has taken over, together with its backups.
+	all = slices.DeleteFunc(all, func(b backup.Info) bool { return b.Engine != "" && view.LostTo(r.Name.Deployment, b.Engine) != "" })
+	if err != nil && !errors.Is(err, backup.ErrListIncomplete) {
+		return nil, err
+	}
+	k.mu.Lock()
+	lastVerified := k.verified[r.Name]
+	k.mu.Unlock()
+	names := view.BackupNames(records, r.Name.Deployment, r.Name.Volume)
+	h := &backup.History{Self: k.cfg.Cluster, Names: names, Incomplete: err}
+	h.Load(all, r, snapshot, &lastVerified)
+	return h, nil
 }

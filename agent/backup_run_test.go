@@ -2,13 +2,13 @@ package agent
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/clustertest"
@@ -57,8 +57,8 @@ func (w *world) expectNoScratch() {
 // storeBackup adds a backup to the repository.
 func (w *world) storeBackup(clusterID string, name DataName, at time.Time, text string, v cluster.Verification) {
 	w.archive.set(func() {
-		saved := BackupInfo{ID: "stored " + text, Name: name, Cluster: clusterID, At: at, Size: int64(len(text)), Verification: v}
-		w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{BackupInfo: saved, name: name, text: text})
+		saved := backup.Info{ID: "stored " + text, Name: name, Cluster: clusterID, At: at, Size: int64(len(text)), Verification: v}
+		w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{Info: saved, name: name, text: text})
 	})
 }
 
@@ -123,8 +123,8 @@ func TestRetentionCoversFormerNamesOfThisCluster(t *testing.T) {
 	withBackupDetails(t, view, func(w *world) {
 		former, now := DataName{Deployment: "store", Volume: "data"}, time.Now()
 		w.state.Backup(t.Context(), &cluster.ReportBackup{DockerName: "jaco_shop_data", Backup: cluster.Backup{Deployment: "store", Volume: "data", DockerName: "jaco_shop_data"}})
-		w.store("oldest", 3*time.Hour, BackupInfo{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
-		w.store("renamed", 2*time.Hour, BackupInfo{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
+		w.store("oldest", 3*time.Hour, backup.Info{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
+		w.store("renamed", 2*time.Hour, backup.Info{Name: former, Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
 		w.storeBackup("staging", DataName{Deployment: "shop", Volume: "data"}, now, "staging", cluster.VerifiedChecked)
 		w.advance(time.Hour)
 		w.expectStored("renamed:read-back", "staging:checked", "3 orders:read-back")
@@ -138,8 +138,8 @@ func TestRetentionSparesBackupsOfLostVolume(t *testing.T) {
 	view := backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 1 })
 	view.CurrentHolders = map[string]string{"jaco_shop_old": "vault"}
 	withBackupDetails(t, view, func(w *world) {
-		w.store("expired", 3*time.Hour, BackupInfo{Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
-		w.store("handed over", 2*time.Hour, BackupInfo{Engine: "jaco_shop_old", Verification: cluster.VerifiedReadBack})
+		w.store("expired", 3*time.Hour, backup.Info{Engine: "jaco_shop_data", Verification: cluster.VerifiedReadBack})
+		w.store("handed over", 2*time.Hour, backup.Info{Engine: "jaco_shop_old", Verification: cluster.VerifiedReadBack})
 		w.advance(time.Hour)
 		w.expectStored("handed over:read-back", "3 orders:read-back")
 	})
@@ -150,11 +150,11 @@ func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
 	view.Deployments["shop"].Desired.Volumes[0].Engine = "jaco_pilot_data"
 	withBackupDetails(t, backedUp(nil), func(w *world) {
 		former := DataName{Deployment: "pilot", Volume: "data"}
-		w.store("old", 3*time.Hour, BackupInfo{Name: former})
-		w.store("own", 2*time.Hour, BackupInfo{Name: former, Engine: "jaco_pilot_data"})
-		w.store("forged", time.Hour, BackupInfo{Name: former, Engine: "jaco_pilot_other"})
+		w.store("old", 3*time.Hour, backup.Info{Name: former})
+		w.store("own", 2*time.Hour, backup.Info{Name: former, Engine: "jaco_pilot_data"})
+		w.store("forged", time.Hour, backup.Info{Name: former, Engine: "jaco_pilot_other"})
 		target, _ := backupTargetOf(view, &view.Deployments["shop"].Desired.Volumes[0])
-		all, err := listBackups(w.t.Context(), w.archive, target, view, nil, DataName{Deployment: "shop", Volume: "data"})
+		all, err := backup.List(w.t.Context(), w.archive, target, view, nil, DataName{Deployment: "shop", Volume: "data"})
 		if err != nil || len(all) != 2 || all[1].Engine != "jaco_pilot_data" {
 			t.Errorf("the backups are %+v, %v", all, err)
 		}
@@ -164,7 +164,7 @@ func TestFormerNameDoesNotAdmitOtherVolumes(t *testing.T) {
 func TestRestoreIgnoresBackupsAfterItsApproval(t *testing.T) {
 	const restored = "jaco_shop_data.latest"
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		source := BackupInfo{Name: DataName{Deployment: "billing", Volume: "data"}, Verification: cluster.VerifiedReadBack}
+		source := backup.Info{Name: DataName{Deployment: "billing", Volume: "data"}, Verification: cluster.VerifiedReadBack}
 		w.store("approved", 3*time.Hour, source)
 		w.store("later", time.Hour, source)
 		view := backedUp(nil)
@@ -313,26 +313,6 @@ func TestEmptyDumpFails(t *testing.T) {
 	})
 }
 
-func TestIsEmptyDump(t *testing.T) {
-	for name, streams := range map[string][2]string{ // no input, and the input "x"
-		"plain": {"0a", "78"},
-		"gzip":  {"1f8b080000000000000303000000000000000000", "1f8b0800000000000003ab00008316dc8c01000000"},
-		"bzip2": {"425a683917724538509000000000", "425a6839314159265359774bb01400000000800040200021184682ee48a70a120ee9760280"},
-		"xz": {
-			"fd377a585a000004e6d6b446000000001cdf44211fb6f37d010000000004595a",
-			"fd377a585a000004e6d6b4460200210116000000742fe5a3010000780000000045aeef83f8ee160a00011901a52c81cc1fb6f37d010000000004595a",
-		},
-		"zstd": {"28b52ffd240001000099e9d851", "28b52ffd04580900007823110483"},
-		"lz4":  {"04224d186440a700000000055dcc02", "04224d186440a7010000807800000000ea30c42e"},
-	} {
-		for i, stream := range streams {
-			if data, err := hex.DecodeString(stream); err != nil || isEmptyDump(string(data)) != (i == 0) {
-				t.Errorf("%s, %d bytes of input: wrong result, error %v", name, i, err)
-			}
-		}
-	}
-}
-
 func TestShrunkenBackupHoldsLastGood(t *testing.T) {
 	withBackupDetails(t, keepOne(nil), func(w *world) {
 		w.archive.write("jaco_shop_data", strings.Repeat("many ", 1000))
@@ -342,7 +322,7 @@ func TestShrunkenBackupHoldsLastGood(t *testing.T) {
 		w.advance(2 * time.Hour)
 		w.kill() // the hold is in the cluster's record
 		w.start()
-		w.advance(shrinkHold - 2*time.Hour)
+		w.advance(backup.ShrinkHold - 2*time.Hour)
 		w.expectStored("many many many many :read-back", "few:read-back")
 		if b := w.backup(); len(b.Warnings) != 1 || b.Warnings[0].Kind != cluster.BackupShrank || !b.Warnings[0].Baseline.Equal(good) {
 			t.Errorf("record: %+v", b)
@@ -431,7 +411,7 @@ func TestPausedVolumesShareOneFreeze(t *testing.T) {
 		if len(w.archive.frozen) != 2 || w.archive.freezes != 1 {
 			t.Errorf("%d volumes were read during %d freezes, want 2 during 1", len(w.archive.frozen), w.archive.freezes)
 		}
-		w.archive.breaks("main", ErrTargetUnavailable)
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.advance(time.Hour)
 		if later, _ := w.state.Read().Backup("shop", "wal"); w.backup().Problem == "" || !later.Began.Equal(wal.Began) || w.archive.freezes != 1 {
 			t.Errorf("retries for the failing volume disturbed the other: %+v", later)

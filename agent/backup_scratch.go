@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
@@ -47,17 +48,17 @@ func (e badBackupError) Unwrap() error { return e.error }
 
 // isBadBackup reports whether a verification error shows that the backup is unusable.
 func isBadBackup(err error) bool {
-	if errors.Is(err, ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
+	if errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
 		return false
 	}
-	return errors.Is(err, ErrBackupDamaged) || errors.As(err, new(badBackupError))
+	return errors.Is(err, backup.ErrDamaged) || errors.As(err, new(badBackupError))
 }
 
 // scratch restores backups, either into a service's new volume or into a temporary volume for
 // verification. Dumps are loaded and checked in a temporary container without a network.
 type scratch struct {
 	*executor
-	archive Archive
+	archive backup.Archive
 	data    engine.DataEngine
 
 	mu    sync.Mutex      // guards the field below
@@ -103,8 +104,8 @@ func (s *scratch) sweep(ctx context.Context) {
 }
 
 // verify restores a backup into a temporary volume, checks it there, and removes the volume.
-func (s *scratch) verify(ctx context.Context, r *backupRun, saved *BackupInfo) error {
-	name := engine.VerifyPrefix + r.name.Deployment + "_" + r.name.Volume
+func (s *scratch) verify(ctx context.Context, r *backup.Run, saved *backup.Info) error {
+	name := engine.VerifyPrefix + r.Name.Deployment + "_" + r.Name.Volume
 	remove := func(ctx context.Context) error {
 		return errors.Join(s.engine.Destroy(ctx, name), s.engine.RemoveVolume(ctx, name))
 	}
@@ -121,7 +122,7 @@ func (s *scratch) verify(ctx context.Context, r *backupRun, saved *BackupInfo) e
 	if err := s.engine.EnsureVolume(ctx, engine.Volume{Name: name, Labels: map[string]string{engine.LabelScratch: s.cfg.Node}}); err != nil {
 		return fmt.Errorf("create the temporary volume %s: %w", name, err)
 	}
-	to := restoration{name: r.name, target: r.target, volume: r.volume, accepted: r.accepted, into: name, container: name, checks: true}
+	to := restoration{name: r.Name, target: r.Target, volume: r.Volume, accepted: r.Accepted, into: name, container: name, checks: true}
 	return s.restore(ctx, &to, saved)
 }
 
@@ -138,7 +139,7 @@ type restoration struct {
 
 // restore fills a volume from a backup. It fails if the data would use the disk space that is
 // reserved for running services. The caller removes the volume after a failure.
-func (s *scratch) restore(ctx context.Context, r *restoration, saved *BackupInfo) error {
+func (s *scratch) restore(ctx context.Context, r *restoration, saved *backup.Info) error {
 	plan := r.volume.Backup
 	if saved.Stream && (plan == nil || plan.Restore == nil) {
 		return fmt.Errorf("the backup of %s is a dump, but the volume has no command to load it: add verify.restore to its x-jaco-backup", r.name)
@@ -164,12 +165,12 @@ func (s *scratch) restore(ctx context.Context, r *restoration, saved *BackupInfo
 	})
 }
 
-func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *BackupInfo) error {
+func (s *scratch) restoreFiles(ctx context.Context, r *restoration, saved *backup.Info) error {
 	path, err := s.data.VolumePath(ctx, r.into)
 	if err != nil {
 		return err
 	}
-	if err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Directory: path}); err != nil || !r.checks {
+	if err := s.archive.Restore(ctx, r.target, saved.ID, backup.Destination{Directory: path}); err != nil || !r.checks {
 		return err
 	}
 	return s.archive.Compare(ctx, r.target, saved.ID, path)
@@ -188,11 +189,11 @@ func (s *scratch) check(ctx context.Context, command []string, id string) error 
 }
 
 // load feeds a dump to verify.restore in a container.
-func (s *scratch) load(ctx context.Context, r *restoration, saved *BackupInfo, id string) error {
+func (s *scratch) load(ctx context.Context, r *restoration, saved *backup.Info, id string) error {
 	reader, writer := io.Pipe()
 	read := make(chan error, 1)
 	go func() { // the goroutine exits when the reader is closed
-		err := s.archive.Restore(ctx, r.target, saved.ID, Destination{Stream: writer})
+		err := s.archive.Restore(ctx, r.target, saved.ID, backup.Destination{Stream: writer})
 		writer.CloseWithError(err)
 		read <- err
 	}()
@@ -209,9 +210,9 @@ var errReadEnough = errors.New("the command stopped reading the dump")
 
 // runOnBackup runs verify.restore or verify.check. A non-zero exit status is a badBackupError.
 func (s *scratch) runOnBackup(ctx context.Context, id string, command []string, in io.Reader, out io.Writer) error {
-	strict := withPipefail(command)
+	strict := backup.WithPipefail(command)
 	status, stderr, err := s.data.Pipe(ctx, id, strict, in, out)
-	if status == exitBrokenPipe && !slices.Equal(strict, command) {
+	if status == backup.ExitBrokenPipe && !slices.Equal(strict, command) {
 		status = 0 // a later command succeeded without reading all its input, as grep -q does
 	}
 	failure := commandError(s.log, s.cfg.Node, command, status, stderr, err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -133,7 +134,7 @@ func TestVerificationIsIsolated(t *testing.T) {
 // backup is retried.
 func TestBackupFailures(t *testing.T) {
 	withBackups(t, backedUp(commands), func(w *world) {
-		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetUnavailable))
+		w.archive.breaks("main", fmt.Errorf("no route: %w", backup.ErrTargetUnavailable))
 		w.advance(62 * time.Minute)
 		if b := w.backup(); !strings.Contains(b.Problem, "no route") || !b.Saved.IsZero() {
 			t.Errorf("with an unreachable target, want a failed backup: %+v", b)
@@ -316,7 +317,7 @@ func TestRestoreWithoutBackup(t *testing.T) {
 		w.archive = newFakeArchive()
 		w.state.format = cluster.FormatRelease2
 		w.state.volumes["jaco_shop_data.x"] = cluster.Volume{Node: "node-1", DockerName: "jaco_shop_data.x", State: cluster.VolumePlanned}
-		w.archive.breaks("main", fmt.Errorf("no route: %w", ErrTargetUnavailable))
+		w.archive.breaks("main", fmt.Errorf("no route: %w", backup.ErrTargetUnavailable))
 		w.state.accept(view)
 		w.start()
 		w.state.assign(assigned("a")...)
@@ -376,7 +377,7 @@ func TestDueBackups(t *testing.T) {
 		{"live copy on another node", "10:00:00", nil, []cluster.Volume{held, elsewhere}, cluster.Backup{}, false, time.Time{}},
 		{"missing volume", "10:00:00", nil, nil, cluster.Backup{}, false, time.Time{}},
 	} {
-		due, wake := dueBackups(backupInput{node: "node-1", now: at(test.now), view: backedUp(test.change), volumes: test.volumes, last: func(DataName) cluster.Backup { return test.last }})
+		due, wake := backup.Due(backup.Input{Node: "node-1", Now: at(test.now), View: backedUp(test.change), Volumes: test.volumes, Last: func(DataName) cluster.Backup { return test.last }})
 		if (len(due) == 1) != test.due || !wake.Equal(test.wake) {
 			t.Errorf("%s: %d due, wake at %s; want %t, %s", test.name, len(due), wake, test.due, test.wake)
 		}

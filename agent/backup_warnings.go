@@ -8,20 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 const (
-	// shrinkHold is how long the last good backup is protected from retention when a newer backup
-	// is less than half its size. At most maxShrinkHolds backups of a volume are protected for this
-	// reason.
-	shrinkHold     = 7 * 24 * time.Hour
-	maxShrinkHolds = 3
-	// minShrinkSize is the smallest backup size against which shrinkage is detected.
-	minShrinkSize = 1 << 10
-
 	// A volume with fewer than nearlyEmptyBytes is suspected of being mounted at the wrong path.
 	nearlyEmptyBytes = 16 << 10
 	// minLayerBytes is the size below which a container's writable layer causes no warning. Most
@@ -34,77 +27,22 @@ const (
 // transientPaths are directories that do not hold a service's data.
 var transientPaths = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/log", "/var/cache", "/dev", "/etc", "/usr/sbin", "/sbin"}
 
-// checkShrinkage returns a warning if a new backup is less than half the size of the last good
-// backup. It then protects the good backup from retention by setting its KeepUntil. Later backups
-// repeat the warning until the size recovers or the protection expires.
-func (h *backupHistory) checkShrinkage(saved *BackupInfo, previous []cluster.BackupWarning) []cluster.BackupWarning {
-	shrankFrom := func(b *BackupInfo) bool {
-		return b != nil && b.Stream == saved.Stream && b.Size >= minShrinkSize && saved.Size < b.Size/2
-	}
-	var warned *BackupInfo
-	if i := slices.IndexFunc(previous, func(w cluster.BackupWarning) bool { return w.Kind == cluster.BackupShrank }); i >= 0 {
-		warned = h.find(previous[i].Baseline)
-	}
-	baseline := lastGood(h.before(saved.At))
-	if shrankFrom(baseline) {
-		if until := saved.At.Add(shrinkHold); until.After(baseline.KeepUntil) {
-			baseline.KeepUntil = until
-		}
-		h.limitShrinkHolds(saved.At)
-	} else if baseline = warned; !shrankFrom(baseline) || !baseline.KeepUntil.After(saved.At) {
-		return nil
-	}
-	return []cluster.BackupWarning{{
-		Kind: cluster.BackupShrank, Baseline: baseline.At,
-		Message: fmt.Sprintf("the backup shrank from %d to %d bytes", baseline.Size, saved.Size),
-		Remedy: fmt.Sprintf("if data was lost, restore the backup of %s, which is kept until %s",
-			baseline.At.UTC().Format(time.RFC3339), baseline.KeepUntil.UTC().Format(time.RFC3339)),
-	}}
-}
-
-// lastGood returns the newest verified backup. If no backup is verified, it returns the newest
-// backup that has not failed verification, or nil.
-func lastGood(backups []BackupInfo) *BackupInfo {
-	if verified := newestVerified(backups); verified != nil {
-		return verified
-	}
-	for i := range slices.Backward(backups) {
-		if backups[i].Verification != cluster.VerificationFailed {
-			return &backups[i]
-		}
-	}
-	return nil
-}
-
-// limitShrinkHolds clears KeepUntil on all but the newest maxShrinkHolds scheduled backups that
-// have it set. Otherwise a volume that is emptied regularly would accumulate protected backups.
-func (h *backupHistory) limitShrinkHolds(now time.Time) {
-	holds := 0
-	for i := range slices.Backward(h.own) {
-		if b := &h.own[i]; b.Reason == "" && b.KeepUntil.After(now) {
-			if holds++; holds > maxShrinkHolds {
-				b.KeepUntil = time.Time{}
-			}
-		}
-	}
-}
-
 // inspectSource returns warnings about the volume that was just saved and the containers that write
 // to it. A check that cannot run gives no warning.
-func (k *backupKeeper) inspectSource(ctx context.Context, r *backupRun, saved *BackupInfo) []cluster.BackupWarning {
+func (k *backupKeeper) inspectSource(ctx context.Context, r *backup.Run, saved *backup.Info) []cluster.BackupWarning {
 	inspector, ok := k.Data.(engine.Inspector)
-	if !ok || r.isStateBackup() {
+	if !ok || r.IsStateBackup() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
-	writers, err := k.runningWriters(ctx, r.engine)
+	writers, err := k.runningWriters(ctx, r.DockerName)
 	if err != nil || len(writers) == 0 {
 		return nil
 	}
 	scan := engine.FileScan{Bytes: saved.Size}
-	if !r.volume.Backup.Pause {
-		if scan, err = k.scanVolume(ctx, inspector, r.engine, saved.At); err != nil {
+	if !r.Volume.Backup.Pause {
+		if scan, err = k.scanVolume(ctx, inspector, r.DockerName, saved.At); err != nil {
 			return nil
 		}
 	}
@@ -152,9 +90,9 @@ func (k *backupKeeper) scanVolume(ctx context.Context, inspector engine.Inspecto
 // missedPath looks for data that a container appears to store outside its named volumes, where the
 // backup misses it. It returns the path and the kind of storage there, or empty strings.
 // volumeBytes is the size of the volume that was saved.
-func (k *backupKeeper) missedPath(ctx context.Context, inspector engine.Inspector, r *backupRun, c *engine.Container, volumeBytes int64) (where, kind string) {
-	service := r.accepted.Desired.Service(c.Labels[engine.LabelService])
-	if service == nil || c.Labels[engine.LabelDeployment] != r.name.Deployment {
+func (k *backupKeeper) missedPath(ctx context.Context, inspector engine.Inspector, r *backup.Run, c *engine.Container, volumeBytes int64) (where, kind string) {
+	service := r.Accepted.Desired.Service(c.Labels[engine.LabelService])
+	if service == nil || c.Labels[engine.LabelDeployment] != r.Name.Deployment {
 		return "", ""
 	}
 	for _, m := range c.Mounts {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -28,7 +29,7 @@ const (
 // verified.Witness for their use.
 type backupLister struct {
 	node, cluster string
-	archive       Archive
+	archive       backup.Archive
 	state         State
 	views         Views
 	reporter      Reporter
@@ -42,8 +43,8 @@ type recentListing struct {
 	report *cluster.ReportBackupList
 	// unread is why a target other than the volume's own could not be read, or "".
 	unread string
-	own    []verified.CopyBackup // this cluster's backups, oldest first
-	locked []LockedRepository    // including those that may belong to another cluster
+	own    []verified.CopyBackup     // this cluster's backups, oldest first
+	locked []backup.LockedRepository // including those that may belong to another cluster
 	at     time.Time
 	claim  uint64 // of the view; a later cluster.yaml may have other targets or passwords
 }
@@ -187,14 +188,14 @@ func (r recentListing) complete() *cluster.ReportBackupList {
 // readTarget lists the backups of a volume in one target. A failure is returned in the report's Listing.
 func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, target *desired.BackupTarget, name DataName, engineName string) recentListing {
 	report := &cluster.ReportBackupList{Node: l.node, Name: name, DockerName: engineName, Target: target.Name}
-	saved, err := listBackups(ctx, l.archive, target, w.View, w.Records, name)
-	if errors.Is(err, ErrTargetUnused) || errors.Is(err, ErrNoPassword) { // Locked reports such a repository
+	saved, err := backup.List(ctx, l.archive, target, w.View, w.Records, name)
+	if errors.Is(err, backup.ErrTargetUnused) || errors.Is(err, backup.ErrNoPassword) { // Locked reports such a repository
 		err = nil
 	}
-	var locked []LockedRepository
+	var locked []backup.LockedRepository
 	for _, stored := range w.View.BackupNames(w.Records, name.Deployment, name.Volume) {
 		if err == nil {
-			var more []LockedRepository
+			var more []backup.LockedRepository
 			more, err = l.archive.Locked(ctx, target, stored)
 			locked = append(locked, more...)
 		}
@@ -214,10 +215,10 @@ func (l *backupLister) readTarget(ctx context.Context, w *verified.Witness, targ
 	var own []verified.CopyBackup
 	for _, b := range saved {
 		if b.Cluster == l.cluster {
-			b.completeFrom(&known)
+			b.CompleteFrom(&known)
 			own = append(own, verified.CopyBackup{At: b.At, DockerName: b.Engine, Generation: b.Generation, Branch: b.Branch})
 		}
-		e := b.entry(name, l.cluster)
+		e := b.Entry(name, l.cluster)
 		e.DockerName = b.Engine
 		all = append(all, e)
 	}
@@ -262,7 +263,7 @@ func (l *backupLister) run(ctx context.Context, ready <-chan struct{}, voter fun
 	for {
 		state, views := l.state.Changed(), l.views.Changed()
 		var wake <-chan time.Time
-		if view := l.views.View(); view != nil && hasBackups(view) && l.state.Read().Format() >= cluster.FormatRelease4 && voter() {
+		if view := l.views.View(); view != nil && backup.IsConfigured(view) && l.state.Read().Format() >= cluster.FormatRelease4 && voter() {
 			if claim != view.Claim {
 				claim, next = view.Claim, nil
 			}
@@ -305,7 +306,7 @@ func (l *backupLister) listLost(ctx context.Context, w *verified.Witness, before
 				}
 				next.at = time.Now().Add(next.delay)
 			}
-			after[engineName], wake = next, earliest(wake, next.at)
+			after[engineName], wake = next, backup.Earliest(wake, next.at)
 		}
 	}
 	return after, wake

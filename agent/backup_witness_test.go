@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -21,13 +22,13 @@ func (w *world) wantWait(volume, reason string) {
 
 func TestVolumeIsNotCreatedBesideUnknownBackups(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
-		w.archive.breaks("main", ErrTargetUnavailable)
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.plan("jaco_shop_data")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
 		w.wantWait("jaco_shop_data", "until JACO can check whether it has backups")
 
-		at := w.store("3 orders", time.Hour, BackupInfo{Verification: cluster.VerifiedReadBack})
+		at := w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})
 		w.archive.breaks("main", nil)
 		w.advance(time.Minute)
 		w.wantWait("jaco_shop_data", "x-jaco-restore: {backup: \""+at.UTC().Format("2006-01-02T15:04:05"))
@@ -45,7 +46,7 @@ func TestVolumeIsNotCreatedBesideUnknownBackups(t *testing.T) {
 
 func TestFoundCopyDoesNotAllowAnEmptyStart(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{Verification: cluster.VerifiedReadBack})
+		w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})
 		w.plan("jaco_shop_data")
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -57,7 +58,7 @@ func TestFoundCopyDoesNotAllowAnEmptyStart(t *testing.T) {
 
 func TestUsedRestoreLineWaits(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("4 orders", time.Hour, BackupInfo{Engine: latestVolume})
+		w.store("4 orders", time.Hour, backup.Info{Engine: latestVolume})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -67,8 +68,8 @@ func TestUsedRestoreLineWaits(t *testing.T) {
 
 func TestRestoreKeepsItsChoice(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		good := w.store("good", 2*time.Hour, BackupInfo{Verification: cluster.VerifiedChecked})
-		w.store("being verified", time.Hour, BackupInfo{Verification: cluster.VerificationPending})
+		good := w.store("good", 2*time.Hour, backup.Info{Verification: cluster.VerifiedChecked})
+		w.store("being verified", time.Hour, backup.Info{Verification: cluster.VerificationPending})
 		w.plan(latestVolume)
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
@@ -76,9 +77,9 @@ func TestRestoreKeepsItsChoice(t *testing.T) {
 		if record := w.state.Read().Volumes()[0]; record.State != cluster.VolumePlanned || !record.AsOf.Equal(good) {
 			t.Fatalf("during the restore, the record is %+v", record)
 		}
-		w.archive.breaks("main", ErrTargetUnavailable)
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.advance(time.Minute)
-		w.store("newer", time.Minute, BackupInfo{Verification: cluster.VerifiedChecked})
+		w.store("newer", time.Minute, backup.Info{Verification: cluster.VerifiedChecked})
 		w.archive.breaks("main", nil)
 		w.advance(10 * time.Minute)
 		w.wantContent(latestVolume, "good")
@@ -108,11 +109,11 @@ func TestLongestDueBackupRunsFirst(t *testing.T) {
 	other.Desired = &desired.Deployment{Name: "wiki", Volumes: other.Desired.Volumes}
 	view.Deployments["wiki"] = &other
 	saved := map[string]time.Time{"shop": noon.Add(-time.Hour), "wiki": noon.Add(-5 * time.Hour)}
-	due, _ := dueBackups(backupInput{
-		node: "node-1", now: noon.Add(time.Minute), view: view, last: func(n DataName) cluster.Backup { return cluster.Backup{Saved: saved[n.Deployment]} },
-		volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent}, {Node: "node-1", DockerName: "jaco_wiki_data", State: cluster.VolumePresent}},
+	due, _ := backup.Due(backup.Input{
+		Node: "node-1", Now: noon.Add(time.Minute), View: view, Last: func(n DataName) cluster.Backup { return cluster.Backup{Saved: saved[n.Deployment]} },
+		Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent}, {Node: "node-1", DockerName: "jaco_wiki_data", State: cluster.VolumePresent}},
 	})
-	if len(due) != 2 || due[0].name.Deployment != "wiki" {
+	if len(due) != 2 || due[0].Name.Deployment != "wiki" {
 		t.Errorf("due: %+v", due)
 	}
 }

@@ -7,10 +7,6 @@ import (
 	"github.com/jaco-sh/jaco/agent/engine"
 )
 
-// clockSlack is the largest time difference for which the wall clock is trusted to order two
-// timestamps. A larger difference may mean that the clock was set back.
-const clockSlack = 10 * time.Second
-
 // onEvent records an engine event, and requests an inspection of its container if needed.
 func (l *loop) onEvent(e engine.Event) {
 	if e.Volume != "" { // for new volumes, the watcher sends a listing
@@ -56,7 +52,7 @@ func (l *loop) onEvent(e engine.Event) {
 		})
 		return // the action inspects the container itself; onActionResult catches missed events
 	}
-	if since := known.at.Sub(e.Time); ok && since > 0 && since < clockSlack {
+	if since := known.at.Sub(e.Time); ok && since > 0 && since < engine.ClockSlack {
 		return // the container was inspected after the event
 	}
 	l.inspect.request(e.Container)

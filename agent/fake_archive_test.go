@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -34,18 +35,18 @@ type fakeArchive struct {
 	freezes  int    // calls of Pause
 	unlisted string // the text of a backup whose repository cannot be listed
 	fakeInspection
-	locked []LockedRepository
+	locked []backup.LockedRepository
 	onSave func() // called while a backup is stored, if set
 }
 
 type fakeBackup struct {
-	BackupInfo
+	backup.Info
 	name DataName
 	text string
 }
 
 var (
-	_ Archive           = (*fakeArchive)(nil)
+	_ backup.Archive    = (*fakeArchive)(nil)
 	_ engine.DataEngine = fakeData{}
 )
 
@@ -63,17 +64,17 @@ func (a *fakeArchive) do(ctx context.Context, target string) error {
 	return a.faults[target]
 }
 
-func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (BackupInfo, error) {
+func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of DataName, from backup.Contents) (backup.Info, error) {
 	began, text := cmp.Or(from.At, time.Now()), ""
 	if from.Stream != nil {
 		all, err := io.ReadAll(from.Stream)
 		if err != nil {
-			return BackupInfo{}, err
+			return backup.Info{}, err
 		}
 		text = string(all)
 	}
 	if err := a.do(ctx, to.Name); err != nil {
-		return BackupInfo{}, err
+		return backup.Info{}, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -92,7 +93,7 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	if from.Repair {
 		a.repairs++
 	}
-	b := fakeBackup{BackupInfo{
+	b := fakeBackup{backup.Info{
 		ID: fmt.Sprint(a.serial), Name: of, Cluster: testCluster, At: began, Size: int64(len(text)), Added: 1, Files: 1, Stream: from.Stream != nil,
 		Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps,
 	}, of, text}
@@ -102,10 +103,10 @@ func (a *fakeArchive) Save(ctx context.Context, to *desired.BackupTarget, of Dat
 	if !from.Draft {
 		a.saved[to.Name] = append(a.saved[to.Name], b)
 	}
-	return b.BackupInfo, nil
+	return b.Info, nil
 }
 
-func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of DataName) (out []BackupInfo, err error) {
+func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of DataName) (out []backup.Info, err error) {
 	if err := a.do(ctx, at.Name); err != nil {
 		return nil, err
 	}
@@ -113,15 +114,15 @@ func (a *fakeArchive) List(ctx context.Context, at *desired.BackupTarget, of Dat
 	defer a.mu.Unlock()
 	for _, b := range a.saved[at.Name] {
 		if b.name == of && a.unlisted != "" && b.text == a.unlisted {
-			err = fmt.Errorf("%w: %w", ErrListIncomplete, ErrTargetUnavailable)
+			err = fmt.Errorf("%w: %w", backup.ErrListIncomplete, backup.ErrTargetUnavailable)
 		} else if b.name == of {
-			out = append(out, b.BackupInfo)
+			out = append(out, b.Info)
 		}
 	}
 	return out, err
 }
 
-func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, DataName) ([]LockedRepository, error) {
+func (a *fakeArchive) Locked(context.Context, *desired.BackupTarget, DataName) ([]backup.LockedRepository, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.locked, nil
@@ -141,7 +142,7 @@ func (a *fakeArchive) find(target, id string) (string, error) {
 	return a.saved[target][i].text, nil
 }
 
-func (a *fakeArchive) Restore(ctx context.Context, at *desired.BackupTarget, id string, to Destination) error {
+func (a *fakeArchive) Restore(ctx context.Context, at *desired.BackupTarget, id string, to backup.Destination) error {
 	text, err := a.find(at.Name, id)
 	if err = errors.Join(err, a.do(ctx, at.Name)); err != nil {
 		return err
@@ -161,7 +162,7 @@ func (a *fakeArchive) Compare(_ context.Context, at *desired.BackupTarget, id, d
 	defer a.mu.Unlock()
 	for _, b := range a.saved[at.Name] {
 		if b.ID == id && b.text != a.data[directory] {
-			return fmt.Errorf("%w: the directory differs", ErrBackupDamaged)
+			return fmt.Errorf("%w: the directory differs", backup.ErrDamaged)
 		}
 	}
 	return nil

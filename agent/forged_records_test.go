@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -175,7 +176,7 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 	bank := DataName{Deployment: "bank", Volume: "data"}
 	t.Run("retention", func(t *testing.T) {
 		withBackupDetails(t, keepOne(nil), func(w *world) {
-			w.store("accounts", time.Hour, BackupInfo{Name: bank, Engine: "jaco_bank_data", Verification: cluster.VerifiedReadBack})
+			w.store("accounts", time.Hour, backup.Info{Name: bank, Engine: "jaco_bank_data", Verification: cluster.VerifiedReadBack})
 			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", DockerName: "jaco_shop_data"})
 			w.advance(time.Hour)
 			w.expectStored("accounts:read-back", "3 orders:read-back")
@@ -183,8 +184,8 @@ func TestRecordCannotAdoptOtherBackups(t *testing.T) {
 	})
 	t.Run("restore", func(t *testing.T) {
 		withRestore(t, restoresLatest, func(w *world) {
-			w.store("3 orders", 2*time.Hour, BackupInfo{})
-			w.store("accounts", time.Hour, BackupInfo{Name: bank})
+			w.store("3 orders", 2*time.Hour, backup.Info{})
+			w.store("accounts", time.Hour, backup.Info{Name: bank})
 			w.forgeBackupRecord(cluster.Backup{Deployment: "bank", Volume: "data", DockerName: "jaco_shop_data"})
 			w.plan(latestVolume)
 			w.state.assign(assigned("a")...)
@@ -199,7 +200,7 @@ func TestRecordCannotExpireBackups(t *testing.T) {
 	for name, engineName := range map[string]string{"of this release": "jaco_shop_data", "of an earlier release": ""} {
 		t.Run(name, func(t *testing.T) {
 			withBackupDetails(t, backedUp(func(b *desired.VolumeBackup) { b.Keep.Last = 10 }), func(w *world) {
-				at := w.store("yesterday", 24*time.Hour, BackupInfo{Engine: engineName})
+				at := w.store("yesterday", 24*time.Hour, backup.Info{Engine: engineName})
 				w.forgeBackupRecord(cluster.Backup{
 					Deployment: "shop", Volume: "data", Began: time.Now(), Saved: time.Now(),
 					Entries: []cluster.BackupEntry{{At: at, Verification: cluster.VerificationFailed}},
@@ -233,7 +234,7 @@ func TestRecordCannotRepeatBackups(t *testing.T) {
 // x-jaco-failover or even x-jaco-backup.
 func TestRecordCannotRequestRestore(t *testing.T) {
 	withRestore(t, func(v *desired.Volume) { v.Backup = nil }, func(w *world) {
-		at := w.store("planted", time.Hour, BackupInfo{})
+		at := w.store("planted", time.Hour, backup.Info{})
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumePlanned, VolumeCopy: cluster.VolumeCopy{Generation: 1, Restored: at}})
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -246,8 +247,8 @@ func TestRecordCannotRequestRestore(t *testing.T) {
 // newer.
 func TestRestorePrefersOwnCluster(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("production", 2*time.Hour, BackupInfo{})
-		w.store("staging", time.Hour, BackupInfo{Cluster: "staging"})
+		w.store("production", 2*time.Hour, backup.Info{})
+		w.store("staging", time.Hour, backup.Info{Cluster: "staging"})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -72,7 +73,7 @@ func restoreLine(at time.Time) string {
 }
 
 func TestOutdatedCopyWaitsAfterRecovery(t *testing.T) {
-	for name, later := range map[string]BackupInfo{
+	for name, later := range map[string]backup.Info{
 		"moved":                   {Engine: movedVolume, Generation: 1, Verification: cluster.VerifiedReadBack},
 		"verification is pending": {Engine: movedVolume, Generation: 1, Verification: cluster.VerificationPending},
 		"verification has failed": {Engine: movedVolume, Generation: 1, Verification: cluster.VerificationFailed},
@@ -80,7 +81,7 @@ func TestOutdatedCopyWaitsAfterRecovery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBackupDetails(t, backedUp(nil), func(w *world) {
-				w.store("2 orders", 3*time.Minute, BackupInfo{Engine: movedVolume, Verification: cluster.VerifiedReadBack})
+				w.store("2 orders", 3*time.Minute, backup.Info{Engine: movedVolume, Verification: cluster.VerifiedReadBack})
 				at := w.store("4 orders", time.Minute, later)
 				w.recoverCluster()
 				w.advance(2 * time.Hour)
@@ -102,7 +103,7 @@ func TestOutdatedCopyWaitsAfterRecovery(t *testing.T) {
 
 func TestOutdatedCopyNamesTheLaterCopy(t *testing.T) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		at := w.store("4 orders", time.Minute, BackupInfo{Engine: movedVolume, Generation: 1})
+		at := w.store("4 orders", time.Minute, backup.Info{Engine: movedVolume, Generation: 1})
 		w.recoverCluster()
 		w.record(cluster.Volume{Node: "node-2", State: cluster.VolumePresent, VolumeCopy: cluster.VolumeCopy{Generation: 1}})
 		w.replaceReplica("a", "b")
@@ -117,7 +118,7 @@ func TestOutdatedCopyIsNotMoved(t *testing.T) {
 		return view
 	}
 	withBackupDetails(t, movedTo(), func(w *world) {
-		w.store("4 orders", time.Minute, BackupInfo{Engine: movedVolume, Generation: 1})
+		w.store("4 orders", time.Minute, backup.Info{Engine: movedVolume, Generation: 1})
 		w.recoverCluster()
 		away := copying(cluster.CopyRuns, 1)
 		away.Node, away.Source = "node-2", "node-1"
@@ -143,7 +144,7 @@ func TestUnconfirmedCopyWaitsForTheTarget(t *testing.T) {
 		w.configure = func(d *Deps) { d.ConfirmedCopies = store }
 		w.kill()
 		w.start()
-		w.archive.breaks("main", ErrTargetUnavailable)
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.recoverCluster()
 		w.replaceReplica("a", "b")
 		w.wantBlocked("b", "cannot be listed")
@@ -151,7 +152,7 @@ func TestUnconfirmedCopyWaitsForTheTarget(t *testing.T) {
 		w.advance(time.Minute)
 		w.expect("a=Stopped b=Running")
 
-		w.archive.breaks("main", ErrTargetUnavailable)
+		w.archive.breaks("main", backup.ErrTargetUnavailable)
 		w.kill()
 		w.start()
 		w.replaceReplica("b", "c")
@@ -168,7 +169,7 @@ func TestUnconfirmedCopyWaitsForTheTarget(t *testing.T) {
 func TestUnconfirmedCopyWaitsForAPassword(t *testing.T) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {
 		w.archive.set(func() {
-			w.archive.locked = []LockedRepository{{Folder: "shop-2", Changed: time.Now().Add(-time.Minute)}}
+			w.archive.locked = []backup.LockedRepository{{Folder: "shop-2", Changed: time.Now().Add(-time.Minute)}}
 		})
 		w.recoverCluster()
 		w.replaceReplica("a", "b")
@@ -180,7 +181,7 @@ func TestUnconfirmedCopyWaitsForAPassword(t *testing.T) {
 
 func TestCommandWaitsOnOutdatedCopy(t *testing.T) {
 	withBackupDetails(t, backedUp(nil), func(w *world) {
-		at := w.store("4 orders", time.Minute, BackupInfo{Engine: movedVolume, Generation: 1})
+		at := w.store("4 orders", time.Minute, backup.Info{Engine: movedVolume, Generation: 1})
 		w.allowCommands()
 		w.recoverCluster()
 		w.recordTag(1, "exec/shop/web/1", "alice")
@@ -194,7 +195,7 @@ func TestCopyThatMovedAwayAndBack(t *testing.T) {
 	for name, partial := range map[string]bool{"complete": false, "interrupted": true} {
 		t.Run(name, func(t *testing.T) {
 			withBackupDetails(t, backedUp(nil), func(w *world) {
-				at := w.store("4 orders", time.Minute, BackupInfo{Engine: movedVolume, Generation: 1})
+				at := w.store("4 orders", time.Minute, backup.Info{Engine: movedVolume, Generation: 1})
 				w.writeMark(movedVolume, engine.CopyMark{Generation: 2, Partial: partial})
 				w.recoverCluster()
 				w.replaceReplica("a", "b")
@@ -216,7 +217,7 @@ func TestCopyThatMovedAwayAndBack(t *testing.T) {
 func TestRecordFromAfterRecovery(t *testing.T) {
 	for origin, starts := range map[cluster.Origin]bool{cluster.OriginEmpty: true, cluster.OriginBackup: true, cluster.OriginMove: true, cluster.OriginFound: false} {
 		withBackupDetails(t, backedUp(nil), func(w *world) {
-			w.archive.breaks("main", ErrTargetUnavailable)
+			w.archive.breaks("main", backup.ErrTargetUnavailable)
 			w.recoverCluster()
 			record := cluster.Volume{Node: "node-1", State: cluster.VolumePresent, CreatedAt: time.Now(), Lineage: cluster.Lineage{Origin: origin}}
 			if origin == cluster.OriginMove {
@@ -237,8 +238,8 @@ func TestRecordFromAfterRecovery(t *testing.T) {
 func TestFailoverOfOutdatedCopyWaits(t *testing.T) {
 	for generation, waits := range map[uint64]bool{2: false, 3: true} {
 		withRestore(t, enableFailover, func(w *world) {
-			from := w.store("3 orders", 2*time.Hour, BackupInfo{Engine: movedVolume, Branch: 7, Generation: 2})
-			at := w.store("4 orders", time.Hour, BackupInfo{Engine: movedVolume, Branch: 7 + generation - 2, Generation: generation})
+			from := w.store("3 orders", 2*time.Hour, backup.Info{Engine: movedVolume, Branch: 7, Generation: 2})
+			at := w.store("4 orders", time.Hour, backup.Info{Engine: movedVolume, Branch: 7 + generation - 2, Generation: generation})
 			w.recoverCluster()
 			w.planFailover(from)
 			w.state.assign(assigned("a")...)

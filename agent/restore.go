@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -66,7 +67,7 @@ func (x *executor) lockToFill(ctx context.Context, a *action, volumes []replicaV
 // restoreVolume creates a volume from the backup that x-jaco-restore or a failover selects, and
 // returns that backup. It returns nil if the record is out of date because this node has already
 // restored and used the volume. After a failure, restoreVolume removes the volume that it created.
-func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*BackupInfo, error) {
+func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
 	name := DataName{Deployment: a.replica.Deployment, Volume: v.declared.Name}
 	switch {
 	case x.scratch == nil:
@@ -111,7 +112,7 @@ func (x *executor) restoreVolume(ctx context.Context, a *action, v *replicaVolum
 // fill creates a volume and restores a backup into it. At every step, the volume's on-disk status
 // (engine.CopyMark) shows whether the restore is complete. A volume with a driver cannot store that
 // status.
-func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64, r *restoration, saved *BackupInfo) error {
+func (x *executor) fill(ctx context.Context, v *replicaVolume, generation uint64, r *restoration, saved *backup.Info) error {
 	mark := func(m engine.CopyMark) error {
 		if v.Driver != "" {
 			return nil
@@ -166,7 +167,7 @@ func (x *executor) clearForRestore(ctx context.Context, name string, record *clu
 // retryable if the restore was cancelled, or if the backup target or the engine is unreachable.
 func restoreError(ctx context.Context, name DataName, err error) error {
 	err = fmt.Errorf("restore volume %s: %w", name, err)
-	if ctx.Err() != nil || errors.Is(err, ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
+	if ctx.Err() != nil || errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, engine.ErrUnavailable) {
 		return err
 	}
 	return &finalError{err}

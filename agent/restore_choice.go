@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
@@ -16,7 +17,7 @@ import (
 
 // candidates are the backups that a volume may be restored from, newest first.
 type candidates struct {
-	saved   []BackupInfo
+	saved   []backup.Info
 	entries []cluster.BackupEntry // the same backups, in the same order
 	// incomplete is the error that prevented listing some backups, or nil.
 	incomplete error
@@ -24,7 +25,7 @@ type candidates struct {
 }
 
 // chooseBackup returns the target and the backup that a planned volume is restored from.
-func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volume, record *cluster.Volume) (*desired.BackupTarget, *BackupInfo, error) {
+func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volume, record *cluster.Volume) (*desired.BackupTarget, *backup.Info, error) {
 	failover := !record.Restored.IsZero()
 	name, from := DataName{Deployment: a.replica.Deployment, Volume: v.Name}, v.RestoreTarget()
 	switch {
@@ -52,7 +53,7 @@ func (x *executor) chooseBackup(ctx context.Context, a *action, v *desired.Volum
 		}
 	}
 	if id := x.choices.of(record); id != "" {
-		if i := slices.IndexFunc(c.saved, func(b BackupInfo) bool { return b.ID == id }); i >= 0 && c.entries[i].Verification != cluster.VerificationFailed {
+		if i := slices.IndexFunc(c.saved, func(b backup.Info) bool { return b.ID == id }); i >= 0 && c.entries[i].Verification != cluster.VerificationFailed {
 			return target, &c.saved[i], nil
 		}
 	}
@@ -95,7 +96,7 @@ func (c *backupChoices) of(record *cluster.Volume) string {
 	return ""
 }
 
-func (c *backupChoices) remember(record *cluster.Volume, saved *BackupInfo) {
+func (c *backupChoices) remember(record *cluster.Volume, saved *backup.Info) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.chosen == nil {
@@ -111,21 +112,13 @@ func (c *backupChoices) forget(engine string) {
 }
 
 // recordChoice records in the cluster's log from which backup a planned volume will be restored.
-func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.Volume, saved *BackupInfo) error {
+func (x *executor) recordChoice(ctx context.Context, a *action, record *cluster.Volume, saved *backup.Info) error {
 	x.choices.remember(record, saved)
-	parent := saved.parent(x.cluster)
+	parent := saved.Parent(x.cluster)
 	if a.format < cluster.FormatRelease4 || record.AsOf.Equal(saved.At) && record.Parent == parent {
 		return nil
 	}
 	return x.lister.reporter.BackupChoice(ctx, &cluster.ReportBackupChoice{Node: x.cfg.Node, DockerName: record.DockerName, Parent: parent, AsOf: saved.At})
-}
-
-// parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.
-func (b *BackupInfo) parent(self string) string {
-	if b.Cluster != self {
-		return b.Name.String() + " of cluster " + b.Cluster
-	}
-	return b.Name.String()
 }
 
 // isExact reports whether candidate i is exactly the backup that was requested. If so, the backups
@@ -150,11 +143,11 @@ func (c *candidates) isExact(i int, v *desired.Volume, record *cluster.Volume, s
 func (x *executor) listCandidates(ctx context.Context, view *verified.View, target *desired.BackupTarget, name DataName) (candidates, error) {
 	var c candidates
 	records := x.state.Read().Backups()
-	saved, err := listBackups(ctx, x.scratch.archive, target, view, records, name)
-	if err != nil && !errors.Is(err, ErrListIncomplete) {
+	saved, err := backup.List(ctx, x.scratch.archive, target, view, records, name)
+	if err != nil && !errors.Is(err, backup.ErrListIncomplete) {
 		return c, err
 	}
-	slices.SortStableFunc(saved, func(a, b BackupInfo) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(saved, func(a, b backup.Info) int { return b.At.Compare(a.At) })
 	c.saved = saved
 	record := view.BackupsOf(records, name)
 	c.incomplete, c.newest = err, record.Saved

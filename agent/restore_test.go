@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -33,7 +34,7 @@ func restoresLatest(v *desired.Volume) { v.Restore, v.Engine = &desired.VolumeRe
 func enableFailover(v *desired.Volume) { v.Failover = &desired.VolumeFailover{MaxAge: 24 * time.Hour} }
 
 // store puts a backup of shop/data into the target, made by this cluster unless s names another.
-func (w *world) store(text string, age time.Duration, s BackupInfo) time.Time {
+func (w *world) store(text string, age time.Duration, s backup.Info) time.Time {
 	w.archive.mu.Lock()
 	defer w.archive.mu.Unlock()
 	s.ID, s.At = text, time.Now().Add(-age)
@@ -43,7 +44,7 @@ func (w *world) store(text string, age time.Duration, s BackupInfo) time.Time {
 	if s.Cluster == "" {
 		s.Cluster = testCluster
 	}
-	w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{BackupInfo: s, name: s.Name, text: text})
+	w.archive.saved["main"] = append(w.archive.saved["main"], fakeBackup{Info: s, name: s.Name, text: text})
 	return s.At
 }
 
@@ -89,11 +90,11 @@ func (w *world) wantNoVolume(volume string) {
 
 func TestFailoverChoosesOwnBackup(t *testing.T) {
 	withRestore(t, enableFailover, func(w *world) {
-		known := w.store("known to the leader", 5*time.Hour, BackupInfo{Branch: 7})
-		w.store("newer", 4*time.Hour, BackupInfo{Branch: 7})
-		w.store("failed", 3*time.Hour, BackupInfo{Branch: 7, Verification: cluster.VerificationFailed})
-		w.store("another branch", 2*time.Hour, BackupInfo{Branch: 8})
-		w.store("staging", time.Hour, BackupInfo{Branch: 7, Cluster: "staging"})
+		known := w.store("known to the leader", 5*time.Hour, backup.Info{Branch: 7})
+		w.store("newer", 4*time.Hour, backup.Info{Branch: 7})
+		w.store("failed", 3*time.Hour, backup.Info{Branch: 7, Verification: cluster.VerificationFailed})
+		w.store("another branch", 2*time.Hour, backup.Info{Branch: 8})
+		w.store("staging", time.Hour, backup.Info{Branch: 7, Cluster: "staging"})
 		w.planFailover(known)
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -103,7 +104,7 @@ func TestFailoverChoosesOwnBackup(t *testing.T) {
 
 func TestFailoverNeedsSignedSetting(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
-		w.planFailover(w.store("old", time.Hour, BackupInfo{Branch: 7}))
+		w.planFailover(w.store("old", time.Hour, backup.Info{Branch: 7}))
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
 		w.expect("a=Failed")
@@ -113,7 +114,7 @@ func TestFailoverNeedsSignedSetting(t *testing.T) {
 
 func TestCancelledFailoverLeavesNothing(t *testing.T) {
 	withRestore(t, enableFailover, func(w *world) {
-		w.planFailover(w.store("old", time.Hour, BackupInfo{Branch: 7}))
+		w.planFailover(w.store("old", time.Hour, backup.Info{Branch: 7}))
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
 		w.advance(90 * time.Second)
@@ -132,7 +133,7 @@ func TestCancelledFailoverLeavesNothing(t *testing.T) {
 
 func TestFailedRestoreIsRemoved(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{})
+		w.store("3 orders", time.Hour, backup.Info{})
 		w.plan(latestVolume)
 		w.archive.takes = time.Minute
 		w.state.assign(assigned("a")...)
@@ -151,7 +152,7 @@ func TestFailedRestoreIsRemoved(t *testing.T) {
 // a cluster that was restored from an older state does.
 func TestRestoredDataIsKept(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{})
+		w.store("3 orders", time.Hour, backup.Info{})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)
@@ -170,7 +171,7 @@ func TestRestoredDataIsKept(t *testing.T) {
 // TestRestoreKeepsUnmarkedVolume finds a volume that an earlier version restored, without a mark.
 func TestRestoreKeepsUnmarkedVolume(t *testing.T) {
 	withRestore(t, restoresLatest, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{})
+		w.store("3 orders", time.Hour, backup.Info{})
 		w.plan(latestVolume)
 		w.engine.volume(engine.ActionCreate, engine.Volume{Name: latestVolume, Labels: map[string]string{engine.LabelDeployment: "shop", LabelRestored: "2026-01-01T00:00:00Z"}})
 		w.archive.write(latestVolume, "4000 orders")
@@ -190,8 +191,8 @@ func TestRestoreSources(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var engineName string
 			withRestore(t, func(v *desired.Volume) { restoresLatest(v); change(v); engineName = v.Engine }, func(w *world) {
-				w.store("older", 2*time.Hour, BackupInfo{})
-				w.store("3 orders", time.Hour, BackupInfo{Name: old})
+				w.store("older", 2*time.Hour, backup.Info{})
+				w.store("3 orders", time.Hour, backup.Info{Name: old})
 				w.plan(engineName)
 				w.state.assign(assigned("a")...)
 				w.advance(time.Minute)
@@ -203,7 +204,7 @@ func TestRestoreSources(t *testing.T) {
 
 func TestRestoreRefusesDriverOptions(t *testing.T) {
 	withRestore(t, func(v *desired.Volume) { restoresLatest(v); v.Options = map[string]string{"device": "/srv/db"} }, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{})
+		w.store("3 orders", time.Hour, backup.Info{})
 		w.plan(latestVolume)
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -136,18 +137,18 @@ func (c *copyChecker) checkReverted(ctx context.Context, snapshot Snapshot, held
 // checkReplaced returns an error if a volume's backups show that another copy has replaced this node's
 // copy, and this node does not know that yet. That happens if the node is cut off from the cluster but
 // can reach the target.
-func checkReplaced(snapshot Snapshot, view *verified.View, node string, r *backupRun, own []BackupInfo) error {
+func checkReplaced(snapshot Snapshot, view *verified.View, node string, r *backup.Run, own []backup.Info) error {
 	volumes := snapshot.Volumes()
-	record, _ := snapshot.Backup(r.name.Deployment, r.name.Volume)
-	known := latest(record.Saved, r.volume.IgnoreBackups.Add(time.Second))
+	record, _ := snapshot.Backup(r.Name.Deployment, r.Name.Volume)
+	known := latest(record.Saved, r.Volume.IgnoreBackups.Add(time.Second))
 	for i := range volumes {
-		if v := &volumes[i]; v.Node == node && v.DockerName == r.engine {
+		if v := &volumes[i]; v.Node == node && v.DockerName == r.DockerName {
 			known = latest(known, v.CreatedAt)
 		}
 	}
 	for _, b := range own {
-		moved := b.Engine == r.engine && b.Generation > r.generation
-		restored := b.Engine != r.engine && b.Engine != "" &&
+		moved := b.Engine == r.DockerName && b.Generation > r.Generation
+		restored := b.Engine != r.DockerName && b.Engine != "" &&
 			!slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.DockerName == b.Engine }) &&
 			!slices.ContainsFunc(view.GiveUps, func(g verified.GiveUp) bool { return g.Volume == b.Engine })
 		if (moved || restored) && b.At.After(known) {

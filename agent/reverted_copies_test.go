@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -77,7 +78,7 @@ func TestRevertedDiskWaits(t *testing.T) {
 func TestRevertedClusterWaits(t *testing.T) {
 	reverted := func(t *testing.T, then func(w *world, saved time.Time)) {
 		withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
-			then(w, w.store("4 orders", 0, BackupInfo{Engine: movedVolume, Verification: cluster.VerifiedReadBack}))
+			then(w, w.store("4 orders", 0, backup.Info{Engine: movedVolume, Verification: cluster.VerifiedReadBack}))
 		})
 	}
 	backupFails := func(w *world, saved time.Time) {
@@ -101,12 +102,12 @@ func TestRevertedClusterWaits(t *testing.T) {
 	t.Run("while the target is down", func(t *testing.T) {
 		reverted(t, func(w *world, saved time.Time) {
 			w.kill()
-			w.archive.breaks("main", ErrTargetUnavailable)
+			w.archive.breaks("main", backup.ErrTargetUnavailable)
 			w.start()
 			w.replaceReplica("b", "c")
 			w.expect("a=Stopped b=Stopped c=Running")
 			w.archive.breaks("main", nil)
-			w.advance(2 * retryBackupMin)
+			w.advance(2 * backup.MinRetryDelay)
 			if problem := w.backup().Problem; !strings.Contains(problem, restoreLine(saved)) {
 				t.Errorf("the backup's problem is %q", problem)
 			}
@@ -146,7 +147,7 @@ func TestRevertBeforeKeyRotation(t *testing.T) {
 	for _, rotating := range []bool{true, false} {
 		withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 			w.kill()
-			w.archive.locked = []LockedRepository{{Folder: "shop/data/other", Changed: time.Now().Add(-time.Second)}}
+			w.archive.locked = []backup.LockedRepository{{Folder: "shop/data/other", Changed: time.Now().Add(-time.Second)}}
 			view := backedUp(nil)
 			if rotating {
 				view.KeyRequests.Secret = 7
@@ -217,7 +218,7 @@ func TestBackupsOfOtherCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSyncMarks(t, func(w *world, _ *memorySyncMarks) {
 				w.kill()
-				w.store("4 orders", 0, BackupInfo{Engine: movedVolume, Branch: 99, Verification: cluster.VerifiedReadBack})
+				w.store("4 orders", 0, backup.Info{Engine: movedVolume, Branch: 99, Verification: cluster.VerifiedReadBack})
 				w.changeState(test.change)
 				w.start()
 				w.replaceReplica("b", "c")
@@ -245,7 +246,7 @@ func TestCrashDuringBackupIsNoRevert(t *testing.T) {
 
 // TestReplacedCopyMakesNoBackup runs a node that has not learned that its volume was replaced.
 func TestReplacedCopyMakesNoBackup(t *testing.T) {
-	for name, later := range map[string]BackupInfo{"restored": {Engine: latestVolume}, "moved": {Engine: movedVolume, Generation: 1}} {
+	for name, later := range map[string]backup.Info{"restored": {Engine: latestVolume}, "moved": {Engine: movedVolume, Generation: 1}} {
 		t.Run(name, func(t *testing.T) {
 			withBackupDetails(t, keepOne(nil), func(w *world) {
 				later.Verification = cluster.VerifiedReadBack
@@ -265,9 +266,9 @@ func TestListingPrefersTheCurrentCopy(t *testing.T) {
 	view.Cluster.Backup.Targets = append(view.Cluster.Backup.Targets, desired.BackupTarget{Name: "second", Path: "/second"})
 	withBackupDetails(t, backedUp(nil), func(w *world) {
 		name := DataName{Deployment: "shop", Volume: "data"}
-		w.store("restored", time.Hour, BackupInfo{Engine: latestVolume})
+		w.store("restored", time.Hour, backup.Info{Engine: latestVolume})
 		w.archive.set(func() { w.archive.saved["second"], w.archive.saved["main"] = w.archive.saved["main"], nil })
-		w.store("replaced", time.Minute, BackupInfo{Engine: movedVolume})
+		w.store("replaced", time.Minute, backup.Info{Engine: movedVolume})
 		w.recoverCluster()
 		listed := w.agent.lister.read(w.t.Context(), verified.NewWitness(w.state.Read(), view, time.Now()), &view.Cluster.Backup.Targets[1], name, latestVolume)
 		if listed.report.Target != "second" {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -419,7 +420,7 @@ func TestGivenUpVolumeIsRecreated(t *testing.T) {
 // TestGivenUpVolumeWithBackupsWaits checks a replica that was assigned before the Give-Up.
 func TestGivenUpVolumeWithBackupsWaits(t *testing.T) {
 	withRestore(t, func(*desired.Volume) {}, func(w *world) {
-		w.store("3 orders", time.Hour, BackupInfo{Verification: cluster.VerifiedReadBack})
+		w.store("3 orders", time.Hour, backup.Info{Verification: cluster.VerifiedReadBack})
 		w.record(cluster.Volume{Node: "node-1", State: cluster.VolumeMissing, GivenUp: rev1})
 		w.state.assign(assigned("a")...)
 		w.advance(time.Minute)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -233,7 +234,7 @@ func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replic
 // prepareVolume makes sure that one volume exists. If it restores the volume, it returns the backup
 // that it used. A volume that held data and has disappeared is created again only after a signed
 // commit has given up that data.
-func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*BackupInfo, error) {
+func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
 	switch {
 	case record != nil && (record.IsCopy() || record.FailingOver()):
 		return nil, x.retryLater(fmt.Errorf("volume %s on this node is not the live copy for %s/%s", v.Name, a.replica.Deployment, a.replica.Service))
@@ -269,7 +270,7 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 }
 
 // reportOf returns the report on a volume that a start has prepared.
-func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *BackupInfo) cluster.VolumeReport {
+func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *backup.Info) cluster.VolumeReport {
 	r := cluster.VolumeReport{
 		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
 	}
@@ -277,7 +278,7 @@ func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *Backu
 		r.Restored = saved.At
 	}
 	if saved != nil && a.format >= cluster.FormatRelease3 {
-		r.Parent, r.AsOf = saved.parent(v.Labels[engine.LabelCluster]), saved.At
+		r.Parent, r.AsOf = saved.Parent(v.Labels[engine.LabelCluster]), saved.At
 	}
 	return r
 }

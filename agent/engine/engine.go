@@ -359,3 +359,7 @@ func (a Account) String() string { return a.Username }
 
 // GoString implements fmt.GoStringer.
 func (a Account) GoString() string { return a.Username }
+
+// ClockSlack is the largest time difference for which the wall clock is trusted to order two
+// timestamps. A larger difference may mean that the clock was set back.
+const ClockSlack = 10 * time.Second

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	repos "github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -27,7 +28,7 @@ func (s saver) targetPasswords(ctx context.Context, t *desired.BackupTarget) ([]
 	}
 	passwords, err := s.config.Secrets.TargetPasswords(ctx, t)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", agent.ErrTargetUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", backup.ErrTargetUnavailable, err)
 	}
 	s.set(func() {
 		if !slices.Contains(s.passwords, passwords[0]) {
@@ -39,11 +40,11 @@ func (s saver) targetPasswords(ctx context.Context, t *desired.BackupTarget) ([]
 
 // opensWith reports whether one of the passwords opens the backup. A backup without a password
 // belongs to another cluster that shares the current password.
-func (b *backup) opensWith(passwords []string) bool {
+func (b *savedBackup) opensWith(passwords []string) bool {
 	return b.password == "" || slices.Contains(passwords, b.password)
 }
 
-func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (locked []agent.LockedRepository, err error) {
+func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (locked []backup.LockedRepository, err error) {
 	passwords, err := s.targetPasswords(ctx, at)
 	if err != nil {
 		return nil, err
@@ -57,7 +58,7 @@ func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name agent.
 		}
 	})
 	for _, folder := range slices.Sorted(maps.Keys(changed)) {
-		locked = append(locked, agent.LockedRepository{Folder: folder, Changed: changed[folder]})
+		locked = append(locked, backup.LockedRepository{Folder: folder, Changed: changed[folder]})
 	}
 	return locked, nil
 }
@@ -66,10 +67,10 @@ func (s saver) Locked(ctx context.Context, at *desired.BackupTarget, name agent.
 type stateReader struct{ *archive }
 
 // repositories returns the backups of the cluster's state, by the folder of their repository.
-func (r stateReader) repositories() (map[string][]backup, error) {
+func (r stateReader) repositories() (map[string][]savedBackup, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all := map[string][]backup{}
+	all := map[string][]savedBackup{}
 	for _, b := range r.saved {
 		if b.files == nil || b.removed {
 			continue

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
@@ -31,17 +32,17 @@ type archive struct {
 	spoilNext     bool              // the next backup will fail its verification
 	slowFailure   bool              // the verification of a bad backup takes slowFailureTime
 	stateFolders  map[string]string // the repository of the cluster's state for each password
-	restoredState backup            // the last backup that `jaco bootstrap restore` read
+	restoredState savedBackup       // the last backup that `jaco bootstrap restore` read
 	restoresFail  bool              // restores fail, except for verification
-	saved         []backup          // oldest first, including removed backups
+	saved         []savedBackup     // oldest first, including removed backups
 	uses          []backupUse       // what JACO did with them, for TestDataSafety to check
 	restored      int               // the contents of the last backup that was restored for a service
 	restores      int               // the number of such restores
 }
 
-// backup is a saved copy of a volume.
-type backup struct {
-	agent.BackupInfo
+// savedBackup is a saved copy of a volume.
+type savedBackup struct {
+	backup.Info
 	password string
 	files    fstest.MapFS // the contents of a backup of the cluster's state
 	passedAt time.Time    // when its successful verification was stored
@@ -82,9 +83,9 @@ func (a *archive) holds() int {
 	return a.restored
 }
 
-func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time, holds int) *backup {
-	saved := agent.BackupInfo{ID: strconv.Itoa(len(a.saved)), At: at, Name: name, Cluster: clusterID, Size: 4096, Files: 1}
-	a.saved = append(a.saved, backup{BackupInfo: saved, holds: holds})
+func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time, holds int) *savedBackup {
+	saved := backup.Info{ID: strconv.Itoa(len(a.saved)), At: at, Name: name, Cluster: clusterID, Size: 4096, Files: 1}
+	a.saved = append(a.saved, savedBackup{Info: saved, holds: holds})
 	return &a.saved[len(a.saved)-1]
 }
 
@@ -96,7 +97,7 @@ type saver struct {
 }
 
 var (
-	_ agent.Archive     = saver{}
+	_ backup.Archive    = saver{}
 	_ engine.DataEngine = (*client)(nil)
 )
 
@@ -118,15 +119,15 @@ func (s saver) do(ctx context.Context, effect func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.away || s.engine.dark {
-		return fmt.Errorf("no route: %w", agent.ErrTargetUnavailable)
+		return fmt.Errorf("no route: %w", backup.ErrTargetUnavailable)
 	}
 	return effect()
 }
 
 // with is like do, for an effect on one existing backup.
-func (s saver) with(ctx context.Context, id string, effect func(i int, b *backup) error) error {
+func (s saver) with(ctx context.Context, id string, effect func(i int, b *savedBackup) error) error {
 	return s.do(ctx, func() error {
-		i := slices.IndexFunc(s.saved, func(b backup) bool { return b.ID == id && !b.removed })
+		i := slices.IndexFunc(s.saved, func(b savedBackup) bool { return b.ID == id && !b.removed })
 		if i < 0 {
 			return fmt.Errorf("backup %s does not exist", id)
 		}
@@ -134,7 +135,7 @@ func (s saver) with(ctx context.Context, id string, effect func(i int, b *backup
 	})
 }
 
-func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.DataName, from agent.Contents) (saved agent.BackupInfo, err error) {
+func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.DataName, from backup.Contents) (saved backup.Info, err error) {
 	began := cmp.Or(from.At, time.Now())
 	passwords, err := s.targetPasswords(ctx, to)
 	var files fstest.MapFS
@@ -158,13 +159,13 @@ func (s saver) Save(ctx context.Context, to *desired.BackupTarget, name agent.Da
 		if b.password, b.files = passwords[0], files; files == nil {
 			b.bad, s.spoilNext = s.spoilNext, false
 		}
-		saved = b.BackupInfo
+		saved = b.Info
 		return nil
 	})
 	return saved, err
 }
 
-func (s saver) List(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (all []agent.BackupInfo, err error) {
+func (s saver) List(ctx context.Context, at *desired.BackupTarget, name agent.DataName) (all []backup.Info, err error) {
 	passwords, err := s.targetPasswords(ctx, at)
 	if err != nil {
 		return nil, err
@@ -172,17 +173,17 @@ func (s saver) List(ctx context.Context, at *desired.BackupTarget, name agent.Da
 	err = s.do(ctx, func() error {
 		for _, b := range s.saved {
 			if b.Name == name && !b.removed && b.opensWith(passwords) {
-				all = append(all, b.BackupInfo)
+				all = append(all, b.Info)
 			}
 		}
 		return nil
 	})
-	slices.SortStableFunc(all, func(a, b agent.BackupInfo) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(all, func(a, b backup.Info) int { return a.At.Compare(b.At) })
 	return all, err
 }
 
-func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, to agent.Destination) error {
-	return s.with(ctx, id, func(i int, b *backup) error {
+func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, to backup.Destination) error {
+	return s.with(ctx, id, func(i int, b *savedBackup) error {
 		if b.files != nil {
 			return writeFiles(to.Directory, b.files)
 		}
@@ -207,12 +208,12 @@ func (s saver) Restore(ctx context.Context, _ *desired.BackupTarget, id string, 
 func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directory string) error {
 	var slow bool
 	s.set(func() {
-		slow = s.slowFailure && slices.ContainsFunc(s.saved, func(b backup) bool { return b.ID == id && b.bad })
+		slow = s.slowFailure && slices.ContainsFunc(s.saved, func(b savedBackup) bool { return b.ID == id && b.bad })
 	})
 	if slow {
 		sleep(ctx, slowFailureTime)
 	}
-	return s.with(ctx, id, func(i int, b *backup) error {
+	return s.with(ctx, id, func(i int, b *savedBackup) error {
 		if !b.bad && b.holds == s.engine.written[filepath.Base(directory)] {
 			s.uses = append(s.uses, backupUse{kind: backupVerified, backup: i})
 			return nil
@@ -221,12 +222,12 @@ func (s saver) Compare(ctx context.Context, _ *desired.BackupTarget, id, directo
 			b.failedAt = time.Now()
 		}
 		s.uses = append(s.uses, backupUse{kind: backupFailedVerification, backup: i})
-		return fmt.Errorf("%s differs: %w", thingsFile, agent.ErrBackupDamaged)
+		return fmt.Errorf("%s differs: %w", thingsFile, backup.ErrDamaged)
 	})
 }
 
 func (s saver) SetVerification(ctx context.Context, _ *desired.BackupTarget, id string, result cluster.Verification) error {
-	return s.with(ctx, id, func(_ int, b *backup) error {
+	return s.with(ctx, id, func(_ int, b *savedBackup) error {
 		if b.Verification = result; result.Passed() && b.passedAt.IsZero() {
 			b.passedAt = time.Now()
 		}

@@ -95,7 +95,7 @@ func (p *player) restore() {
 	}
 	p.archive.mu.Lock()
 	began, restores := p.archive.restored, p.archive.restores
-	known := slices.ContainsFunc(p.archive.saved[newest-1:], func(b backup) bool { return b.holds == began })
+	known := slices.ContainsFunc(p.archive.saved[newest-1:], func(b savedBackup) bool { return b.holds == began })
 	p.archive.mu.Unlock()
 	if !known {
 		p.fail("the database was restored with %d writes, which does not match the newest backup", began)

@@ -25,7 +25,7 @@ func (d *dataRun) backUpState() {
 
 func (d *dataRun) stateIsBackedUp() (found bool) {
 	d.archive.set(func() {
-		found = slices.ContainsFunc(d.archive.saved, func(b backup) bool { return b.files != nil && b.Name.Volume == d.machines[0].name })
+		found = slices.ContainsFunc(d.archive.saved, func(b savedBackup) bool { return b.files != nil && b.Name.Volume == d.machines[0].name })
 	})
 	return found
 }
@@ -266,7 +266,7 @@ func (d *dataRun) restoreDuringVerification() {
 	defer d.archive.set(func() { d.archive.slowFailure = false })
 	unverified := func() (found bool) {
 		d.archive.set(func() {
-			found = slices.ContainsFunc(d.archive.saved, func(b backup) bool {
+			found = slices.ContainsFunc(d.archive.saved, func(b savedBackup) bool {
 				return b.bad && b.failedAt.IsZero() && b.Verification != cluster.VerificationFailed && time.Since(b.At) < slowFailureTime
 			})
 		})

@@ -82,7 +82,7 @@ func (d *dataRun) expect(c composeFile, plan planOutput) {
 // checkRestoredBackup checks that a restore uses the backup that the plan named. For `latest`, it may
 // use a newer verified backup whose result had not reached status at the time of the plan. A recovered
 // cluster must know all results from before its recovery. A failover has no plan.
-func (d *dataRun) checkRestoredBackup(into place, b *backup) {
+func (d *dataRun) checkRestoredBackup(into place, b *savedBackup) {
 	for at := range d.held {
 		if at.volume == into.volume && at.node != into.node {
 			return

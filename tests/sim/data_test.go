@@ -413,7 +413,7 @@ func (d *dataRun) spoilBackup() {
 	d.archive.set(func() { d.archive.spoilNext = true })
 	d.await(backupTimeout, func() (failed bool) {
 		d.archive.set(func() {
-			failed = !d.archive.spoilNext && slices.ContainsFunc(d.archive.saved, func(b backup) bool { return time.Since(b.failedAt) < recordTimeout })
+			failed = !d.archive.spoilNext && slices.ContainsFunc(d.archive.saved, func(b savedBackup) bool { return time.Since(b.failedAt) < recordTimeout })
 		})
 		return failed
 	})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster/atomicfile"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
@@ -110,7 +111,7 @@ func (m *machine) jacod(process context.Context) *node.Node {
 			<-ctx.Done()
 			return nil
 		},
-		Archive: func(config node.ArchiveConfig) agent.Archive {
+		Archive: func(config node.ArchiveConfig) backup.Archive {
 			return saver{m.world.archive, m.engine, config}
 		},
 		Repositories: func(string) node.RepositoryReader { return stateReader{m.world.archive} },

@@ -16,13 +16,14 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/desired"
 )
 
 // ArchiveConfig holds the node's settings and callbacks for the agent's backup store
-// (agent.Archive).
+// (backup.Archive).
 type ArchiveConfig struct {
 	Cluster   string // the cluster's ID
 	Directory string // holds the local caches of backup repositories
@@ -58,7 +59,7 @@ func (m *member) archiveConfig() ArchiveConfig {
 	}
 }
 
-// archiver adapts archive.Client to agent.Archive. It finds the repositories of a volume and gets
+// archiver adapts archive.Client to backup.Archive. It finds the repositories of a volume and gets
 // their secrets.
 type archiver struct {
 	ArchiveConfig
@@ -69,10 +70,10 @@ type archiver struct {
 	maintained map[string]time.Time
 }
 
-var _ agent.Archive = (*archiver)(nil)
+var _ backup.Archive = (*archiver)(nil)
 
 // newArchiver returns an archive that runs each operation in a child process of this program.
-func newArchiver(config ArchiveConfig) agent.Archive {
+func newArchiver(config ArchiveConfig) backup.Archive {
 	_ = os.RemoveAll(filepath.Join(config.Directory, "restore")) // left by an earlier process
 	return buildArchiver(config)
 }
@@ -85,8 +86,8 @@ func buildArchiver(config ArchiveConfig) *archiver {
 // thisProgram is the running executable, even if its file has been replaced.
 const thisProgram = "/proc/self/exe"
 
-// Save implements agent.Archive.
-func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from agent.Contents) (agent.BackupInfo, error) {
+// Save implements backup.Archive.
+func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from backup.Contents) (backup.Info, error) {
 	// If from.At is set, containers are paused during this save. The save must then use the cached
 	// passwords: it must not wait for a voter, and must write to the same repository as the draft
 	// that preceded it.
@@ -95,7 +96,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 		err = r.checkPasswords()
 	}
 	if err != nil {
-		return agent.BackupInfo{}, err
+		return backup.Info{}, err
 	}
 	place := r.top
 	switch {
@@ -104,7 +105,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	case r.holds(sharedRepository):
 		place.Password = r.targetPasswords[0]
 	default:
-		return agent.BackupInfo{}, fmt.Errorf("target %s: this node does not hold the live copy of %s, so it has no password for its backups", to.Name, of)
+		return backup.Info{}, fmt.Errorf("target %s: this node does not hold the live copy of %s, so it has no password for its backups", to.Name, of)
 	}
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
@@ -112,7 +113,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
 	})
 	if err != nil {
-		return agent.BackupInfo{}, targetError(to, err)
+		return backup.Info{}, targetError(to, err)
 	}
 	saved.ID = backupID{of, repositoryKey(place), saved.ID}.String()
 	data := savedData(&saved)
@@ -120,8 +121,8 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	return data, nil
 }
 
-// List implements agent.Archive.
-func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.BackupInfo, error) {
+// List implements backup.Archive.
+func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]backup.Info, error) {
 	r, err := a.locate(ctx, at, of, true)
 	if err != nil {
 		return nil, err
@@ -132,28 +133,28 @@ func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.
 		all, err = append(all, remote...), cmp.Or(err, remoteErr)
 		sortSnapshots(all)
 	}
-	var out []agent.BackupInfo
+	var out []backup.Info
 	for i := range all {
 		out = append(out, savedData(&all[i]))
 	}
 	if errors.Is(err, archive.ErrUnreachable) && r.top.Path != "" {
 		if _, probed := a.client.Folders(ctx, r.top, "cluster"); errors.Is(probed, archive.ErrNoRepository) {
-			err = markedError{err, agent.ErrTargetUnused}
+			err = markedError{err, backup.ErrTargetUnused}
 		}
 	}
 	if unknown := r.checkPasswords(); unknown != nil && err == nil || errors.Is(err, archive.ErrPassword) {
-		err = markedError{cmp.Or(unknown, targetError(at, err)), agent.ErrNoPassword}
+		err = markedError{cmp.Or(unknown, targetError(at, err)), backup.ErrNoPassword}
 	} else {
 		err = targetError(at, err)
 	}
 	if err != nil && a.Isolated() {
-		err = markedError{err, agent.ErrListIncomplete}
+		err = markedError{err, backup.ErrListIncomplete}
 	}
 	return out, err
 }
 
-// Locked implements agent.Archive.
-func (a *archiver) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.LockedRepository, error) {
+// Locked implements backup.Archive.
+func (a *archiver) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]backup.LockedRepository, error) {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return nil, err
@@ -172,8 +173,8 @@ func (a *archiver) find(ctx context.Context, at *desired.BackupTarget, text stri
 	return r, id, err
 }
 
-// Restore implements agent.Archive.
-func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text string, to agent.Destination) error {
+// Restore implements backup.Archive.
+func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text string, to backup.Destination) error {
 	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
@@ -199,7 +200,7 @@ func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text s
 	}))
 }
 
-// Compare implements agent.Archive. It needs the repository's password, which a node has for the
+// Compare implements backup.Archive. It needs the repository's password, which a node has for the
 // backup that it has just made.
 func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, text, directory string) error {
 	r, id, err := a.find(ctx, at, text)
@@ -214,7 +215,7 @@ func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, text, 
 	}))
 }
 
-// SetVerification implements agent.Archive.
+// SetVerification implements backup.Archive.
 func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget, text string, v cluster.Verification) error {
 	r, id, err := a.find(ctx, at, text)
 	if err != nil {
@@ -228,7 +229,7 @@ func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget
 	}))
 }
 
-// Remove implements agent.Archive.
+// Remove implements backup.Archive.
 func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, of agent.DataName, ids []string) error {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
@@ -298,8 +299,8 @@ func (a *archiver) maintenanceDue(t *desired.BackupTarget, key string) bool {
 	return !recent
 }
 
-func savedData(s *archive.Snapshot) agent.BackupInfo {
-	return agent.BackupInfo{
+func savedData(s *archive.Snapshot) backup.Info {
+	return backup.Info{
 		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
 		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Generation: s.Labels.Generation, Verification: verificationOf(s), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
@@ -328,11 +329,11 @@ func targetError(t *desired.BackupTarget, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, archive.ErrUnreachable):
-		return fmt.Errorf("target %s: %w: %w", t.Name, agent.ErrTargetUnavailable, err)
+		return fmt.Errorf("target %s: %w: %w", t.Name, backup.ErrTargetUnavailable, err)
 	case errors.Is(err, archive.ErrWrongRepository):
 		return wrongRepositoryError(t, err)
 	case errors.Is(err, archive.ErrDamaged), errors.Is(err, archive.ErrDiffers):
-		return markedError{fmt.Errorf("target %s: %w", t.Name, err), agent.ErrBackupDamaged}
+		return markedError{fmt.Errorf("target %s: %w", t.Name, err), backup.ErrDamaged}
 	}
 	return fmt.Errorf("target %s: %w", t.Name, err)
 }

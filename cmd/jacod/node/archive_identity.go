@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/docker"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
@@ -69,7 +69,7 @@ func (a *archiver) expect(ctx context.Context, t *desired.BackupTarget, place *a
 		err = fmt.Errorf("check the mounts above %s: %w", t.Path, ctx.Err())
 	}
 	if err != nil {
-		return markedError{fmt.Errorf("target %s: %w", t.Name, err), agent.ErrTargetUnavailable}
+		return markedError{fmt.Errorf("target %s: %w", t.Name, err), backup.ErrTargetUnavailable}
 	}
 	return nil
 }
@@ -84,5 +84,5 @@ func wrongRepositoryError(t *desired.BackupTarget, err error) error {
 		remedy = "mount the target's file system on this node"
 	}
 	return markedError{fmt.Errorf("target %s: %w; %s, or, to start a new repository, set backup.targets.%s.generation to %d in %s",
-		t.Name, err, remedy, t.Name, t.Generation+1, desired.ClusterFile), agent.ErrTargetUnavailable}
+		t.Name, err, remedy, t.Name, t.Generation+1, desired.ClusterFile), backup.ErrTargetUnavailable}
 }

@@ -9,8 +9,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -44,13 +44,13 @@ func (a *archiver) askVoter(ctx context.Context, r *repositories, request rpc.Ba
 	out := &trackingWriter{Writer: w}
 	err = a.AskVoters(ctx, &request, out)
 	if _, damaged := errors.AsType[*rpc.DamagedBackupError](err); damaged {
-		return markedError{err, agent.ErrBackupDamaged}
+		return markedError{err, backup.ErrDamaged}
 	}
 	switch {
 	case out.err != nil:
 		return out.err
 	case err != nil:
-		return markedError{fmt.Errorf("access the backups of %s through a voter: %w", r.name, err), agent.ErrTargetUnavailable}
+		return markedError{fmt.Errorf("access the backups of %s through a voter: %w", r.name, err), backup.ErrTargetUnavailable}
 	}
 	return nil
 }
@@ -69,13 +69,13 @@ func (a *archiver) listRemote(ctx context.Context, r *repositories) ([]archive.S
 		return nil, fmt.Errorf("decode a voter's list of the backups of %s: %w", r.name, err)
 	}
 	if listing.Incomplete != "" {
-		return listing.Snapshots, markedError{errors.New(listing.Incomplete), agent.ErrTargetUnavailable}
+		return listing.Snapshots, markedError{errors.New(listing.Incomplete), backup.ErrTargetUnavailable}
 	}
 	return listing.Snapshots, nil
 }
 
 // restoreRemote restores a backup that a voter reads.
-func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backupID, to agent.Destination) error {
+func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backupID, to backup.Destination) error {
 	request := rpc.BackupRequest{Action: rpc.BackupReadStream, IDs: []string{id.String()}}
 	if to.Stream != nil {
 		return a.askVoter(ctx, r, request, to.Stream)

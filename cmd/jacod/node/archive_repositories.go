@@ -10,6 +10,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -23,7 +24,7 @@ import (
 // sharedRepository is the key of the shared repository in a backupID.
 const sharedRepository = "shared"
 
-// backupID locates one backup. Its text form is agent.BackupInfo.ID, which nodes exchange.
+// backupID locates one backup. Its text form is backup.Info.ID, which nodes exchange.
 type backupID struct {
 	name       agent.DataName
 	repository string // the last element of the repository's folder, or sharedRepository
@@ -101,7 +102,7 @@ func (a *archiver) locate(ctx context.Context, t *desired.BackupTarget, name age
 	}
 	switch {
 	case errors.Is(err, errNoVoter):
-		return nil, markedError{fmt.Errorf("get the secrets of target %s: %w", t.Name, err), agent.ErrTargetUnavailable}
+		return nil, markedError{fmt.Errorf("get the secrets of target %s: %w", t.Name, err), backup.ErrTargetUnavailable}
 	case err != nil && !errors.Is(err, errVotersOnly):
 		return nil, err
 	}
@@ -229,7 +230,7 @@ func (r *repositories) list(ctx context.Context, client RepositoryReader, keys [
 
 // locked returns the deployment's repositories that none of the passwords belongs to. It returns none if
 // this node has no passwords for the deployment.
-func (r *repositories) locked(ctx context.Context, client RepositoryReader) ([]agent.LockedRepository, error) {
+func (r *repositories) locked(ctx context.Context, client RepositoryReader) ([]backup.LockedRepository, error) {
 	if len(r.own) == 0 {
 		return nil, nil
 	}
@@ -237,10 +238,10 @@ func (r *repositories) locked(ctx context.Context, client RepositoryReader) ([]a
 	if errors.Is(err, archive.ErrNoRepository) {
 		return nil, nil
 	}
-	var locked []agent.LockedRepository
+	var locked []backup.LockedRepository
 	for _, f := range folders {
 		if !slices.ContainsFunc(r.own, func(p archive.Place) bool { return p.Folder == f.Path }) {
-			locked = append(locked, agent.LockedRepository{Folder: f.Path, Changed: f.Changed})
+			locked = append(locked, backup.LockedRepository{Folder: f.Path, Changed: f.Changed})
 		}
 	}
 	return locked, err

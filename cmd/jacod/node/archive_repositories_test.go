@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -62,29 +63,29 @@ func (f *archiveFixture) worker(runs string) *archiver {
 }
 
 // saveFile backs up a directory with one file, and records the backup as the agent does.
-func (f *archiveFixture) saveFile(a *archiver, name agent.DataName, content string) agent.BackupInfo {
+func (f *archiveFixture) saveFile(a *archiver, name agent.DataName, content string) backup.Info {
 	f.t.Helper()
 	directory := f.t.TempDir()
 	f.must(os.WriteFile(filepath.Join(directory, "file"), []byte(content), 0o600))
-	saved, err := a.Save(f.t.Context(), f.target, name, agent.Contents{Directory: directory})
+	saved, err := a.Save(f.t.Context(), f.target, name, backup.Contents{Directory: directory})
 	f.must(err)
 	f.record(saved)
 	return saved
 }
 
-func (f *archiveFixture) wantFile(a *archiver, saved agent.BackupInfo, want string) {
+func (f *archiveFixture) wantFile(a *archiver, saved backup.Info, want string) {
 	f.t.Helper()
 	directory := f.t.TempDir()
-	f.must(a.Restore(f.t.Context(), f.target, saved.ID, agent.Destination{Directory: directory}))
+	f.must(a.Restore(f.t.Context(), f.target, saved.ID, backup.Destination{Directory: directory}))
 	if got, err := os.ReadFile(filepath.Join(directory, "file")); string(got) != want {
 		f.t.Errorf("backup %s holds %q (error %v), want %q", saved.ID, got, err, want)
 	}
 }
 
-func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...agent.BackupInfo) []agent.BackupInfo {
+func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...backup.Info) []backup.Info {
 	f.t.Helper()
 	listed, err := a.List(f.t.Context(), f.target, name)
-	if f.must(err); !slices.EqualFunc(listed, want, func(a, b agent.BackupInfo) bool { return a.ID == b.ID }) {
+	if f.must(err); !slices.EqualFunc(listed, want, func(a, b backup.Info) bool { return a.ID == b.ID }) {
 		f.t.Fatalf("listed %+v, want %+v", listed, want)
 	}
 	return listed
@@ -128,10 +129,10 @@ func TestArchiveRepositorySequence(t *testing.T) {
 func TestArchiveAsWitness(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
-	if _, err := f.List(t.Context(), f.target, archivedVolume); !errors.Is(err, agent.ErrTargetUnused) {
+	if _, err := f.List(t.Context(), f.target, archivedVolume); !errors.Is(err, backup.ErrTargetUnused) {
 		t.Errorf("list a new target: error %v, want ErrTargetUnused", err)
 	}
-	saved, err := f.Save(t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("dump"), Pending: true})
+	saved, err := f.Save(t.Context(), f.target, archivedVolume, backup.Contents{Stream: strings.NewReader("dump"), Pending: true})
 	f.must(err)
 	for _, want := range []cluster.Verification{cluster.VerificationPending, cluster.NotVerified} {
 		if got := f.wantListed(f.archiver, archivedVolume, saved)[0].Verification; got != want {
@@ -161,7 +162,7 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 	f.must(err)
 	id.name = archivedVolume
 
-	if err := worker.Restore(t.Context(), f.target, id.String(), agent.Destination{Directory: t.TempDir()}); !errors.Is(err, rpc.ErrNotFound) {
+	if err := worker.Restore(t.Context(), f.target, id.String(), backup.Destination{Directory: t.TempDir()}); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("restore the state as a backup of shop: error %v, want ErrNotFound", err)
 	}
 	request := &rpc.BackupRequest{Action: rpc.BackupReadFiles, Series: verified.BackupSeries{Target: "nas", Name: archivedVolume}, IDs: []string{secret.ID}}
@@ -186,10 +187,10 @@ func TestArchiveOtherDeploymentThroughVoter(t *testing.T) {
 	staging := f.worker("staging")
 	f.wantListed(staging, archivedVolume, saved)
 	var dump strings.Builder
-	if f.must(staging.Restore(t.Context(), f.target, saved.ID, agent.Destination{Stream: &dump})); dump.String() != "dump" {
+	if f.must(staging.Restore(t.Context(), f.target, saved.ID, backup.Destination{Stream: &dump})); dump.String() != "dump" {
 		t.Errorf("restored %q", dump.String())
 	}
-	if _, err := staging.Save(t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("x")}); err == nil {
+	if _, err := staging.Save(t.Context(), f.target, archivedVolume, backup.Contents{Stream: strings.NewReader("x")}); err == nil {
 		t.Error("a node saved a backup of a deployment that it does not run")
 	}
 }
@@ -208,7 +209,7 @@ func TestArchiveListWithoutOlderRepository(t *testing.T) {
 		return f.serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, verified.BackupGrant{}, request, w)
 	}
 	listed, err := worker.List(t.Context(), f.target, archivedVolume)
-	if len(listed) != 1 || listed[0].ID != saved.ID || !errors.Is(err, agent.ErrListIncomplete) || !errors.Is(err, agent.ErrTargetUnavailable) {
+	if len(listed) != 1 || listed[0].ID != saved.ID || !errors.Is(err, backup.ErrListIncomplete) || !errors.Is(err, backup.ErrTargetUnavailable) {
 		t.Errorf("listed %+v, error %v; want the new backup, ErrListIncomplete and ErrTargetUnavailable", listed, err)
 	}
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, nil))

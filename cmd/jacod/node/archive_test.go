@@ -16,6 +16,7 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -53,15 +54,15 @@ func (f *archiveFixture) must(err error) {
 }
 
 // save makes a backup and records it as the agent does.
-func (f *archiveFixture) save() (agent.BackupInfo, error) {
-	saved, err := f.Save(f.t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("dump")})
+func (f *archiveFixture) save() (backup.Info, error) {
+	saved, err := f.Save(f.t.Context(), f.target, archivedVolume, backup.Contents{Stream: strings.NewReader("dump")})
 	if err == nil {
 		f.record(saved)
 	}
 	return saved, err
 }
 
-func (f *archiveFixture) record(saved agent.BackupInfo) {
+func (f *archiveFixture) record(saved backup.Info) {
 	f.records = []cluster.Backup{{
 		Deployment: saved.Name.Deployment, Volume: saved.Name.Volume, Target: f.target.Name, Saved: saved.At,
 		Repository: saved.Repository, Place: saved.Place, Folder: saved.Folder,
@@ -80,9 +81,9 @@ func (f *archiveFixture) wantRefused(id, remedy string) {
 	f.t.Helper()
 	_, saveErr := f.save()
 	_, listErr := f.List(f.t.Context(), f.target, archivedVolume)
-	restoreErr := f.Restore(f.t.Context(), f.target, id, agent.Destination{Stream: io.Discard})
+	restoreErr := f.Restore(f.t.Context(), f.target, id, backup.Destination{Stream: io.Discard})
 	for call, err := range map[string]error{"Save": saveErr, "List": listErr, "Restore": restoreErr} {
-		if !errors.Is(err, agent.ErrTargetUnavailable) || errors.Is(err, agent.ErrBackupDamaged) || !strings.Contains(err.Error(), remedy) {
+		if !errors.Is(err, backup.ErrTargetUnavailable) || errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), remedy) {
 			f.t.Errorf("%s: error %v, want ErrTargetUnavailable with %q", call, err, remedy)
 		}
 	}
@@ -129,7 +130,7 @@ func testTargetIdentity(t *testing.T, isolated bool) {
 	f.wantRefused(first.ID, "has repository "+first.Repository+", expected "+second.Repository)
 
 	f.records, f.target.Generation = remembered, 0
-	f.must(f.Restore(t.Context(), f.target, first.ID, agent.Destination{Stream: io.Discard}))
+	f.must(f.Restore(t.Context(), f.target, first.ID, backup.Destination{Stream: io.Discard}))
 }
 
 func TestArchiveFirstBackupNeedsItsMount(t *testing.T) {
@@ -145,11 +146,11 @@ func TestArchiveFirstBackupNeedsItsMount(t *testing.T) {
 
 func TestArchiveTargetError(t *testing.T) {
 	for cause, want := range map[error]error{
-		archive.ErrUnreachable: agent.ErrTargetUnavailable, archive.ErrWrongRepository: agent.ErrTargetUnavailable,
-		archive.ErrDamaged: agent.ErrBackupDamaged, archive.ErrDiffers: agent.ErrBackupDamaged, archive.ErrPassword: nil,
+		archive.ErrUnreachable: backup.ErrTargetUnavailable, archive.ErrWrongRepository: backup.ErrTargetUnavailable,
+		archive.ErrDamaged: backup.ErrDamaged, archive.ErrDiffers: backup.ErrDamaged, archive.ErrPassword: nil,
 	} {
 		err := targetError(&desired.BackupTarget{Name: "nas"}, cause)
-		for _, sentinel := range []error{agent.ErrTargetUnavailable, agent.ErrBackupDamaged} {
+		for _, sentinel := range []error{backup.ErrTargetUnavailable, backup.ErrDamaged} {
 			if errors.Is(err, sentinel) != (sentinel == want) {
 				t.Errorf("%v: matches %q is %v", err, sentinel, sentinel != want)
 			}

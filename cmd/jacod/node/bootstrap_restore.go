@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -110,7 +110,7 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 	client := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
 	var lines []string
 	all, err := r.list(ctx, client, r.keys())
-	var locked []agent.LockedRepository
+	var locked []backup.LockedRepository
 	if err == nil || errors.Is(err, archive.ErrPassword) {
 		var unlisted error
 		if locked, unlisted = r.locked(ctx, client); unlisted != nil {
@@ -128,7 +128,7 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
 	}
 	chosen, err := chooseState(all, d.config.Name, request)
-	locked = slices.DeleteFunc(locked, func(l agent.LockedRepository) bool { return l.Changed.Before(chosen.At) })
+	locked = slices.DeleteFunc(locked, func(l backup.LockedRepository) bool { return l.Changed.Before(chosen.At) })
 	switch {
 	case err != nil && len(locked) > 0:
 		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), passwordAdvice)
@@ -159,7 +159,7 @@ func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.Res
 // passwordAdvice is the remedy for a repository of state backups that the target file cannot open.
 const passwordAdvice = "add every password that `jaco bootstrap backup key` has printed to previous_passwords in the target file"
 
-func describeLocked(locked []agent.LockedRepository) string {
+func describeLocked(locked []backup.LockedRepository) string {
 	var texts []string
 	for _, l := range locked {
 		texts = append(texts, fmt.Sprintf("repository %s, last changed at %s", l.Folder, l.Changed.UTC().Format(time.DateTime)))

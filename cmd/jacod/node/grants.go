@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -109,7 +109,7 @@ func (g *grantService) AccessBackups(ctx context.Context, node string, request *
 		g.member.logger.Info("accessing backups for a node", "node", node, "action", request.Action, "target", target.Name, "volume", request.Series.Name.String())
 	}
 	err = g.archiver.serve(ctx, target, grant, request, w)
-	if errors.Is(err, agent.ErrBackupDamaged) {
+	if errors.Is(err, backup.ErrDamaged) {
 		return &rpc.DamagedBackupError{Message: err.Error()}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/docker"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/agent/tmpfs"
@@ -46,7 +47,7 @@ type Machine struct {
 	// disconnects.
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	// Archive returns the store for backups.
-	Archive func(ArchiveConfig) agent.Archive
+	Archive func(ArchiveConfig) backup.Archive
 	// Repositories returns the reader for `jaco bootstrap restore`, with its caches in a directory.
 	Repositories func(directory string) RepositoryReader
 	// Memory returns a file store at path that is kept in memory and never written to disk.

@@ -1,4 +1,4 @@
-package agent
+package backup
 
 import (
 	"slices"
@@ -11,10 +11,10 @@ import (
 )
 
 // agedBackups returns backups a, b, c and so on, started the given numbers of hours before now.
-func agedBackups(now time.Time, hours ...int) []BackupInfo {
-	var all []BackupInfo
+func agedBackups(now time.Time, hours ...int) []Info {
+	var all []Info
 	for i, h := range hours {
-		all = append(all, BackupInfo{ID: string(rune('a' + i)), At: now.Add(-time.Duration(h)*time.Hour - time.Duration(i)*time.Second)})
+		all = append(all, Info{ID: string(rune('a' + i)), At: now.Add(-time.Duration(h)*time.Hour - time.Duration(i)*time.Second)})
 	}
 	return all
 }
@@ -27,7 +27,7 @@ func TestExpiredBackups(t *testing.T) {
 	early := agedBackups(now, -400*day, 0, day, 2*day, 3*day)
 	// marked has one backup per letter, newest first: verified, failed, held, with a hold that
 	// ended, or requested, held and failed.
-	marked := func(marks string) []BackupInfo {
+	marked := func(marks string) []Info {
 		all := agedBackups(now, make([]int, len(marks))...)
 		for i, mark := range marks {
 			all[i].Verification = map[rune]cluster.Verification{'v': cluster.VerifiedReadBack, 'f': cluster.VerificationFailed, 'r': cluster.VerificationFailed}[mark]
@@ -36,7 +36,7 @@ func TestExpiredBackups(t *testing.T) {
 		}
 		return all
 	}
-	withGaps := func(all []BackupInfo, gaps ...int) []BackupInfo {
+	withGaps := func(all []Info, gaps ...int) []Info {
 		for i := range all {
 			all[i].Gaps = gaps[i]
 		}
@@ -44,7 +44,7 @@ func TestExpiredBackups(t *testing.T) {
 	}
 	for _, test := range []struct {
 		name string
-		all  []BackupInfo
+		all  []Info
 		keep desired.BackupKeep
 		want string
 	}{

@@ -1,4 +1,4 @@
-package agent
+package backup
 
 import (
 	"fmt"
@@ -23,13 +23,13 @@ const failedBackupWindow = 3
 //   - backups whose KeepUntil has not passed
 //   - backups that failed verification
 //   - backups dated in the future, because it is unknown which clock was wrong
-func expiredBackups(backups []BackupInfo, keep desired.BackupKeep, now time.Time) []string {
+func expiredBackups(backups []Info, keep desired.BackupKeep, now time.Time) []string {
 	if keep == (desired.BackupKeep{}) {
 		return nil
 	}
-	past := slices.DeleteFunc(slices.Clone(backups), func(b BackupInfo) bool { return b.At.After(now) })
+	past := slices.DeleteFunc(slices.Clone(backups), func(b Info) bool { return b.At.After(now) })
 	kept := map[string]bool{}
-	if verified := newestVerified(past); verified != nil {
+	if verified := NewestVerified(past); verified != nil {
 		kept[verified.ID] = true
 	}
 	rules := retentionRules(keep)
@@ -38,7 +38,7 @@ func expiredBackups(backups []BackupInfo, keep desired.BackupKeep, now time.Time
 		case b.Verification == cluster.VerificationFailed:
 			// A requested backup is retried until it passes verification. KeepUntil protects only
 			// the last of its failed attempts.
-			retried := slices.ContainsFunc(past[i+1:], func(later BackupInfo) bool { return later.Reason == b.Reason })
+			retried := slices.ContainsFunc(past[i+1:], func(later Info) bool { return later.Reason == b.Reason })
 			kept[b.ID] = len(past)-i <= failedBackupWindow || b.KeepUntil.After(now) && !retried
 		case b.KeepUntil.After(now):
 			kept[b.ID] = true
@@ -65,7 +65,7 @@ func expiredBackups(backups []BackupInfo, keep desired.BackupKeep, now time.Time
 // fullerBackups returns the backups that have fewer Gaps than every newer backup, newest first.
 // They may hold the last copy of a part of the cluster's history. The input is ordered oldest first.
 // The newest backup is never included, and backups that failed verification are ignored.
-func fullerBackups(backups []BackupInfo) (fuller []BackupInfo) {
+func fullerBackups(backups []Info) (fuller []Info) {
 	fewest := -1
 	for _, b := range slices.Backward(backups) {
 		switch {
@@ -99,8 +99,8 @@ func retentionRules(keep desired.BackupKeep) []retentionRule {
 	}
 }
 
-// newestVerified returns the last backup that passed verification, or nil.
-func newestVerified(backups []BackupInfo) *BackupInfo {
+// NewestVerified returns the last backup that passed verification, or nil.
+func NewestVerified(backups []Info) *Info {
 	for i := range slices.Backward(backups) {
 		if backups[i].Verification.Passed() {
 			return &backups[i]

@@ -1,6 +1,10 @@
-package agent
+package backup
 
 import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
 	"path"
 	"regexp"
 	"slices"
@@ -8,8 +12,8 @@ import (
 	"strings"
 )
 
-// exitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
-const exitBrokenPipe = 128 + 13
+// ExitBrokenPipe is the exit status of a command that was killed by SIGPIPE.
+const ExitBrokenPipe = 128 + 13
 
 var (
 	// shellCommandFlag matches -c and its combinations, such as -ec.
@@ -18,13 +22,13 @@ var (
 	shellKeywords = []string{"!", "{", "}", "case", "do", "done", "elif", "else", "esac", "fi", "for", "if", "then", "until", "while"}
 )
 
-// withPipefail rewrites a shell command so that it fails when any stage of a pipeline fails.
+// WithPipefail rewrites a shell command so that it fails when any stage of a pipeline fails.
 // Otherwise "pg_dump | gzip" would hide the failure of pg_dump. Other commands are returned
 // unchanged.
 //
 // Many versions of dash have no pipefail option. In such a shell, simple pipelines are rewritten to
 // collect their exit statuses. More complex scripts run in bash if the image contains bash.
-func withPipefail(command []string) []string {
+func WithPipefail(command []string) []string {
 	const script = 2
 	if len(command) <= script || !slices.Contains([]string{"sh", "ash", "dash", "bash"}, path.Base(command[0])) ||
 		!shellCommandFlag.MatchString(command[1]) || !strings.Contains(command[script], "|") {
@@ -136,3 +140,28 @@ var simpleSubstitution = regexp.MustCompile("^(`[^`\\\\]*`" + `|\$\(([^()"'\\` +
 // substitutionEnd returns the index of the last byte of the command substitution that starts text,
 // or -1 if the substitution is not simple.
 func substitutionEnd(text string) int { return len(simpleSubstitution.FindString(text)) - 1 }
+
+// MaxEmptyDump is more than the size of any compressed empty stream.
+const MaxEmptyDump = 512
+
+// emptyStream matches, in hexadecimal, a compressed stream whose header is followed by its end
+// marker.
+var emptyStream = regexp.MustCompile(`^(` + strings.Join([]string{
+	`425a68..177245385090.{8}`,                // bzip2
+	`fd377a585a00.{12}0000.*`,                 // xz
+	`28b52ffd.{4}010000(.{8})?`,               // zstd
+	`04224d18.{6}(0{16})?00000000(055dcc02)?`, // lz4
+}, "|") + `)$`)
+
+// IsEmptyDump reports whether the output of a dump command is blank, or is a compressed stream
+// without data.
+func IsEmptyDump(output string) bool {
+	if len(output) > MaxEmptyDump {
+		return false
+	}
+	if reader, err := gzip.NewReader(strings.NewReader(output)); err == nil {
+		plain, err := io.ReadAll(reader)
+		return err == nil && len(bytes.TrimSpace(plain)) == 0
+	}
+	return strings.TrimSpace(output) == "" || emptyStream.MatchString(fmt.Sprintf("%x", output))
+}

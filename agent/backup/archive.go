@@ -1,4 +1,10 @@
-package agent
+// Package backup decides which backups a node makes and keeps: the schedule, requested backups, a
+// volume's history, retention, and the warnings that the history implies. It also defines Archive,
+// the contract with the backup store, and prepares dump commands.
+//
+// The package never writes or deletes a backup, and never calls the container engine. Package agent
+// carries out its decisions, because saving and verifying need the agent's volume locks and fence.
+package backup
 
 import (
 	"context"
@@ -14,9 +20,9 @@ var (
 	// ErrTargetUnavailable is wrapped by an Archive when the operation may succeed later: the
 	// target is unreachable, or its repository is missing, as when a file server is not mounted.
 	ErrTargetUnavailable = errors.New("the backup target is unavailable")
-	// ErrBackupDamaged is wrapped by an Archive when stored data is missing or wrong. A network
+	// ErrDamaged is wrapped by an Archive when stored data is missing or wrong. A network
 	// error is never reported as damage.
-	ErrBackupDamaged = errors.New("the backup is damaged")
+	ErrDamaged = errors.New("the backup is damaged")
 	// ErrListIncomplete is wrapped by Archive.List when some repositories of a volume could not be
 	// read. Along with the error, List returns the backups from the readable repositories.
 	ErrListIncomplete = errors.New("some backups could not be listed")
@@ -31,11 +37,11 @@ var (
 // include a remedy and can be shown to the operator.
 type Archive interface {
 	// Save backs up a directory, or a stream up to io.EOF. A failed Save leaves no backup.
-	Save(ctx context.Context, to *desired.BackupTarget, of DataName, from Contents) (BackupInfo, error)
+	Save(ctx context.Context, to *desired.BackupTarget, of cluster.DataName, from Contents) (Info, error)
 	// List returns the backups of a volume made by any cluster, oldest first.
-	List(ctx context.Context, at *desired.BackupTarget, of DataName) ([]BackupInfo, error)
+	List(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) ([]Info, error)
 	// Locked returns the repositories of a volume's deployment that no known password opens.
-	Locked(ctx context.Context, at *desired.BackupTarget, of DataName) ([]LockedRepository, error)
+	Locked(ctx context.Context, at *desired.BackupTarget, of cluster.DataName) ([]LockedRepository, error)
 	// Restore writes a backup to an empty directory or to a stream. After an error the
 	// destination is incomplete.
 	Restore(ctx context.Context, at *desired.BackupTarget, id string, to Destination) error
@@ -47,7 +53,7 @@ type Archive interface {
 	// Remove deletes the given backups of a volume. It skips unknown IDs and the backups of other
 	// volumes and clusters. Remove also runs repository maintenance when that is due, so call it
 	// even if there are no backups to delete.
-	Remove(ctx context.Context, at *desired.BackupTarget, of DataName, ids []string) error
+	Remove(ctx context.Context, at *desired.BackupTarget, of cluster.DataName, ids []string) error
 }
 
 // LockedRepository is a repository that no known password opens.
@@ -55,9 +61,6 @@ type LockedRepository struct {
 	Folder  string // in the target
 	Changed time.Time
 }
-
-// DataName identifies the volume that a backup belongs to.
-type DataName = cluster.DataName
 
 // Contents is the input of a backup: a stream if Stream is set, otherwise a local directory.
 type Contents struct {
@@ -71,7 +74,7 @@ type Contents struct {
 	// backup, so if a draft is uploaded first, set Repair only on the draft.
 	Repair bool
 
-	// The fields below are stored with the backup; see BackupInfo.
+	// The fields below are stored with the backup; see Info.
 	At         time.Time // the backup's start time; zero means now
 	Engine     string
 	Branch     uint64
@@ -89,10 +92,10 @@ type Destination struct {
 	Stream    io.Writer
 }
 
-// BackupInfo describes one backup.
-type BackupInfo struct {
+// Info describes one backup.
+type Info struct {
 	ID      string
-	Name    DataName
+	Name    cluster.DataName
 	Cluster string    // ID of the cluster that made the backup
 	At      time.Time // when the backup started
 	Size    int64     // bytes of data
@@ -113,4 +116,12 @@ type BackupInfo struct {
 	//   - Place is a fingerprint of the target's location.
 	//   - Folder is the location of the backup's repository within the target.
 	Repository, Place, Folder string
+}
+
+// Parent returns the value of cluster.Lineage.Parent for a volume that is restored from the backup.
+func (b *Info) Parent(self string) string {
+	if b.Cluster != self {
+		return b.Name.String() + " of cluster " + b.Cluster
+	}
+	return b.Name.String()
 }

@@ -1,6 +1,7 @@
-package agent
+package backup
 
 import (
+	"encoding/hex"
 	"errors"
 	"os/exec"
 	"slices"
@@ -45,7 +46,7 @@ func TestPipefail(t *testing.T) {
 		commands := map[string][]string{}
 		for _, shell := range []string{"sh", "dash", "bash", "ash"} {
 			if _, err := exec.LookPath(shell); err == nil {
-				commands[shell] = withPipefail([]string{shell, "-c", test.script})
+				commands[shell] = WithPipefail([]string{shell, "-c", test.script})
 			}
 		}
 		rewritten, ok := rewritePipelines(test.script)
@@ -60,12 +61,32 @@ func TestPipefail(t *testing.T) {
 			}
 		}
 	}
-	if out, _ := run(withPipefail([]string{"/bin/sh", "-ec", `echo "$1" | cat`, "sh", "argument"})); out != "argument\n" {
+	if out, _ := run(WithPipefail([]string{"/bin/sh", "-ec", `echo "$1" | cat`, "sh", "argument"})); out != "argument\n" {
 		t.Errorf("positional argument: %q", out)
 	}
 	for _, command := range [][]string{{"psql", "-c", "select 'a' || 'b'"}, {"/bin/sh", "-c", "pg_dump"}, {"sh"}} {
-		if got := withPipefail(command); !slices.Equal(got, command) {
+		if got := WithPipefail(command); !slices.Equal(got, command) {
 			t.Errorf("%q became %q", command, got)
+		}
+	}
+}
+
+func TestIsEmptyDump(t *testing.T) {
+	for name, streams := range map[string][2]string{ // no input, and the input "x"
+		"plain": {"0a", "78"},
+		"gzip":  {"1f8b080000000000000303000000000000000000", "1f8b0800000000000003ab00008316dc8c01000000"},
+		"bzip2": {"425a683917724538509000000000", "425a6839314159265359774bb01400000000800040200021184682ee48a70a120ee9760280"},
+		"xz": {
+			"fd377a585a000004e6d6b446000000001cdf44211fb6f37d010000000004595a",
+			"fd377a585a000004e6d6b4460200210116000000742fe5a3010000780000000045aeef83f8ee160a00011901a52c81cc1fb6f37d010000000004595a",
+		},
+		"zstd": {"28b52ffd240001000099e9d851", "28b52ffd04580900007823110483"},
+		"lz4":  {"04224d186440a700000000055dcc02", "04224d186440a7010000807800000000ea30c42e"},
+	} {
+		for i, stream := range streams {
+			if data, err := hex.DecodeString(stream); err != nil || IsEmptyDump(string(data)) != (i == 0) {
+				t.Errorf("%s, %d bytes of input: wrong result, error %v", name, i, err)
+			}
 		}
 	}
 }

@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// Run is a backup that is due.
+type Run struct {
+	Name       cluster.DataName
+	Volume     *desired.Volume
+	DockerName string // the volume's name on the engine
+	Accepted   *verified.Accepted
+	Target     *desired.BackupTarget
+	Before     cluster.Backup
+	Branch     uint64 // the volume's Branch, which identifies its history of writes, or a keysFingerprint
+	Generation uint64 // the volume's Generation
+	// MarkPending is set if the backup is stored as cluster.VerificationPending at first.
+	MarkPending bool
+	// unchecked makes the backup due at once, because it begins with a check for a reverted disk.
+	unchecked bool
+	created   time.Time // when the volume's live copy was created
+	due       time.Time // when a scheduled backup was due
+
+	// The fields below are zero for a scheduled backup.
+	cause     cluster.BackupCause
+	KeepUntil time.Time // retention does not delete the backup before this time
+	Reason    string    // the tag, or cluster.BeforeUpdate
+}
+
+// verifyStateInterval is how often a backup of the cluster's state is verified.
+const verifyStateInterval = 24 * time.Hour
+
+// IsStateBackup reports whether a run backs up the cluster's state.
+func (r *Run) IsStateBackup() bool { return r.Name.Deployment == cluster.StateBackup }
+
+// Lane returns the key that serializes backups: backups with the same key run one at a time. The
+// key is the name of the backup target. Backups of the cluster's state have a separate key, so that
+// they do not wait for a large volume.
+func (r *Run) Lane() string {
+	if r.IsStateBackup() {
+		return ""
+	}
+	return r.Target.Name
+}
+
+// hasNewKeys reports whether a key or a password has changed since the last backup of the cluster's state.
+// A cluster that is restored from that backup could not read newer secrets and backups.
+func (r *Run) hasNewKeys() bool {
+	if !r.IsStateBackup() || r.Branch == 0 {
+		return false
+	}
+	last := slices.IndexFunc(r.Before.Entries, func(e cluster.BackupEntry) bool { return e.Cluster == "" && e.At.Equal(r.Before.Saved) })
+	return last >= 0 && r.Before.Entries[last].Branch != r.Branch
+}
+
+// requested reports whether a tag or before_update requested the run.
+func (r *Run) requested() bool { return r.cause != cluster.BackupCause{} }
+
+// useRunning adapts the backup to a deployment whose newest revision is held back, so that an older
+// revision still runs. The commands and images come from the running revision, because they match
+// the data. The target, schedule and retention come from the newest revision, so that a commit can
+// fix those settings.
+func (r *Run) useRunning(running *verified.Accepted) {
+	old := running.VolumeOf(r.DockerName)
+	if old == nil {
+		return
+	}
+	volume, plan := *old, *r.Volume.Backup
+	if was := old.Backup; was != nil {
+		plan.Service, plan.Dump, plan.Restore, plan.Check, plan.Pause = was.Service, was.Dump, was.Restore, was.Check, was.Pause
+	}
+	volume.Backup = &plan
+	r.Volume, r.Accepted = &volume, running
+}
+
+// Contents returns the options for saving a run's backup.
+func (r *Run) Contents() Contents {
+	return Contents{Repair: r.Before.Unproved != "", Engine: r.DockerName, Branch: r.Branch, Generation: r.Generation, KeepUntil: r.KeepUntil, Reason: r.Reason, Pending: r.MarkPending}
+}
+
+// VerificationDue reports whether a new backup must be verified. verifiedAt is the time of the
+// newest verified backup.
+func (r *Run) VerificationDue(h *History, saved *Info, verifiedAt time.Time) bool {
+	switch {
+	case r.Before.Unproved != "" || r.Before.Warning(cluster.BackupNotVerified) != nil || r.Reason != "":
+		return true
+	case r.IsStateBackup():
+		return saved.At.Sub(verifiedAt) >= verifyStateInterval
+	}
+	// Count the backups since the last verification. Retention may have deleted some of them, so
+	// also count the scheduled times in that period, and use the larger number.
+	schedule, at, scheduled := &r.Volume.Backup.Schedule, verifiedAt, 0
+	for ; scheduled < r.Volume.Backup.Every; scheduled++ {
+		if at = schedule.Next(at); verifiedAt.IsZero() || at.IsZero() || at.After(saved.At) {
+			break
+		}
+	}
+	listed := len(h.Before(saved.At)) - len(h.Before(verifiedAt.Add(time.Nanosecond))) + 1
+	return verifiedAt.IsZero() || max(listed, scheduled) >= r.Volume.Backup.Every
+}

@@ -1,0 +1,261 @@
+package backup
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+const (
+	// MinRetryDelay is the shortest delay before a failed backup is retried.
+	MinRetryDelay = time.Minute
+	// MaxRetryDelay is the longest delay before a failed backup is retried.
+	MaxRetryDelay = 15 * time.Minute
+	// missedBackup is how late a backup may begin without counting as missed.
+	missedBackup = 30 * time.Minute
+)
+
+// Input holds everything that determines which backups are due on a node.
+type Input struct {
+	Node         string
+	Now          time.Time
+	View         *verified.View // with rollbacks applied
+	Format       uint32
+	Volumes      []cluster.Volume
+	HasFullState bool // the node has all of the cluster's state
+	Keys         cluster.Keyring
+	Last         func(cluster.DataName) cluster.Backup
+
+	Holds   map[string]*verified.BackupHold // by deployment
+	Open    map[cluster.DataName][]Demand
+	Demands *Demands
+	// IsUnchecked reports whether a Docker volume still needs the check for a reverted disk. It may be nil.
+	IsUnchecked func(engineName string) bool
+}
+
+// IsConfigured reports whether the view configures any backup. It is a fast path, because the check
+// runs at every state change and most clusters have no backups.
+func IsConfigured(view *verified.View) bool {
+	if b := view.Cluster.Backup; b != nil && b.Cluster != nil {
+		return true
+	}
+	for _, a := range view.Deployments {
+		if a.Desired != nil && slices.ContainsFunc(a.Desired.Volumes, func(v desired.Volume) bool { return v.Backup != nil }) {
+			return true
+		}
+	}
+	return false
+}
+
+// Due returns the backups that this node must make now, at most one per volume. It also
+// returns the time when the next backup is due, or zero. A volume is backed up only by the node
+// that holds its live copy (the copy that services use). Requested backups are listed before
+// scheduled backups, and also satisfy the schedule. The scheduled backup that has been due the longest
+// comes first, so that a slow backup cannot starve the others.
+func Due(in Input) (due []Run, wake time.Time) {
+	if in.View == nil {
+		return nil, wake
+	}
+	var scheduled []Run
+	add := func(r Run, created time.Time) {
+		if open := in.Open[r.Name]; len(open) > 0 {
+			retryAt := in.Demands.assign(&r, open, in.Now)
+			if r.requested() {
+				due = append(due, r)
+				return
+			}
+			wake = Earliest(wake, retryAt)
+		}
+		if r.due = r.dueAt(in.Now, created); !r.due.IsZero() && !r.due.After(in.Now) {
+			scheduled = append(scheduled, r)
+		} else {
+			wake = Earliest(wake, r.due)
+		}
+	}
+	if r, found := stateBackup(&in); found {
+		add(r, time.Unix(0, 0)) // the first backup is due immediately
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.View.Deployments)) {
+		a := in.View.Deployments[name]
+		if a.Desired == nil {
+			continue
+		}
+		for i := range a.Desired.Volumes {
+			v := &a.Desired.Volumes[i]
+			if v.Backup == nil {
+				continue
+			}
+			r := in.volumeRun(name, a, v)
+			if r == nil {
+				continue // jaco status explains why there is no backup
+			}
+			r.unchecked = in.IsUnchecked != nil && in.IsUnchecked(r.DockerName)
+			if hold := in.Holds[name]; hold != nil && hold.Running != nil {
+				r.useRunning(hold.Running)
+			}
+			add(*r, r.created)
+		}
+	}
+	slices.SortStableFunc(scheduled, func(a, b Run) int { return a.due.Compare(b.due) })
+	return append(due, scheduled...), wake
+}
+
+// volumeRun returns a backup of the volume v of an accepted revision. It returns nil unless the volume has a
+// valid target, and this node holds its live copy.
+func (in *Input) volumeRun(deployment string, a *verified.Accepted, v *desired.Volume) *Run {
+	engineName := a.Desired.EngineVolume(v.Name)
+	live := cluster.LiveCopy(in.Volumes, engineName)
+	target, err := in.View.Cluster.BackupTarget(v.Backup.Target)
+	if err != nil || live == nil || live.Node != in.Node {
+		return nil
+	}
+	name := cluster.DataName{Deployment: deployment, Volume: v.Name}
+	return &Run{
+		Name: name, Volume: v, DockerName: engineName, Accepted: a, Target: target, Before: in.Last(name),
+		Branch: live.Branch, Generation: live.Generation, created: live.CreatedAt, MarkPending: in.Format >= cluster.FormatRelease4,
+	}
+}
+
+// Earliest returns the earlier of two times, where zero means never.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// IsInFuture reports whether a recorded timestamp is more than engine.ClockSlack in the future. That means
+// the clock was set back after the timestamp was recorded, so callers must not wait for it.
+func IsInFuture(at, now time.Time) bool { return at.After(now.Add(engine.ClockSlack)) }
+
+// dueAt returns the start time of the next scheduled backup or retry, or zero if none is scheduled.
+// A time in the past means that the backup is overdue. The parameter made is the volume's creation
+// time.
+func (r *Run) dueAt(now, made time.Time) time.Time {
+	schedule, late := &r.Volume.Backup.Schedule, r.Name.Jitter(r.Volume.Backup.Jitter)
+	never := time.Unix(0, 0)
+	since := never
+	for _, at := range []time.Time{made, r.Before.Saved} {
+		if at.After(since) && !IsInFuture(at, now) {
+			since = at
+		}
+	}
+	if missed := now.Add(-late - missedBackup); schedule.SkipMissed && missed.After(since) {
+		since = missed
+	}
+	at := schedule.Next(since)
+	switch {
+	case r.hasNewKeys(), r.unchecked:
+		since, at = never, never
+	case at.IsZero():
+		return at
+	default:
+		at = at.Add(late)
+	}
+	if r.Before.Problem == "" || r.Before.Ended.Before(at) || IsInFuture(r.Before.Ended, now) {
+		return at
+	}
+	if since.Equal(never) { // it is unknown how long the backup has been overdue
+		return r.Before.Ended.Add(MinRetryDelay)
+	}
+	return r.Before.Ended.Add(min(max(r.Before.Ended.Sub(at), MinRetryDelay), MaxRetryDelay))
+}
+
+// stateBackup returns the run that backs up the cluster's state, or false if this node makes none.
+func stateBackup(in *Input) (Run, bool) {
+	settings := in.View.Cluster.Backup
+	if !in.HasFullState || settings == nil || settings.Cluster == nil {
+		return Run{}, false
+	}
+	target, err := in.View.Cluster.BackupTarget(settings.Cluster.Target)
+	if err != nil {
+		return Run{}, false // jaco status shows the error
+	}
+	r := Run{Name: cluster.DataName{Deployment: cluster.StateBackup, Volume: in.Node}, Volume: &desired.Volume{Backup: settings.Cluster}, Target: target}
+	r.Before = in.Last(r.Name)
+	if in.Format >= cluster.FormatRelease4 {
+		r.Branch = keysFingerprint(&in.Keys, settings.Targets)
+	}
+	return r, true
+}
+
+// keysFingerprint returns a number that changes with the cluster's keys and the passwords of its backup
+// targets. It is computed from public values only.
+func keysFingerprint(keys *cluster.Keyring, targets []desired.BackupTarget) uint64 {
+	text := fmt.Appendf(nil, "%d %d", len(keys.CAs), keys.Secret.Index)
+	for i := range targets {
+		if t := &targets[i]; t.Password != "" {
+			text = fmt.Appendf(text, " %q %q", t.Name, t.Password)
+		}
+	}
+	sum := sha256.Sum256(text)
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// Set is a group of backups that capture their volumes at the same moment. A set contains
+// several volumes only if they have the backup option pause.
+type Set struct {
+	Runs []*Run
+	Due  int // Runs[:Due] are due; the other runs are included for consistency
+}
+
+// Group groups the due backups into sets that are saved together. If a volume has the backup
+// option pause, its set includes the other such volumes of its services on this node, even if their
+// backups are not due.
+func Group(in *Input, due []Run) []Set {
+	var sets []Set
+	grouped := map[cluster.DataName]bool{}
+	for i := range due {
+		r := &due[i]
+		if grouped[r.Name] {
+			continue
+		}
+		set := Set{Runs: []*Run{r}, Due: 1}
+		for _, v := range pausedWith(r) {
+			name := cluster.DataName{Deployment: r.Name.Deployment, Volume: v.Name}
+			if at := slices.IndexFunc(due, func(o Run) bool { return o.Name == name }); at >= 0 && !grouped[name] {
+				set.Runs = slices.Insert(set.Runs, set.Due, &due[at])
+				set.Due++
+			} else if other := in.volumeRun(r.Name.Deployment, r.Accepted, v); other != nil && !grouped[name] {
+				other.KeepUntil, other.Reason = r.KeepUntil, r.Reason
+				set.Runs = append(set.Runs, other)
+			}
+			grouped[name] = true
+		}
+		grouped[r.Name] = true
+		sets = append(sets, set)
+	}
+	return sets
+}
+
+// pausedWith returns the other volumes that must be saved together with r's volume. Two volumes
+// with the backup option pause belong together if one service mounts both. The relation is
+// transitive.
+func pausedWith(r *Run) []*desired.Volume {
+	if !r.Volume.Backup.Pause {
+		return nil
+	}
+	d := r.Accepted.Desired
+	mounts := func(s *desired.Service, v *desired.Volume) bool {
+		return slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Kind == desired.VolumeMount && m.Volume == v.Name })
+	}
+	found := []*desired.Volume{r.Volume}
+	for next := 0; next < len(found); next++ {
+		for i := range d.Volumes {
+			v := &d.Volumes[i]
+			if v.Backup != nil && v.Backup.Pause && !slices.ContainsFunc(found, func(f *desired.Volume) bool { return f.Name == v.Name }) &&
+				slices.ContainsFunc(d.Services, func(s desired.Service) bool { return mounts(&s, found[next]) && mounts(&s, v) }) {
+				found = append(found, v)
+			}
+		}
+	}
+	return found[1:]
+}
