@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
@@ -170,13 +171,9 @@ func (a *Agent) writerOf(ctx context.Context, engineName string) (name string, o
 // another copy, or is being handed over to another node. To rely on the result for a start, the
 // caller must hold the volumes' locks.
 func (x *executor) movedAway(volumes []string) string {
-	named := map[string]bool{}
-	for _, name := range volumes {
-		named[name] = true
-	}
 	for _, v := range x.state.Read().Volumes() {
 		switch here := v.Node == x.cfg.Node; {
-		case !named[v.DockerName]:
+		case !slices.Contains(volumes, v.DockerName):
 		case here && (v.State == cluster.VolumeSuperseded || v.FailingOver()):
 			return fmt.Sprintf("volume %s on this node is not the live copy", v.DockerName)
 		case here && v.State == cluster.VolumeCopying:

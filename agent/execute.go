@@ -102,9 +102,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 // stops only when that context is done.
 func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 	ctx, cancel := context.WithCancel(run)
-	x.wg.Add(1)
-	go func() {
-		defer x.wg.Done()
+	x.wg.Go(func() {
 		defer cancel()
 		var d actionResult
 		switch a.kind {
@@ -131,7 +129,7 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 		}
 		d.action, d.cancelled = a, ctx.Err() != nil
 		x.put(d)
-	}()
+	})
 	return cancel
 }
 
@@ -342,8 +340,7 @@ func (x *executor) stopAndRemove(ctx, run context.Context, a action, running boo
 			_, _ = x.saveLastLines(ctx, a.container.Labels[engine.LabelReplica], a.container) // a failure must not block the removal
 		}
 		x.saveLog(ctx, run, a.container)
-		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) })
-		if err != nil {
+		if err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) }); err != nil {
 			return fmt.Errorf("remove container: %w", err)
 		}
 		return nil

@@ -135,9 +135,7 @@ func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
 	}
 	p.forgetOldLocked()
 	p.images[key] = j
-	p.wg.Add(1)
-	go func() {
-		defer p.wg.Done()
+	p.wg.Go(func() {
 		defer close(j.done)
 		j.image, j.err = p.fetch(run, key)
 		var final *finalError
@@ -150,7 +148,7 @@ func (p *preparer) imageJob(run context.Context, key imageKey) *imageJob {
 			j.retryAt = time.Now().Add(p.cfg.backoff(j.tries))
 			j.err = &retryAfterError{at: j.retryAt, err: j.err}
 		}
-	}()
+	})
 	return j
 }
 

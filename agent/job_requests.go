@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 )
 
@@ -24,10 +25,10 @@ const earlyRetryDelay = 10 * time.Second
 // refusedRuns checks the new job runs that are assigned to this node, and returns the refused runs
 // by replica ID. The leader is trusted to decide when a scheduled job runs. Any other run needs a
 // tag that this node verifies itself.
-func (l *loop) refusedRuns(snapshot Snapshot, in *input, present map[string]bool) map[string]refusedRun {
+func (l *loop) refusedRuns(snapshot Snapshot, in *input, own map[string]*engine.Container) map[string]refusedRun {
 	refused := map[string]refusedRun{}
 	for _, r := range in.assigned {
-		if r.Phase.Final() || r.Stop || present[r.ID] || l.memory[r.ID].busy != "" || l.memory[r.ID].outcome != nil {
+		if r.Phase.Final() || r.Stop || own[r.ID] != nil || l.memory[r.ID].busy != "" || l.memory[r.ID].outcome != nil {
 			continue
 		}
 		s, _ := specOf(in.view, r)

@@ -180,15 +180,12 @@ func (l *loop) gatherInput(now time.Time) *input {
 		in.retries = in.view.WaitingRetries(snapshot.TagRequests(), now)
 	}
 	in.nextClaim = nextClaimIndex(snapshot, in.view.Claim)
-	present, looked := map[string]bool{}, map[string]bool{}
+	looked := map[string]bool{}
 	own, _ := in.match()
-	for id := range own {
-		present[id] = true
-	}
-	in.refused = l.refusedRuns(snapshot, in, present)
+	in.refused = l.refusedRuns(snapshot, in, own)
 	l.verifyActions(snapshot, in, own)
 	for _, r := range in.assigned {
-		if r.Phase.Final() || r.Stop || present[r.ID] || l.memory[r.ID].outcome != nil || looked[r.Deployment] {
+		if r.Phase.Final() || r.Stop || own[r.ID] != nil || l.memory[r.ID].outcome != nil || looked[r.Deployment] {
 			continue
 		}
 		looked[r.Deployment] = true

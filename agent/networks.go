@@ -166,11 +166,7 @@ func (r *bridgeAllocator) update(containers map[string]engine.Container, startin
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = seen
-	for replica := range r.reserved {
-		if !starting(replica) {
-			delete(r.reserved, replica)
-		}
-	}
+	maps.DeleteFunc(r.reserved, func(replica string, _ []string) bool { return !starting(replica) })
 }
 
 // errNetworkFull means that all of a network's bridges on this node are full.

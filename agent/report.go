@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -87,11 +88,7 @@ func (r *reporter) setPending(now time.Time, reports []cluster.ReplicaReport, vo
 		}
 		wanted[rep.ID] = w
 	}
-	for id := range r.acked {
-		if !assigned[id] {
-			delete(r.acked, id)
-		}
-	}
+	maps.DeleteFunc(r.acked, func(id string, _ ack) bool { return !assigned[id] })
 	r.pending, r.volumes = wanted, volumes
 	r.recordLocked(events)
 	if len(wanted)+len(events) > 0 || volumes != nil {

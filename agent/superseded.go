@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -19,11 +20,7 @@ type convergedClaims map[string]uint64
 
 // update updates w from the current statuses, and forgets removed deployments.
 func (w convergedClaims) update(view *verified.View, statuses []cluster.DeploymentStatus) {
-	for name := range w {
-		if view.Deployments[name] == nil {
-			delete(w, name)
-		}
-	}
+	maps.DeleteFunc(w, func(name string, _ uint64) bool { return view.Deployments[name] == nil })
 	for _, s := range statuses {
 		var claim uint64
 		for a := view.Deployments[s.Name]; a != nil; a = a.Previous {

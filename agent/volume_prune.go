@@ -53,10 +53,5 @@ func (in *input) recordsByName() map[string]*cluster.Volume {
 
 // pruned reports whether a signed commit requested the removal of a volume.
 func (in *input) pruned(engineName string) bool {
-	for _, p := range in.view.Prune {
-		if p.DockerName == engineName {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(in.view.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == engineName })
 }

@@ -43,11 +43,9 @@ func volumesOf(clusterID string, r cluster.Replica, a *verified.Accepted, s *des
 	var out []replicaVolume
 	for _, u := range verified.VolumesOf(d, s) {
 		v := replicaVolume{Volume: engine.Volume{Name: u.DockerName, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}}
-		for i := range d.Volumes {
-			if declared := &d.Volumes[i]; declared.Name == u.Name {
-				v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared
-				maps.Copy(v.Labels, declared.Labels)
-			}
+		if declared := d.Volume(u.Name); declared != nil {
+			v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared
+			maps.Copy(v.Labels, declared.Labels)
 		}
 		maps.Copy(v.Labels, volumeLabels(clusterID, r))
 		v.Labels[engine.LabelVolume] = u.Name

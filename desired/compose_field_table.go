@@ -11,7 +11,6 @@ type fieldSection struct {
 // Notes that several rows share.
 const (
 	noPrivilegeYet        = "this setting weakens isolation, and no privilege allows it yet; remove it"
-	devOnly               = "keep it in compose.override.yaml, which docker compose reads and JACO does not"
 	useCPULimit           = "use deploy.resources.limits.cpus"
 	addressesAreAllocated = "the cluster assigns addresses; use the service's name"
 	windowsOnly           = "it applies only to Windows containers; remove it"

@@ -40,10 +40,8 @@ func (d *Deployment) Volume(name string) *Volume {
 
 // EngineVolume returns the engine's name for one of the deployment's named volumes.
 func (d *Deployment) EngineVolume(volume string) string {
-	for _, v := range d.Volumes {
-		if v.Name == volume && v.Engine != "" {
-			return v.Engine
-		}
+	if v := d.Volume(volume); v != nil && v.Engine != "" {
+		return v.Engine
 	}
 	return defaultVolumeName(d.Name, volume)
 }
@@ -425,7 +423,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	c.checkClusterDomains(name, rep)
 	c.checkWildcardZones(name, rep)
 	c.checkEnvironmentConflicts(name, rep)
-	for _, what := range sortedResources(own) {
+	for _, what := range slices.SortedFunc(maps.Keys(own), compareResources) {
 		if what.kind == resourcePublishedPort || what.kind == resourceIngressPort || what.kind == resourceDomain && told[what.name] {
 			continue
 		}

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -51,7 +52,7 @@ func portKey(port uint16, protocol string) string {
 // It cannot rely on another environment to do so.
 func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
 	limited := c.terms.Cluster.selectsIngressNodes()
-	for _, what := range sortedResources(c.next[name]) {
+	for _, what := range slices.SortedFunc(maps.Keys(c.next[name]), compareResources) {
 		against := resource{name: what.name}
 		switch what.kind {
 		case resourcePublishedPort:
@@ -104,13 +105,4 @@ func portConflictMessage(what resource, name, holder string, at declaration, for
 	}
 	return fmt.Sprintf("refused: the ingress would listen on port %s on every node, but %s publishes it (%s); change that service to publish another port, give it a route, %s",
 		what.name, whose, at.field, apart)
-}
-
-func sortedResources(held map[resource]declaration) []resource {
-	all := make([]resource, 0, len(held))
-	for what := range held {
-		all = append(all, what)
-	}
-	slices.SortFunc(all, compareResources)
-	return all
 }

@@ -1,6 +1,10 @@
 package desired
 
-import "strings"
+import (
+	"maps"
+	"slices"
+	"strings"
+)
 
 // checkStricterOwners reports the new ports and domains of a revision that overlap those of a deployment with stricter
 // rules. The revision's signers could otherwise take a port while its owner restarts, a name below its wildcard, or a
@@ -9,7 +13,7 @@ func (c *conflictResolver) checkStricterOwners(name string, rep *report) {
 	if c.terms.Trusts == nil {
 		return
 	}
-	for _, what := range sortedResources(c.next[name]) {
+	for _, what := range slices.SortedFunc(maps.Keys(c.next[name]), compareResources) {
 		_, had := c.active[name][what]
 		overlapping, privilege := overlapsOf(what)
 		if had || len(overlapping) == 0 || c.allows(name, privilege) {

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ func (d *Deployment) furtherEnvironment() string {
 // the traffic of another environment. Deployments of one environment may overlap in these ways. A
 // deployment keeps the ports and domains that it already has.
 func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
-	for _, what := range sortedResources(c.next[name]) {
+	for _, what := range slices.SortedFunc(maps.Keys(c.next[name]), compareResources) {
 		if _, had := c.active[name][what]; had {
 			continue
 		}

@@ -119,8 +119,7 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move",
 					quoted(s.Name), m.Source)
 			}
-			i := slices.IndexFunc(d.Volumes, func(o Volume) bool { return o.Name == m.Volume })
-			if m.Volume != "" && i >= 0 && d.Volumes[i].Failover == nil {
+			if other := d.Volume(m.Volume); m.Volume != "" && other != nil && other.Failover == nil {
 				b.failf(place, "service %s also uses the volume %s, which would stay behind; add x-jaco-failover to that volume too", quoted(s.Name), quoted(m.Volume))
 			}
 		}

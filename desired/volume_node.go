@@ -48,12 +48,12 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
 					quoted(s.Name), m.Source)
 			}
-			i := slices.IndexFunc(d.Volumes, func(o Volume) bool { return o.Name == m.Volume })
-			if m.Volume == "" || m.Volume == v.Name || i < 0 || d.Volumes[i].Node == v.Node {
+			other := d.Volume(m.Volume)
+			if m.Volume == "" || m.Volume == v.Name || other == nil || other.Node == v.Node {
 				continue
 			}
 			way := fmt.Sprintf("add x-jaco-node: %s to that volume too", v.Node)
-			if d.Volumes[i].External {
+			if other.External {
 				way = "that volume is external, so remove x-jaco-node and copy both volumes manually"
 			}
 			b.failf(place, "service %s also uses the volume %s, which would stay behind; %s", quoted(s.Name), quoted(m.Volume), way)

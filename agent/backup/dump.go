@@ -104,7 +104,7 @@ func splitCommands(script string) (commands, operators []string, ok bool) {
 		case c == '\\':
 			i++
 		case c == '`' || strings.HasPrefix(rest, "$("):
-			end := substitutionEnd(rest)
+			end := len(simpleSubstitution.FindString(rest)) - 1 // the substitution's last byte
 			if end < 0 {
 				return nil, nil, false
 			}
@@ -136,10 +136,6 @@ func splitCommands(script string) (commands, operators []string, ok bool) {
 // simpleSubstitution matches a command substitution without nesting, such as $(cat
 // "$PASSWORD_FILE").
 var simpleSubstitution = regexp.MustCompile("^(`[^`\\\\]*`" + `|\$\(([^()"'\\` + "`" + `]|"[^()"\\]*"|'[^']*')*\))`)
-
-// substitutionEnd returns the index of the last byte of the command substitution that starts text,
-// or -1 if the substitution is not simple.
-func substitutionEnd(text string) int { return len(simpleSubstitution.FindString(text)) - 1 }
 
 // MaxEmptyDump is more than the size of any compressed empty stream.
 const MaxEmptyDump = 512

@@ -293,18 +293,22 @@ func containerFromSummary(in container.Summary) engine.Container {
 		Mounts:    mountsOf(in.Mounts),
 	}
 	if len(in.Names) > 0 {
-		c.Name = trimSlash(in.Names[0])
+		c.Name = strings.TrimPrefix(in.Names[0], "/")
 	}
 	c.Labels = engine.TrustedLabels(c.Name, in.HostConfig.NetworkMode, in.Labels)
 	if in.NetworkSettings != nil {
-		for name, at := range in.NetworkSettings.Networks {
-			c.Networks[name] = netip.Addr{}
-			if at != nil {
-				c.Networks[name] = at.IPAddress
-			}
-		}
+		c.Networks = networkAddresses(in.NetworkSettings.Networks)
 	}
 	return c
+}
+
+// networkAddresses returns a container's address on each of its networks, or the zero address.
+func networkAddresses(endpoints map[string]*network.EndpointSettings) map[string]netip.Addr {
+	out := map[string]netip.Addr{}
+	for name, at := range endpoints {
+		out[name] = cmp.Or(at, &network.EndpointSettings{}).IPAddress
+	}
+	return out
 }
 
 // Inspect implements engine.Engine.
@@ -323,7 +327,7 @@ const defaultGrace = 10 * time.Second
 func containerFromInspect(in container.InspectResponse) engine.Container {
 	c := engine.Container{
 		ID:        in.ID,
-		Name:      trimSlash(in.Name),
+		Name:      strings.TrimPrefix(in.Name, "/"),
 		ImageID:   in.Image,
 		Networks:  map[string]netip.Addr{},
 		StopGrace: defaultGrace,
@@ -337,12 +341,7 @@ func containerFromInspect(in container.InspectResponse) engine.Container {
 		}
 	}
 	if in.NetworkSettings != nil {
-		for name, at := range in.NetworkSettings.Networks {
-			c.Networks[name] = netip.Addr{}
-			if at != nil {
-				c.Networks[name] = at.IPAddress
-			}
-		}
+		c.Networks = networkAddresses(in.NetworkSettings.Networks)
 	}
 	if s := in.State; s != nil {
 		c.Status, c.Dead = status(s.Status), s.Status == container.StateDead
@@ -392,13 +391,6 @@ func healthDue(started time.Time, check *container.HealthConfig, h *container.He
 		last = h.Log[n-1].End.UTC()
 	}
 	return last.Add(interval + takes)
-}
-
-func trimSlash(name string) string {
-	if len(name) > 0 && name[0] == '/' {
-		return name[1:]
-	}
-	return name
 }
 
 func status(s container.ContainerState) engine.Status {

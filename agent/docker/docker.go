@@ -35,9 +35,6 @@ import (
 // unpauseTimeout limits the unpause in Recheck, which runs even if the caller's context has ended.
 const unpauseTimeout = 10 * time.Second
 
-// DefaultHost is the default address of the engine's socket.
-const DefaultHost = "unix:///var/run/docker.sock"
-
 // Engine is a client for a Docker Engine. It selects containers by the label of one cluster.
 type Engine struct {
 	api     *client.Client

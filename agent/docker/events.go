@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -34,7 +35,7 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 	select {
 	case err := <-res.Err:
 		cancel(nil)
-		failed <- translate(eofIfNil(err))
+		failed <- translate(cmp.Or(err, io.EOF)) // a closed error channel yields nil
 		return out, failed
 	default:
 	}
@@ -47,7 +48,7 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 				if errors.Is(context.Cause(ctx), errEngineStopping) {
 					err = errEngineStopping
 				}
-				failed <- translate(eofIfNil(err))
+				failed <- translate(cmp.Or(err, io.EOF))
 				return
 			case m := <-res.Messages:
 				event, ok := e.convertEvent(m)
@@ -64,14 +65,6 @@ func (e *Engine) Events(ctx context.Context) (<-chan engine.Event, <-chan error)
 		}
 	}()
 	return out, failed
-}
-
-// eofIfNil converts the nil that a closed error channel yields to io.EOF.
-func eofIfNil(err error) error {
-	if err == nil {
-		return io.EOF
-	}
-	return err
 }
 
 // convertEvent converts an engine event and reports whether the agent needs it. Container events of

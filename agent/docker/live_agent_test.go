@@ -229,7 +229,7 @@ func TestLiveAgent(t *testing.T) {
 		t.Errorf("crash: code %d, reason %q", crashed.ExitCode, crashed.Reason)
 	}
 	keeps := s.await(t, "keeps", cluster.Running)
-	if address := keeps.Addresses.All()[engine.NetworkName(e.cluster, "default")]; !address.IsValid() || address.String() != keeps.Address {
+	if address := keeps.Addresses.All()[defaultNetwork(e.cluster)]; !address.IsValid() || address.String() != keeps.Address {
 		t.Errorf("addresses %q beside %q", keeps.Addresses, keeps.Address)
 	}
 	if keeps.Address == "" || keeps.ContainerID == "" || keeps.ImageDigest == "" {
@@ -261,7 +261,7 @@ func TestLiveAgent(t *testing.T) {
 	}
 	// Delete all replicas but one. An unassigned container with the cluster's label must be removed
 	// too.
-	if _, err := e.Create(t.Context(), e.spec("stray", engine.NetworkName(e.cluster, "default"))); err != nil {
+	if _, err := e.Create(t.Context(), e.spec("stray", defaultNetwork(e.cluster))); err != nil {
 		t.Fatal(err)
 	}
 	s.update(func() {
@@ -321,7 +321,7 @@ func TestLiveDrift(t *testing.T) {
 			return err
 		}, "manually"},
 		"leave": {func(ctx context.Context, id string) error {
-			_, err := api.NetworkDisconnect(ctx, engine.NetworkName(e.cluster, "default"), client.NetworkDisconnectOptions{Container: id})
+			_, err := api.NetworkDisconnect(ctx, defaultNetwork(e.cluster), client.NetworkDisconnectOptions{Container: id})
 			return err
 		}, "disconnected from network"},
 		"join": {func(ctx context.Context, id string) error {
@@ -373,3 +373,8 @@ func (liveSnapshot) HostPathsVersion() (v cluster.Version) { return v }
 func (liveSnapshot) Era() cluster.Era                      { return cluster.Era{} }
 
 func (liveSnapshot) Secret() cluster.SecretState { return cluster.SecretState{} }
+
+// defaultNetwork returns the engine's name of a deployment's default network.
+func defaultNetwork(deployment string) string {
+	return (&desired.Deployment{Name: deployment}).EngineNetwork("default")
+}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/desired"
 )
 
 // JACO sets these labels on the engine objects that it creates. Never rename them, because they
@@ -20,7 +19,6 @@ const (
 	LabelSpec       = "sh.jaco.spec"     // Service.SpecHash
 	LabelJoins      = "sh.jaco.joins"    // ID of the container whose network this container shares
 	LabelPreStop    = "sh.jaco.pre-stop" // the pre_stop commands, as JSON
-	LabelNetwork    = "sh.jaco.network"  // networks only: the name in the deployment
 	LabelVolume     = "sh.jaco.volume"   // volumes only: the name in the deployment
 	LabelTarget     = "sh.jaco.target"   // volumes only: the mount path of an unnamed volume
 )
@@ -33,9 +31,4 @@ const LabelScratch = "sh.jaco.scratch"
 // keeps a replica from having two containers.
 func ContainerName(r cluster.Replica) string {
 	return fmt.Sprintf("jaco_%s_%s_%d_%s", r.Deployment, r.Service, r.Slot, r.ID)
-}
-
-// NetworkName returns the default engine name of a deployment's network.
-func NetworkName(deployment, network string) string {
-	return (&desired.Deployment{Name: deployment}).EngineNetwork(network)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -212,7 +213,7 @@ func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 	wrong := !isLocal(name) || p.byPath[name] != nil || e.GetSize() < 0 || e.GetUsed() < 0 || len(e.GetTarget()) > maxPath
 	if name == "" {
 		wrong = wrong || !isDirectory(e)
-	} else if up, _ := path.Split(name); p.byPath[trimSlash(up)] == nil || !isDirectory(p.byPath[trimSlash(up)]) {
+	} else if up, _ := path.Split(name); !isDirectory(p.byPath[strings.TrimSuffix(up, "/")]) {
 		wrong = true
 	}
 	switch kindOf(e) {
@@ -226,13 +227,6 @@ func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 		return fmt.Errorf("%w: invalid entry %q with mode %o and size %d", ErrMalformed, name, e.GetMode(), e.GetSize())
 	}
 	return nil
-}
-
-func trimSlash(directory string) string {
-	if directory == "" {
-		return ""
-	}
-	return directory[:len(directory)-1]
 }
 
 // isLinked reports whether a file has several hard links.

@@ -139,13 +139,8 @@ func readWrapped(v any) ([]WrappedKey, error) {
 }
 
 func empty(v any) bool {
-	switch v := v.(type) {
-	case nil:
-		return true
-	case sequence:
-		return len(v) == 0
-	}
-	return false
+	items, isSequence := v.(sequence)
+	return v == nil || isSequence && len(items) == 0
 }
 
 // readRule returns a function that reports whether the value at a path of keys must be encrypted.
