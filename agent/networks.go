@@ -239,3 +239,96 @@ func (x *executor) attach(ctx context.Context, a *action, spec *engine.Container
 	}
 	return nil
 }
+
+// Gate lets the mesh delay a container until its networks are isolated (guarantee G6). It is safe
+// for concurrent use.
+type Gate interface {
+	// Await waits until all the networks, given by engine name, are ready on this node. A network
+	// is ready when its bridge exists with the assigned subnet, and its firewall rules have been
+	// read back from the kernel. Await returns at least one bridge per network, in order of
+	// preference. If ctx ends first, the error describes what is missing.
+	Await(ctx context.Context, networks []string) (map[string][]Bridge, error)
+}
+
+// Bridge is one of a network's bridges on this node.
+type Bridge struct {
+	Network  string     // the engine's network name; see cluster.SliceNetwork
+	Gateway  netip.Addr // the address of the mesh's DNS server
+	Capacity int        // the maximum number of containers
+}
+
+// declaredNetworks keeps the result of View.Networks, which reads every deployment, until the view
+// is replaced.
+type declaredNetworks struct {
+	view     *verified.View
+	networks verified.Networks
+}
+
+// of returns the networks of a view, or nil for a nil view. A nil receiver keeps nothing.
+func (c *declaredNetworks) of(view *verified.View) verified.Networks {
+	switch {
+	case view == nil:
+		return nil
+	case c == nil:
+		return view.Networks()
+	case c.view != view:
+		c.view, c.networks = view, view.NetworksAfter(c.view, c.networks)
+	}
+	return c.networks
+}
+
+// With network_mode: service:NAME, a container joins the network namespace of one specific
+// container. If that container exits, the engine leaves the joined container running without a
+// network, so the agent ends its replica.
+
+// networkOwner returns the ID of the local container whose network namespace a replica of s must
+// join. It returns "" if the replica has its own network. If the container to join is not running,
+// the second result is the reason to wait.
+func (d *differ) networkOwner(r cluster.Replica, s *desired.Service) (id, why string) {
+	owner := s.Container.Isolation.Network.Service()
+	if owner == "" {
+		return "", ""
+	}
+	for _, other := range d.assigned {
+		if c := d.own[other.ID]; other.Deployment == r.Deployment && other.Service == owner && !other.Stop && c != nil && c.Status == engine.StatusRunning {
+			return c.ID, ""
+		}
+	}
+	return "", fmt.Sprintf("waiting for a container of %s/%s to run on this node, because network_mode shares its network", r.Deployment, owner)
+}
+
+// lostSharedNetwork returns a reason if c joined the network of a container that is no longer
+// running, or "" otherwise.
+func (d *differ) lostSharedNetwork(c *engine.Container) string {
+	id := c.Labels[engine.LabelJoins]
+	if owner := d.containers[id]; id == "" || owner.Status == engine.StatusRunning || owner.Status == engine.StatusPaused {
+		return ""
+	}
+	return "the container whose network this replica shared (network_mode) has stopped"
+}
+
+// CleanIndex returns the latest raft index at which all ended replicas had released their addresses
+// on this node: none had a running container or a start in progress. The addresses of a replica
+// that had ended by that index can be reused. CleanIndex returns 0 if the agent has not seen such a
+// state since it started.
+func (a *Agent) CleanIndex() uint64 { return a.clean.Load() }
+
+// clean reports whether all ended and unknown replicas have released their addresses on this node.
+// Containers that have exited or never started have no address.
+func (in *input) clean() bool {
+	alive := make(map[string]bool, len(in.assigned))
+	for i := range in.assigned {
+		alive[in.assigned[i].ID] = !in.assigned[i].Phase.Final()
+	}
+	for _, c := range in.containers {
+		if c.Status != engine.StatusCreated && c.Status != engine.StatusExited && !alive[c.Labels[engine.LabelReplica]] {
+			return false
+		}
+	}
+	for key, m := range in.memory {
+		if m.busy == actStart && !alive[key] {
+			return false
+		}
+	}
+	return true
+}

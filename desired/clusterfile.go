@@ -1,11 +1,14 @@
 package desired
 
 import (
+	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/desired/limit"
 	"github.com/jaco-sh/jaco/desired/yamlschema"
 )
 
@@ -238,4 +241,160 @@ func readSums(v *value, name string, rep *report) map[string]string {
 		}
 	}
 	return sums
+}
+
+// Cluster is the parsed cluster.yaml.
+type Cluster struct {
+	Nodes        map[string]NodeSettings
+	SyncInterval time.Duration // 0 means DefaultSyncInterval
+	// MaxPrune is the number of deployments that one push may remove without root approval. 0 means
+	// a third of the deployments, but at least one.
+	MaxPrune   int
+	Registries []Registry `json:",omitempty"` // sorted by prefix
+	// Notifications configures the cluster's notifications. It is nil if none are configured.
+	Notifications *Notifications `json:",omitempty"`
+	// Ingress holds the cluster-wide ingress settings. Nil selects the defaults.
+	Ingress *Ingress `json:",omitempty"`
+	// Networks are the cluster's shared networks, sorted by name. Deployments join them as external
+	// networks.
+	Networks []SharedNetwork `json:",omitempty"`
+	// Backup is nil if backups are not configured.
+	Backup *Backup `json:",omitempty"`
+	// NoRebalance disables rebalancing for all services.
+	NoRebalance bool `json:",omitempty"`
+	// Upgrade is the version that nodes upgrade themselves to. If it is nil, each node keeps its
+	// version.
+	Upgrade *Upgrade `json:",omitempty"`
+	// Metrics is nil if the metrics listener is disabled.
+	Metrics *Metrics `json:",omitempty"`
+	// Reschedule is nil if the defaults apply. See RescheduleDelay.
+	Reschedule *Reschedule `json:",omitempty"`
+	// SharedPaths lists the host paths that have the same content on every node.
+	SharedPaths []string `json:",omitempty"`
+	// NearLimits lists the limits that the file has almost reached.
+	NearLimits limit.Warnings `json:"-"`
+}
+
+// SharedNetwork is a network that belongs to no deployment.
+type SharedNetwork struct {
+	Name     string // the name on the engine
+	Internal bool
+}
+
+// NodeSettings are the settings of one node in cluster.yaml.
+type NodeSettings struct {
+	Labels map[string]string
+	// Availability controls placement on the node. "" means NodeActive.
+	Availability NodeAvailability
+	// Ingress selects whether the node serves routes. See Cluster.IngressNode for the default.
+	Ingress *bool `json:",omitempty"`
+}
+
+// NodeAvailability controls whether replicas are placed on a node.
+type NodeAvailability string
+
+// The availabilities of a node.
+const (
+	NodeActive NodeAvailability = "active"
+	// NodePause keeps the node's replicas running, but places no new replicas on it.
+	NodePause NodeAvailability = "pause"
+	// NodeDrain places no new replicas on the node, and moves its replicas elsewhere where
+	// possible.
+	NodeDrain NodeAvailability = "drain"
+	// NodeRemoved removes the node from the cluster. Its certificate is no longer accepted, and its
+	// replicas are placed elsewhere.
+	NodeRemoved NodeAvailability = "removed"
+)
+
+// engineNetworks are Docker's predefined networks.
+var engineNetworks = []string{"bridge", "host", "none"}
+
+// readSharedNetworks reads the networks section of cluster.yaml. Deployments join these networks
+// with external: true.
+func readSharedNetworks(v *value, name string, rep *report) []SharedNetwork {
+	rep.expect(name, yamlschema.Of(yamlschema.Object))
+	if v.shape != mapping {
+		rep.addf(v.line, name, "must be a mapping of network names")
+		return nil
+	}
+	var out []SharedNetwork
+	for _, e := range v.entries {
+		here := join(name, e.key)
+		switch {
+		case len(e.key) > maxEngineName || !objectName.MatchString(e.key):
+			rep.addf(e.line, here, "invalid network name: use at most %d letters, digits, . _ and -", maxEngineName)
+		case slices.Contains(engineNetworks, e.key) || strings.HasPrefix(e.key, enginePrefix) || strings.Contains(e.key, bridgeMark):
+			rep.addf(e.line, here, "the name is reserved by Docker or JACO; choose another name")
+		}
+		n := SharedNetwork{Name: e.key}
+		if !e.value.isNull() {
+			rep.fields(e.value, here, map[string]func(entry, string){
+				"internal": func(e entry, name string) { n.Internal = rep.boolean(e.value, name) },
+			})
+		}
+		out = append(out, n)
+	}
+	slices.SortFunc(out, func(a, b SharedNetwork) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}
+
+// The bounds and the default of reschedule.after in cluster.yaml.
+const (
+	MinRescheduleDelay     = 4 * time.Second
+	MaxRescheduleDelay     = 5 * time.Minute
+	DefaultRescheduleDelay = 10 * time.Second
+)
+
+// Reschedule configures when the replicas of a failed node are replaced.
+type Reschedule struct {
+	// After is how long a node may send no heartbeat before it becomes Down.
+	After time.Duration
+}
+
+// RescheduleDelay returns how long the named node may send no heartbeat before its replicas are
+// replaced. It is 0 for a drained or removed node, whose replicas are meant to move anyway.
+func (c *Cluster) RescheduleDelay(node string) time.Duration {
+	switch availability := c.Nodes[node].Availability; {
+	case availability == NodeDrain || availability == NodeRemoved:
+		return 0
+	case c.Reschedule != nil:
+		return c.Reschedule.After
+	}
+	return DefaultRescheduleDelay
+}
+
+func readReschedule(v *value, name string, rep *report) *Reschedule {
+	r := &Reschedule{}
+	ok := rep.fields(v, name, map[string]func(entry, string){
+		"after": func(e entry, name string) {
+			r.After = readDuration(e.value, name, MinRescheduleDelay, MaxRescheduleDelay, rep)
+		},
+	})
+	if !ok {
+		return nil
+	}
+	rep.required(v, name, "after")
+	return r
+}
+
+// Upgrade is the jacod version that all nodes should run, and its download location.
+type Upgrade struct {
+	Version string
+	// URL locates the binary. ArchMark in it is replaced with the node's architecture.
+	URL string
+	// SHA256 maps an architecture such as "amd64" to the binary's hex-encoded checksum.
+	SHA256 map[string]string
+	// Insecure allows http.
+	Insecure bool `json:",omitempty"`
+}
+
+// ArchMark is the placeholder for the architecture in Upgrade.URL.
+const ArchMark = "{arch}"
+
+// Equal reports whether two upgrades are the same. Either may be nil.
+func (u *Upgrade) Equal(other *Upgrade) bool {
+	if u == nil || other == nil {
+		return u == other
+	}
+	return u.Version == other.Version && u.URL == other.URL && u.Insecure == other.Insecure && maps.Equal(u.SHA256, other.SHA256)
 }

@@ -1,7 +1,9 @@
 package desired
 
 import (
+	"bytes"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"time"
@@ -117,4 +119,84 @@ func (r *Route) Equal(o *Route) bool {
 		r.Timeout == o.Timeout && r.IdleTimeout == o.IdleTimeout && r.MaxBody == o.MaxBody &&
 		slices.Equal(r.Allow, o.Allow) && r.ProxyProtocol == o.ProxyProtocol && r.LocalFirst == o.LocalFirst &&
 		r.Auth.Equal(o.Auth) && r.Options.Equal(o.Options) && r.File == o.File && r.Line == o.Line
+}
+
+// RouteAuth is the login that a route requires. Exactly one field is set. Its JSON encoding is part
+// of edgestate.State, so fields may be added but never renamed.
+type RouteAuth struct {
+	// Basic names an entry under secrets in the compose file, which is an encrypted htpasswd file.
+	Basic   string       `json:"basic,omitempty"`
+	Forward *ForwardAuth `json:"forward,omitempty"`
+	OIDC    *OIDCRule    `json:"oidc,omitempty"`
+}
+
+// ForwardAuth describes a service that admits or refuses each request of a route.
+type ForwardAuth struct {
+	// Deployment is empty if the service is in the route's own deployment.
+	Deployment string `json:"deployment,omitempty"`
+	Service    string `json:"service"`
+	Port       uint16 `json:"port"` // the container port
+	Path       string `json:"path"` // starts with "/", and may have a query
+	// Headers are copied from the auth service's response to the admitted request. The names are
+	// canonical and sorted.
+	Headers []string `json:"headers,omitempty"`
+}
+
+// Equal reports whether two logins are identical. Either may be nil.
+func (a *RouteAuth) Equal(o *RouteAuth) bool { return a == o || reflect.DeepEqual(a, o) }
+
+// RouteOptions holds the optional behavior of an HTTP route, except for its login. Its JSON encoding
+// is part of edgestate.State, so fields may be added but never renamed.
+type RouteOptions struct {
+	// RedirectTo is the domain to which the route redirects all requests. The compiler adds such a
+	// route for each entry of redirect_from, so the entry has a certificate and an owner like any other
+	// domain. The route names the service of its target, but never sends it a request.
+	RedirectTo string `json:"redirect_to,omitempty"`
+	// Headers changes responses, and RequestHeaders changes requests. Both are sorted by name.
+	Headers        []HeaderEdit `json:"headers,omitempty"`
+	RequestHeaders []HeaderEdit `json:"request_headers,omitempty"`
+	// Compress compresses text responses with zstd or gzip.
+	Compress bool `json:"compress,omitempty"`
+	// Sticky uses a cookie to send all requests of a client to the same replica.
+	Sticky bool `json:"sticky,omitempty"`
+	// RateLimit applies to each client on each ingress node. The zero value means no limit.
+	RateLimit RateLimit `json:"rate_limit,omitzero"`
+	// UnavailablePage is served if no replica is available. The zero value selects the default text.
+	UnavailablePage Page `json:"unavailable_page,omitzero"`
+}
+
+// HeaderEdit sets or removes one HTTP header.
+type HeaderEdit struct {
+	Name  string `json:"name"`            // in canonical form, such as X-Frame-Options
+	Value string `json:"value,omitempty"` // "" removes the header
+}
+
+// RateLimit is a token bucket that holds Requests tokens, and refills completely within Period.
+type RateLimit struct {
+	Requests int           `json:"requests"`
+	Period   time.Duration `json:"period"`
+}
+
+// Page is a file of the deployment that the ingress serves itself.
+type Page struct {
+	ContentType string `json:"content_type"`
+	Body        []byte `json:"body"`
+}
+
+// Equal reports whether o and p are identical. Either may be nil.
+func (o *RouteOptions) Equal(p *RouteOptions) bool {
+	if o == nil || p == nil || o == p {
+		return o == p
+	}
+	return o.RedirectTo == p.RedirectTo && slices.Equal(o.Headers, p.Headers) && slices.Equal(o.RequestHeaders, p.RequestHeaders) &&
+		o.Compress == p.Compress && o.Sticky == p.Sticky && o.RateLimit == p.RateLimit &&
+		o.UnavailablePage.ContentType == p.UnavailablePage.ContentType && bytes.Equal(o.UnavailablePage.Body, p.UnavailablePage.Body)
+}
+
+// RedirectTo returns the domain to which the route redirects, or "" if the route leads to its service.
+func (r *Route) RedirectTo() string {
+	if r.Options == nil {
+		return ""
+	}
+	return r.Options.RedirectTo
 }

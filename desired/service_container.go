@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -281,4 +282,123 @@ func (b *builder) pullPolicy(svc types.ServiceConfig) PullPolicy {
 	b.failf([]string{"services", svc.Name, "pull_policy"}, "%s", refused(notPlanned,
 		fmt.Sprintf("%s is not one of always, missing, if_not_present, never", quoted(svc.PullPolicy))))
 	return PullMissing
+}
+
+// runtimeNamespaces are the annotation namespaces that containerd, its plugins and the common OCI
+// runtimes interpret. Whole namespaces are listed, so that keys added to them later are covered.
+var runtimeNamespaces = []string{
+	"bundle", "org.systemd", "org.criu", "org.opencontainers", // runc
+	"run.oci", "krun", "module.wasm", "org.youki", // crun, youki
+	"io.containerd", "containerd.io", "io.kubernetes", "io.cri-o", "io.containers", "io.podman", "com.docker", "org.mobyproject",
+	"io.katacontainers", "com.github.containers", "dev.gvisor", "com.urunc", "io.microsoft", "com.nvidia", "nvidia.com", "io.nestybox",
+}
+
+// pluginDomains are the domains of annotations, written DOMAIN/NAME, that inject devices and mounts.
+var pluginDomains = []string{"cdi.k8s.io", "nri.io", "noderesource.dev"}
+
+// annotations returns a service's annotations and records the privileges that they need. With a
+// runtime other than the default, every annotation needs a privilege, because JACO does not know
+// which keys that runtime interprets.
+func (b *builder) annotations(svc types.ServiceConfig) map[string]string {
+	otherRuntime := svc.Runtime != "" && svc.Runtime != "runc"
+	for _, key := range slices.Sorted(maps.Keys(svc.Annotations)) {
+		if otherRuntime || isRuntimeAnnotation(key) {
+			b.need(privilegeAnnotation+key, "the container runtime may act on this annotation", "services", svc.Name, "annotations", key)
+		}
+	}
+	return svc.Annotations
+}
+
+// isRuntimeAnnotation reports whether a key is in a namespace that a known runtime interprets.
+func isRuntimeAnnotation(key string) bool {
+	domain, _, _ := strings.Cut(strings.ToLower(key), "/")
+	if strings.HasPrefix(domain, "org.opencontainers.image.") { // descriptive metadata
+		return false
+	}
+	return slices.ContainsFunc(runtimeNamespaces, func(n string) bool { return strings.HasPrefix(domain+".", n+".") }) ||
+		slices.ContainsFunc(pluginDomains, func(d string) bool { return strings.HasSuffix("."+domain, "."+d) })
+}
+
+// Hook is a command that runs inside a container after it starts or before it stops.
+type Hook struct {
+	Command     []string
+	User        string            `json:",omitempty"` // "" means the container's user
+	WorkingDir  string            `json:",omitempty"`
+	Environment map[string]string `json:",omitempty"` // added to the container's environment
+	Privileged  bool              `json:",omitempty"`
+}
+
+// hooks reads post_start or pre_stop of a service.
+func (b *builder) hooks(service, field string, hooks []types.ServiceHook) []Hook {
+	var out []Hook
+	for i, h := range hooks {
+		at := []string{"services", service, field, strconv.Itoa(i)}
+		if len(h.Command) == 0 {
+			b.failf(at, "a command is missing")
+		}
+		hook := Hook{Command: h.Command, User: h.User, WorkingDir: h.WorkingDir, Privileged: h.Privileged}
+		for _, name := range slices.Sorted(maps.Keys(h.Environment)) {
+			value, ok := b.variablesAt(append(slices.Clone(at), "environment", name)...)[name]
+			if v := h.Environment[name]; v != nil {
+				value, ok = *v, true
+			}
+			if err := envNameError(name); err != nil {
+				b.failf(append(slices.Clone(at), "environment"), "%s: %s", quoted(name), err)
+			}
+			if ok && hook.Environment == nil {
+				hook.Environment = map[string]string{}
+			}
+			if ok {
+				hook.Environment[name] = value
+			}
+		}
+		if hook.Privileged {
+			b.need(PrivilegePrivileged, whyWeakensIsolation, append(slices.Clone(at), "privileged")...)
+		}
+		out = append(out, hook)
+	}
+	return out
+}
+
+func hookFields(h *Hook) (f encodedFields) {
+	f.texts("command", h.Command)
+	f.text("user", h.User)
+	f.text("working_dir", h.WorkingDir)
+	f.pairs("environment", h.Environment)
+	f.flag("privileged", h.Privileged)
+	return f
+}
+
+// HealthcheckDefaults records which fields of a Healthcheck hold the engine's default because the
+// compose file does not set them. The spec hash covers those defaults, so they cannot be left zero.
+type HealthcheckDefaults struct{ Interval, Timeout, Retries bool }
+
+func healthcheckDefaults(check *types.HealthCheckConfig) HealthcheckDefaults {
+	if check == nil {
+		return HealthcheckDefaults{}
+	}
+	return HealthcheckDefaults{
+		Interval: check.Interval == nil || *check.Interval == 0,
+		Timeout:  check.Timeout == nil || *check.Timeout == 0,
+		Retries:  check.Retries == nil || *check.Retries == 0,
+	}
+}
+
+// DeclaredHealthcheck returns the healthcheck with only the fields that the compose file sets. The
+// engine takes each zero field from the image's HEALTHCHECK.
+func (s *Service) DeclaredHealthcheck() *Healthcheck {
+	if s.Container.Healthcheck == nil {
+		return nil
+	}
+	h := *s.Container.Healthcheck
+	if s.HealthcheckDefaults.Interval {
+		h.Interval = 0
+	}
+	if s.HealthcheckDefaults.Timeout {
+		h.Timeout = 0
+	}
+	if s.HealthcheckDefaults.Retries {
+		h.Retries = 0
+	}
+	return &h
 }

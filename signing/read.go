@@ -1,6 +1,9 @@
 package signing
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // ReadObject reads an object and checks its type and id. The error wraps ErrNotFound if the source
 // does not have the object, ErrTampered if the type or id does not match, and ErrOversized if the
@@ -52,4 +55,77 @@ func ReadTree(src Source, id Hash) ([]TreeEntry, error) {
 		return nil, fmt.Errorf("tree %s: %w", id, err)
 	}
 	return entries, nil
+}
+
+// Read describes an object that was read through a Recorder.
+type Read struct {
+	ID   Hash
+	Type ObjectType
+	Size int // bytes of content, without the header
+}
+
+// Recorder is a Source that records which objects are read. The leader uses it to collect exactly
+// the git objects that are needed to verify and compile a commit. Other nodes can then repeat both
+// steps with only those objects. A Recorder is not safe for concurrent use.
+type Recorder struct {
+	src   Source
+	seen  map[Hash]bool
+	reads []Read
+}
+
+var _ Source = (*Recorder)(nil)
+
+// NewRecorder returns a recorder that reads from src.
+func NewRecorder(src Source) *Recorder {
+	return &Recorder{src: src, seen: make(map[Hash]bool)}
+}
+
+// Object implements Source. Failed reads are not recorded.
+func (r *Recorder) Object(id Hash) (Object, error) {
+	object, err := r.src.Object(id)
+	if err != nil {
+		return Object{}, err
+	}
+	if !r.seen[id] {
+		r.seen[id] = true
+		r.reads = append(r.reads, Read{ID: id, Type: object.Type, Size: len(object.Data)})
+	}
+	return object, nil
+}
+
+// Reads returns the objects that were read, without duplicates, in order of first access.
+func (r *Recorder) Reads() []Read { return r.reads }
+
+// IDs returns the ids of the objects that were read, in the same order as Reads.
+func (r *Recorder) IDs() []Hash {
+	ids := make([]Hash, len(r.reads))
+	for i, read := range r.reads {
+		ids[i] = read.ID
+	}
+	return ids
+}
+
+// Limits for the commits that are read to relate one tagged commit to the branch. They apply to each
+// tag separately, so that the result for a tag does not depend on the other tags.
+const (
+	maxHeadCommits = 2 * approvalReach
+	maxHeadBytes   = 8 << 20
+)
+
+var errHeadTooLarge = errors.New("the tagged commit has too much history")
+
+// limitedSource is a Source that fails with errHeadTooLarge after a number of objects or bytes.
+type limitedSource struct {
+	src            Source
+	objects, bytes int // how many may still be read
+}
+
+// Object implements Source.
+func (l *limitedSource) Object(id Hash) (Object, error) {
+	if l.objects--; l.objects < 0 || l.bytes < 0 {
+		return Object{}, errHeadTooLarge
+	}
+	object, err := l.src.Object(id)
+	l.bytes -= len(object.Data)
+	return object, err
 }

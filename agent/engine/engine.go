@@ -363,3 +363,44 @@ func (a Account) GoString() string { return a.Username }
 // ClockSlack is the largest time difference for which the wall clock is trusted to order two
 // timestamps. A larger difference may mean that the clock was set back.
 const ClockSlack = 10 * time.Second
+
+// PortChecker is implemented by an Engine that can check the TCP ports of a container.
+type PortChecker interface {
+	// CheckPorts checks which of the given ports accept connections at an address of a running
+	// container. It must be cheap, and must work while the engine is unreachable. An error means that
+	// the state of the ports is unknown.
+	CheckPorts(ctx context.Context, c Container, address netip.Addr, ports []uint16) (PortCheck, error)
+}
+
+// PortCheck is the result of PortChecker.CheckPorts.
+type PortCheck struct {
+	// Open lists the requested ports that accept connections.
+	Open []uint16
+	// Loopback lists the requested ports on which the container listens only on a loopback address.
+	Loopback []uint16
+	// Other lists the remaining ports on which the container listens.
+	Other []uint16
+}
+
+// ExecWatcher is implemented by an Engine that can report the use of docker exec.
+type ExecWatcher interface {
+	// WatchExecs calls report for each command that starts in one of JACO's containers, except
+	// healthchecks and the commands that this Engine runs. It reconnects whenever the engine is
+	// lost, and returns when ctx ends. Call it at most once.
+	WatchExecs(ctx context.Context, report func(ManualExec))
+}
+
+// ManualExec is a command that neither JACO nor the engine started.
+type ManualExec struct {
+	Time time.Time
+	// Container is the container's name. Deployment, Service and Replica are empty for the
+	// temporary container of a restore.
+	Container                    string
+	Deployment, Service, Replica string
+	// Program is the command's name, or "" if it has no printable name. It never includes
+	// arguments, which can hold passwords.
+	Program string
+	// Uncertain is set if the container could not be inspected, so the command may have been its
+	// healthcheck.
+	Uncertain bool
+}

@@ -2,6 +2,8 @@ package engine
 
 import (
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -31,4 +33,46 @@ const LabelScratch = "sh.jaco.scratch"
 // keeps a replica from having two containers.
 func ContainerName(r cluster.Replica) string {
 	return fmt.Sprintf("jaco_%s_%s_%d_%s", r.Deployment, r.Service, r.Slot, r.ID)
+}
+
+// The engine copies an image's labels to a container unless the create request sets the same
+// keys. This file keeps an image from choosing the labels that JACO acts on.
+
+// containerLabels are all labels that JACO reads from containers.
+var containerLabels = []string{
+	LabelCluster, LabelDeployment, LabelService, LabelSlot, LabelReplica, LabelRevision, LabelSpec, LabelJoins, LabelPreStop, LabelScratch,
+}
+
+// MaskImageLabels prevents a container from inheriting JACO's labels from its image. It adds an
+// empty value for each such label that is missing from the map, and returns the same map.
+func MaskImageLabels(labels map[string]string) map[string]string {
+	for _, key := range containerLabels {
+		if _, set := labels[key]; !set {
+			labels[key] = ""
+		}
+	}
+	return labels
+}
+
+// The name of a temporary container begins with one of these prefixes.
+const (
+	VerifyPrefix  = "jaco-scratch_"
+	RestorePrefix = "jaco-restore_"
+)
+
+// TrustedLabels returns a container's labels, without any JACO label that must have been inherited
+// from the image. Earlier releases did not mask image labels, and their containers may still run.
+// The decision is based on the container's name and network mode, which an image cannot choose.
+//
+// An Engine applies TrustedLabels to every container that it reports. An inherited LabelPreStop is
+// not detected here, but where that label is used.
+func TrustedLabels(name, networkMode string, labels map[string]string) map[string]string {
+	temporary := strings.HasPrefix(name, VerifyPrefix) || strings.HasPrefix(name, RestorePrefix)
+	trusted := maps.Clone(labels)
+	for _, key := range containerLabels {
+		if temporary != (key == LabelScratch) || key == LabelJoins && networkMode != "container:"+labels[key] {
+			delete(trusted, key)
+		}
+	}
+	return trusted
 }

@@ -1,0 +1,151 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// mountRetryDelay is how long a replica waits before its bind sources are checked again.
+const mountRetryDelay = 5 * time.Second
+
+// checkSources checks that the host disks behind a container's mounts of the given kind are
+// mounted. If a disk is missing, the error makes the start wait instead of failing. The replica
+// thus stays on this node, and starts as soon as the disk is back.
+func (x *executor) checkSources(ctx context.Context, spec engine.ContainerSpec, kind desired.MountKind) error {
+	checker, ok := x.engine.(engine.SourceChecker)
+	if !ok {
+		return nil
+	}
+	spec.Container.Mounts = slices.DeleteFunc(slices.Clone(spec.Container.Mounts), func(m desired.Mount) bool { return m.Kind != kind })
+	if err := x.do(ctx, 0, func(ctx context.Context) error { return checker.CheckSources(ctx, spec) }); err != nil {
+		return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{err}}
+	}
+	return nil
+}
+
+// checkHostPaths makes the first start after a reboot wait if a writable host path has lost its data. A
+// service may empty its own directory, so later starts are not checked, nor is the start after an update.
+func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
+	inspector, ok := x.engine.(engine.PathInspector)
+	if !ok {
+		return nil
+	}
+	snapshot := x.state.Read()
+	for _, h := range snapshot.HostPaths() {
+		writes := slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool {
+			return w.Deployment == a.replica.Deployment && w.Service == a.replica.Service
+		})
+		if _, checked := x.checkedPaths.Load(h.Path); checked || h.Node != x.cfg.Node || h.Content != cluster.PathFilled || !writes {
+			continue
+		}
+		var last cluster.Replica
+		for _, r := range snapshot.ReplicasOnNode(x.cfg.Node) {
+			if r.Deployment == a.replica.Deployment && r.Service == a.replica.Service && !r.StartedAt.IsZero() && r.CreateIndex >= last.CreateIndex {
+				last = r
+			}
+		}
+		if last.Phase != cluster.Stopped && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
+			return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{fmt.Errorf(
+				"host path %s had data, but is empty now; mount its disk or put the data back, or to start empty, create any file in it", h.Path)}}
+		}
+		x.checkedPaths.Store(h.Path, true)
+	}
+	return nil
+}
+
+// completeSpec fills in the parts of a spec that are specific to this node and replica: template
+// values, secrets and repository files. It then prepares the mounts. The volumes must exist.
+func (x *executor) completeSpec(ctx context.Context, a *action, spec *engine.ContainerSpec) error {
+	if err := x.expandTemplates(a, spec); err != nil {
+		return err
+	}
+	if err := x.do(ctx, 0, func(ctx context.Context) error { return x.secrets.provide(ctx, *a, spec) }); err != nil {
+		return err
+	}
+	if err := x.files.provide(*a, spec); err != nil {
+		return err
+	}
+	preparer, ok := x.engine.(engine.MountPreparer)
+	if !ok {
+		return nil
+	}
+	folders := dataFolders(a.accepted.Desired, a.service)
+	err := x.do(ctx, 0, func(ctx context.Context) error { return preparer.PrepareMounts(ctx, spec, folders) })
+	return x.classifyEngineError(ctx, a.runsOnce(), "cannot prepare the mounts", err)
+}
+
+// dataFolders returns the service's volumes that replace relative bind mounts, by name.
+func dataFolders(d *desired.Deployment, s *desired.Service) map[string]engine.DataFolder {
+	var folders map[string]engine.DataFolder
+	for i := range d.Volumes {
+		v := &d.Volumes[i]
+		if !v.Folder || v.External || !slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Volume == v.Name }) {
+			continue
+		}
+		var folder engine.DataFolder
+		for j := range d.Services {
+			other := &d.Services[j]
+			if other.Name != s.Name && slices.ContainsFunc(other.Container.Mounts, func(m desired.Mount) bool { return m.Volume == v.Name && !m.ReadOnly }) {
+				folder.OtherUsers = append(folder.OtherUsers, other.Container.User)
+			}
+		}
+		if folders == nil {
+			folders = map[string]engine.DataFolder{}
+		}
+		folders[v.Name] = folder
+	}
+	return folders
+}
+
+// MountedFiles writes files from the fleet repository to a place where the engine can mount them.
+// It may be used concurrently for different replicas.
+type MountedFiles interface {
+	// Put replaces the files of a replica and returns the path of each mount. After an error, the
+	// replica has no files.
+	Put(replica string, mounts []desired.Mount) (paths []string, err error)
+	replicaStore
+}
+
+// fileKeeper manages the files that replicas mount from the fleet repository. If the field files is
+// nil, replicas with such mounts cannot start.
+type fileKeeper struct {
+	files MountedFiles
+	replicaFiles
+}
+
+func newFileKeeper(files MountedFiles) *fileKeeper {
+	return &fileKeeper{files: files, replicaFiles: replicaFiles{store: files, held: map[string]bool{}}}
+}
+
+// provide writes a replica's files and adds their paths to spec.
+func (k *fileKeeper) provide(a action, spec *engine.ContainerSpec) error {
+	var mounts []desired.Mount
+	for _, m := range spec.Container.Mounts {
+		if m.Kind == desired.FilesMount {
+			mounts = append(mounts, m)
+		}
+	}
+	if len(mounts) == 0 {
+		return nil
+	}
+	if k.files == nil {
+		return errors.New("this node has no directory for files mounted from the fleet repository")
+	}
+	k.hold(a.replica.ID)
+	paths, err := k.files.Put(a.replica.ID, mounts)
+	if err != nil {
+		return err
+	}
+	spec.Files = map[string]string{}
+	for i, m := range mounts {
+		spec.Files[m.Target] = paths[i]
+	}
+	return nil
+}
