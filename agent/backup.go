@@ -79,9 +79,7 @@ func (k *backupKeeper) startDue(ctx context.Context) time.Time {
 		}
 		if slices.ContainsFunc(set.Runs, func(r *backup.Run) bool { return k.scratch.fence.blockReason([]string{r.DockerName}) != "" }) {
 			// The volume may have failed over to another node.
-			if again := time.Now().Add(fenceCheckInterval); wake.IsZero() || again.Before(wake) {
-				wake = again
-			}
+			wake = backup.Earliest(wake, time.Now().Add(fenceCheckInterval))
 			continue
 		}
 		for _, r := range set.Runs {

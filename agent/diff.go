@@ -436,10 +436,7 @@ func (d *differ) runningReport(r cluster.Replica, c *engine.Container) cluster.R
 
 // planStrayRemoval plans the removal of a container that matches no assignment.
 func (d *differ) planStrayRemoval(c *engine.Container) {
-	key := c.Labels[engine.LabelReplica]
-	if key == "" {
-		key = "container:" + c.ID
-	}
+	key := cmp.Or(c.Labels[engine.LabelReplica], "container:"+c.ID)
 	d.addAction(action{kind: actRemove, key: key, container: c, view: d.view, why: "no assignment"})
 }
 

@@ -46,9 +46,7 @@ func (l *loop) onEvent(e engine.Event) {
 			l.containers[e.Container] = known
 		}
 		l.update(e.Replica, func(m *memory) {
-			if e.Time.After(m.events.missedAt) {
-				m.events.missedAt = e.Time
-			}
+			m.events.missedAt = latest(e.Time, m.events.missedAt)
 		})
 		return // the action inspects the container itself; onActionResult catches missed events
 	}

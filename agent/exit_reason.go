@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -34,10 +35,7 @@ const exitedWithZero = "exited with code 0"
 // stop by the preceding engine events, because a crash produces no signal event. byShutdown is true
 // if the container ended because the engine or the machine shut down.
 func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome {
-	code := c.ExitCode
-	if code == 0 {
-		code = seen.exitCode
-	}
+	code := cmp.Or(c.ExitCode, seen.exitCode)
 	o := outcome{phase: cluster.Failed, exitCode: code}
 	died := seen.diedAt
 	signalled := !died.IsZero() &&

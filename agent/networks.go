@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,10 +153,7 @@ func (r *bridgeAllocator) update(containers map[string]engine.Container, startin
 		if c.Status.Ended() {
 			continue // an exited container has no address
 		}
-		key := c.Labels[engine.LabelReplica]
-		if key == "" {
-			key = "container:" + id
-		}
+		key := cmp.Or(c.Labels[engine.LabelReplica], "container:"+id)
 		for name := range c.Networks {
 			if seen[name] == nil {
 				seen[name] = map[string]bool{}

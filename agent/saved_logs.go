@@ -137,9 +137,7 @@ func (x *executor) copyLog(ctx context.Context, c *engine.Container, tail int, u
 			}
 			read.lines++
 			read.records += l.Records()
-			if l.Time.After(read.last) {
-				read.last = l.Time
-			}
+			read.last = latest(l.Time, read.last)
 			return line(l)
 		})
 		if err == nil && read.last.Before(until) {

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 )
@@ -85,9 +86,7 @@ func (s *loginSections) addTo(cluster *Cluster) {
 	if s.dashboard == nil && s.oidc == nil {
 		return
 	}
-	if cluster.Ingress == nil {
-		cluster.Ingress = &Ingress{}
-	}
+	cluster.Ingress = cmp.Or(cluster.Ingress, &Ingress{})
 	if s.dashboard != nil && s.dashboard.Login == LoginOIDC {
 		s.dashboard.Users = *s.dashboardUsers
 	}

@@ -405,8 +405,7 @@ func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deploymen
 			rep.forFile(at.file).addf(at.line, at.field, "refused: deployment %s keeps the data of its volume %s in %s; write `%s`",
 				deployment, quoted(volume), had.EngineVolume(volume), write)
 		}
-		var problems Problems
-		if errors.As(rep.err(), &problems) {
+		if problems, ok := errors.AsType[Problems](rep.err()); ok {
 			c.refused[name] = problems
 		}
 	}
@@ -452,8 +451,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	if rep.err() == nil { // any other conflict has a more specific message
 		c.checkStricterOwners(name, rep)
 	}
-	var problems Problems
-	_ = errors.As(rep.err(), &problems) // the error is always of this type
+	problems, _ := errors.AsType[Problems](rep.err()) // the error is always of this type
 	return problems
 }
 

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -33,12 +34,7 @@ type Change struct {
 // Diff returns the changes between two revisions, sorted by service and kind. A nil argument means
 // that the deployment does not exist.
 func Diff(old, new *Deployment) []Change {
-	if old == nil {
-		old = &Deployment{}
-	}
-	if new == nil {
-		new = &Deployment{}
-	}
+	old, new = cmp.Or(old, &Deployment{}), cmp.Or(new, &Deployment{})
 	names := map[string]bool{}
 	for _, d := range []*Deployment{old, new} {
 		for _, s := range d.Services {

@@ -311,12 +311,7 @@ func (b *builder) devices(svc types.ServiceConfig) []Device {
 	for n, d := range svc.Devices {
 		at := []string{"services", svc.Name, "devices", strconv.Itoa(n)}
 		device := Device{Source: d.Source, Target: d.Target, Permissions: d.Permissions}
-		if device.Target == "" {
-			device.Target = device.Source
-		}
-		if device.Permissions == "" {
-			device.Permissions = "rwm"
-		}
+		device.Target, device.Permissions = cmp.Or(device.Target, device.Source), cmp.Or(device.Permissions, "rwm")
 		switch {
 		case !cleanAbsolute(device.Source) || !cleanAbsolute(device.Target):
 			b.failf(at, "%s is not an absolute device path", quoted(d.Source))

@@ -90,7 +90,9 @@ func (r *report) forFile(file string) *report {
 
 // withLists returns a report for the same file that collects into the given lists.
 func (r *report) withLists(problems *Problems, notes *[]Note) *report {
-	return &report{file: r.file, problems: problems, notes: notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict}
+	other := r.forFile(r.file)
+	other.problems, other.notes = problems, notes
+	return other
 }
 
 func (r *report) addf(line int, field, format string, args ...any) {

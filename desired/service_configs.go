@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strconv"
@@ -39,10 +40,7 @@ func (b *builder) configs(svc types.ServiceConfig, mounts *[]Mount) {
 // fileReference returns the target path, owner and mode of an entry in a service's configs or
 // secrets. A relative target is resolved against the given directory.
 func (b *builder) fileReference(config types.FileReferenceConfig, directory string, steps []string) (target string, file File) {
-	target = config.Target
-	if target == "" {
-		target = config.Source
-	}
+	target = cmp.Or(config.Target, config.Source)
 	if !path.IsAbs(target) {
 		target = path.Join(directory, target)
 	}

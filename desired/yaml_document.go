@@ -187,8 +187,7 @@ func parse(data []byte, rep *report, overrides bool) *value {
 		return nil
 	}
 	if err != nil {
-		var place *lineError
-		if errors.As(err, &place) {
+		if place, ok := errors.AsType[*lineError](err); ok {
 			rep.addf(place.line, "", "%s", place.message)
 		} else {
 			rep.addf(0, "", "%s", err)
@@ -277,8 +276,7 @@ var yamlLine = regexp.MustCompile(`^line ([0-9]+): `)
 
 // yamlError splits a parser error such as "yaml: line 3: did not find …" into line and message.
 func yamlError(err error) (line int, message string) {
-	var place *lineError
-	if errors.As(err, &place) {
+	if place, ok := errors.AsType[*lineError](err); ok {
 		return place.line, place.message
 	}
 	message = strings.TrimPrefix(err.Error(), "yaml: ")

@@ -28,12 +28,9 @@ func (c *Client) ExportFiles(ctx context.Context, place Place, id string, w io.W
 }
 
 func (w *worker) exportFiles(ctx context.Context, repository repo.Repository) error {
-	m, err := w.load(ctx, repository)
+	m, err := w.loadKind(ctx, repository, false)
 	if err != nil {
 		return err
-	}
-	if m.Tags[streamTag] != "" {
-		return wrongKindError(w.ID, true)
 	}
 	out := bufio.NewWriterSize(w.stdout, holeSize)
 	if err := exportEntry(ctx, repository, "", m.RootEntry, out); err != nil {

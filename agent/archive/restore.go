@@ -43,12 +43,9 @@ func copyEntry(ctx context.Context, repository repo.Repository, entry *snapshot.
 }
 
 func (w *worker) restoreFiles(ctx context.Context, repository repo.Repository) error {
-	m, err := w.load(ctx, repository)
+	m, err := w.loadKind(ctx, repository, false)
 	if err != nil {
 		return err
-	}
-	if m.Tags[streamTag] != "" {
-		return wrongKindError(w.ID, true)
 	}
 	r := newRestorer(w.Directory, func(ctx context.Context, entry *snapshot.DirEntry, w io.Writer) error {
 		return copyEntry(ctx, repository, entry, w)
@@ -237,12 +234,9 @@ func restoreError(at string, err error) error {
 }
 
 func (w *worker) restoreStream(ctx context.Context, repository repo.Repository) error {
-	m, err := w.load(ctx, repository)
+	m, err := w.loadKind(ctx, repository, true)
 	if err != nil {
 		return err
-	}
-	if m.Tags[streamTag] == "" {
-		return wrongKindError(w.ID, false)
 	}
 	var file *snapshot.DirEntry
 	err = readDirectory(ctx, repository, m.RootEntry.ObjectID, func(entry *snapshot.DirEntry) error {
@@ -266,11 +260,15 @@ func (w *worker) restoreStream(ctx context.Context, repository repo.Repository) 
 
 var _ visitor = (*restorer)(nil)
 
-// wrongKindError returns the error for restoring a stream snapshot as files, or a file snapshot as
-// a stream. The error matches ErrNoSnapshot but has its own text, because the snapshot does exist.
-func wrongKindError(id string, holdsStream bool) error {
-	if holdsStream {
-		return &failure{kind: ErrNoSnapshot, text: "snapshot " + id + " holds the output of a dump command, and cannot be restored as files"}
+// loadKind is like load, but fails unless the snapshot holds a stream, or files, as wanted. That error
+// matches ErrNoSnapshot but has its own text, because the snapshot does exist.
+func (w *worker) loadKind(ctx context.Context, repository repo.Repository, wantStream bool) (*snapshot.Manifest, error) {
+	m, err := w.load(ctx, repository)
+	switch {
+	case err != nil || wantStream == (m.Tags[streamTag] != ""):
+		return m, err
+	case wantStream:
+		return nil, &failure{kind: ErrNoSnapshot, text: "snapshot " + w.ID + " holds files, and cannot be restored as a dump"}
 	}
-	return &failure{kind: ErrNoSnapshot, text: "snapshot " + id + " holds files, and cannot be restored as a dump"}
+	return nil, &failure{kind: ErrNoSnapshot, text: "snapshot " + w.ID + " holds the output of a dump command, and cannot be restored as files"}
 }

@@ -50,8 +50,7 @@ func (e *Engine) readLog(ctx context.Context, idOrName string, tty bool, o engin
 	}
 	defer res.Close()
 	err = decodeLog(res, tty, line)
-	var own *callerError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*callerError](err); ok {
 		return own.err
 	}
 	if ctx.Err() != nil {

@@ -36,7 +36,7 @@ func ContainerName(r cluster.Replica) string {
 }
 
 // The engine copies an image's labels to a container unless the create request sets the same
-// keys. This file keeps an image from choosing the labels that JACO acts on.
+// keys. The functions below keep an image from choosing the labels that JACO acts on.
 
 // containerLabels are all labels that JACO reads from containers.
 var containerLabels = []string{

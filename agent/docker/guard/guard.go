@@ -7,6 +7,7 @@
 package guard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -61,10 +62,7 @@ func (g *Grant) CheckCreate(request client.ContainerCreateOptions) error {
 	if err := checkFields(createFields, request); err != nil {
 		return err
 	}
-	host := request.HostConfig
-	if host == nil {
-		host = &container.HostConfig{}
-	}
+	host := cmp.Or(request.HostConfig, &container.HostConfig{})
 	errs := []error{g.checkIsolation(host), g.checkNetworkMode(host.NetworkMode), g.checkMounts(host), g.checkRuntime(host), g.checkLogging(host.LogConfig)}
 	if request.NetworkingConfig != nil {
 		for name := range request.NetworkingConfig.EndpointsConfig {
