@@ -118,8 +118,9 @@ func (c *copyChecker) compareWithTarget(ctx context.Context, snapshot Snapshot, 
 	return ctx.Err()
 }
 
-// wasLocked reports whether this process has found a locked repository of a volume during a rotation. The end of the
-// rotation does not explain that repository. If found is true, wasLocked records such a finding.
+// wasLocked reports whether this process has ever found, during a rotation, a repository of the volume that no
+// password opens. The finding is kept after the rotation ends, because that repository may still hold newer
+// backups. If found is true, wasLocked records such a finding first.
 func (c *copyChecker) wasLocked(engineName string, found bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,9 +130,10 @@ func (c *copyChecker) wasLocked(engineName string, found bool) bool {
 	return c.locked[engineName]
 }
 
-// isRotating reports whether the cluster secret is being rotated. A cluster that repeats a rotation after a revert
-// gets another secret, so it cannot open the backups that it made in between. At other times, a repository that no
-// password opens may belong to another cluster. So may one in a cluster with environments.
+// isRotating reports whether the cluster secret is being rotated in a cluster without environments. Only then
+// does a repository that no password opens indicate a revert. For example, a cluster rotates its secret, makes
+// backups, and is reverted to the middle of that rotation. It repeats the rotation, gets a different secret, and
+// cannot open those backups. In all other cases, such a repository may belong to another cluster.
 func isRotating(snapshot Snapshot, view *verified.View) bool {
 	secret := snapshot.Secret()
 	return len(view.Environments) == 0 && (view.KeyRequests.Secret > secret.Index || secret.OldValid || secret.BackupKeyUnread)

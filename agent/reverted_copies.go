@@ -39,8 +39,9 @@ func (c *copyChecker) markStarted(ctx context.Context, engineName string, record
 	}
 }
 
-// markSaving sets the mark before a backup is saved, and markSaved sets it afterwards. They keep a mark that
-// could not be compared with the target, unless a backup has replaced it. The receiver may be nil.
+// markSaving sets the mark before a backup is saved, and markSaved sets it afterwards. If the mark could not be
+// compared with the target's backups yet, both leave it unchanged, so that a later check can still detect a
+// revert. Only a successful backup replaces such a mark. The receiver may be nil.
 func (c *copyChecker) markSaving(ctx context.Context, engineName string) {
 	if c != nil && c.targetCheck(engineName) == targetChecked {
 		c.setMark(ctx, engineName, time.Now().Add(saveSlack))

@@ -25,8 +25,9 @@ func (d *differ) planVolumePruning() {
 	}
 }
 
-// hasSettled reports whether a deployment is removed, or its newest revision has converged. Otherwise the commit that
-// removed a volume may be held, and the revision that runs may be too old for the view to have it.
+// hasSettled reports whether a deployment is removed, or its newest revision has converged. Until then, pruning is
+// unsafe. For example, the commit that removes a volume may be held while an older revision still runs and needs
+// the volume. The view may no longer contain that revision, so namedVolumes would miss the volume.
 func (d *differ) hasSettled(deployment string) bool {
 	a := d.view.Deployments[deployment]
 	return a == nil || slices.ContainsFunc(d.deployments, func(s cluster.DeploymentStatus) bool { return s.Name == deployment && s.Converged == a.Revision })

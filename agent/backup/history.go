@@ -109,7 +109,8 @@ func (h *History) Expired(r *Run, now time.Time) []string {
 	}
 	anyway := expiredBackups(confirmed, keep, now)
 	expired := slices.DeleteFunc(expiredBackups(h.Own, keep, now), func(id string) bool { return !slices.Contains(anyway, id) })
-	// A replaced copy on a node that is cut off may have made a later backup.
+	// Keep the newest verified backup of this node's copy, even if newer backups exist. For example, after a
+	// failover the old node may be cut off from the cluster, and still back up its outdated copy.
 	own := slices.DeleteFunc(slices.Clone(h.Own), func(b Info) bool { return b.Engine != r.DockerName || b.Generation != r.Generation })
 	if newest := NewestVerified(own); newest != nil && !h.unconfirmed[newest.ID] {
 		expired = slices.DeleteFunc(expired, func(id string) bool { return id == newest.ID })
