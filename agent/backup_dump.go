@@ -22,7 +22,8 @@ func (k *backupKeeper) saveDump(ctx context.Context, r *backup.Run, contents bac
 	}
 	id := ""
 	for _, c := range all {
-		if c.Status == engine.StatusRunning && c.Labels[engine.LabelCluster] == k.cfg.Cluster && c.Labels[engine.LabelDeployment] == r.Name.Deployment && c.Labels[engine.LabelService] == plan.Service {
+		if c.Status == engine.StatusRunning && c.Labels[engine.LabelCluster] == k.cfg.Cluster &&
+			c.Labels[engine.LabelDeployment] == r.Name.Deployment && c.Labels[engine.LabelService] == plan.Service {
 			id = c.ID
 		}
 	}

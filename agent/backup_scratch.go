@@ -303,7 +303,8 @@ func (s *scratch) stopCleanly(ctx context.Context, id, service string, grace tim
 	case c.ExitCode == exitKilled && c.OOMKilled:
 		return fmt.Errorf("service %s ran out of memory after loading the dump, so its data may be incomplete: raise its memory limit", service)
 	case c.ExitCode == exitKilled:
-		return fmt.Errorf("service %s was killed %s after its stop signal, so the loaded dump may be incomplete: raise stop_grace_period, or set init: true if the service ignores the signal", service, grace)
+		return fmt.Errorf("service %s was killed %s after its stop signal, so the loaded dump may be incomplete: "+
+			"raise stop_grace_period, or set init: true if the service ignores the signal", service, grace)
 	}
 	return nil
 }

@@ -54,7 +54,10 @@ func newBackupLister(a *Agent) *backupLister {
 	if a.Archive == nil {
 		return nil
 	}
-	return &backupLister{node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State, views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{}}
+	return &backupLister{
+		node: a.cfg.Node, cluster: a.cfg.Cluster, archive: a.Archive, state: a.State,
+		views: a.Views, reporter: a.Reporter, recent: map[string]recentListing{},
+	}
 }
 
 // objection returns why this node must not create a volume yet, or "". It relies on its own listing of
@@ -73,7 +76,8 @@ func (l *backupLister) objection(ctx context.Context, deployment string, v *desi
 		report := listed.complete()
 		_ = l.report(ctx, report, w.Cluster) // the objection below does not depend on it, and the next attempt repeats it
 		if report.Listing.At.IsZero() {
-			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup", v.Name, report.Listing.Problem)
+			return fmt.Sprintf("volume %s waits until JACO can check whether it has backups: %s; make the target available, or remove x-jaco-backup",
+				v.Name, report.Listing.Problem)
 		}
 		record, _ := snapshot.Backup(deployment, v.Name)
 		w.Records = slices.Insert(w.Records, 0, report.Update(record))
@@ -236,7 +240,8 @@ func (l *backupLister) report(ctx context.Context, report *cluster.ReportBackupL
 	current := old.At.After(era.Since) && record.Describes(report.DockerName)
 	sameEntry := func(a, b cluster.BackupEntry) bool { return a.At.Equal(b.At) && a.Verification == b.Verification }
 	if ctx.Err() != nil || now.At.IsZero() && (current || old.Problem != "") ||
-		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && record.Target == report.Target && slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
+		current && (!now.At.After(old.At) || old.LockedAt.Equal(now.LockedAt) && record.Target == report.Target &&
+			slices.EqualFunc(record.Entries, report.Entries, sameEntry)) {
 		return ctx.Err()
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)

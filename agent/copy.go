@@ -346,7 +346,8 @@ func movesTo(view *verified.View, v *cluster.Volume, node string) bool {
 			s := &a.Desired.Services[i]
 			owns := v.Unnamed() && name == v.Deployment && s.Name == v.Service &&
 				v.DockerName == unnamedName(cluster.Replica{Deployment: name, Service: s.Name, Slot: v.Slot}, v.Target)
-			if slices.ContainsFunc(verified.VolumesOf(a.Desired, s), func(u verified.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
+			if slices.ContainsFunc(verified.VolumesOf(a.Desired, s),
+				func(u verified.VolumeUse) bool { return u.Node == node && (owns || u.DockerName == v.DockerName) }) {
 				return true
 			}
 		}

@@ -104,7 +104,8 @@ func (x *executor) drain(ctx context.Context, a action) (d actionResult) {
 	err := x.release(ctx, releaseTimeout, request)
 	delay := a.drain.delay
 	if err != nil {
-		d.unconfirmed = fmt.Sprintf("stopping a replica that may still receive requests: the leader did not confirm within %s that its traffic was drained: %v", releaseTimeout, err)
+		d.unconfirmed = fmt.Sprintf("stopping a replica that may still receive requests: the leader did not confirm within %s that its traffic was drained: %v",
+			releaseTimeout, err)
 		delay = max(delay, desired.DefaultDrain)
 	}
 	wait.Sleep(ctx, delay)

@@ -283,7 +283,8 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 	}
 	for _, label := range []string{engine.LabelCluster, engine.LabelReplica, engine.LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
-			return "", false, &finalError{fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: remove or rename that container",
+			return "", false, &finalError{fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: "+
+				"remove or rename that container",
 				spec.Name, shortHash(c.ID))}
 		}
 	}

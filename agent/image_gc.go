@@ -189,7 +189,8 @@ func (k *imageKeeper) pollDisk(ctx context.Context) (full bool) {
 	case err != nil:
 		now = k.pressure
 	case disk.Fault != "":
-		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault), exhausted: true}
+		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s %s, so the node takes no new replicas: check the disk with `dmesg`", disk.Path, disk.Fault),
+			exhausted: true}
 	case disk.Exhausted:
 		now = diskPressure{reason: fmt.Sprintf("the disk that holds %s is full, so the node takes no new replicas: %s", disk.Path, advice), exhausted: true}
 	case disk.Used >= limit:
@@ -280,7 +281,8 @@ func (k *imageKeeper) needed(ctx context.Context, view *verified.View) (map[stri
 // expire returns the pulled images that are due for removal. It also updates the map known: it
 // records when each image became unneeded, and deletes the entries of images that have disappeared
 // or were tagged by another program.
-func expire(known map[string]PulledImage, stored map[string]engine.StoredImage, needed map[string]bool, now time.Time, keep time.Duration) (remove []engine.StoredImage) {
+func expire(known map[string]PulledImage, stored map[string]engine.StoredImage, needed map[string]bool, now time.Time,
+	keep time.Duration) (remove []engine.StoredImage) {
 	for _, id := range slices.Sorted(maps.Keys(known)) {
 		p := known[id]
 		image, there := stored[id]

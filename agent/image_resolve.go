@@ -69,7 +69,8 @@ func (h *imageHistory) resolveAll(ctx context.Context, view *verified.View, stat
 
 // resolveRevision resolves the tags of one deployment's specs that need a record, given the previous
 // attempt. It reports whether the records have changed.
-func (h *imageHistory) resolveRevision(ctx context.Context, a *verified.Accepted, status cluster.DeploymentStatus, last lookupAttempt, answers map[imageKey]pinnedImage) (changed bool) {
+func (h *imageHistory) resolveRevision(ctx context.Context, a *verified.Accepted, status cluster.DeploymentStatus,
+	last lookupAttempt, answers map[imageKey]pinnedImage) (changed bool) {
 	for i := range a.Desired.Services {
 		s := &a.Desired.Services[i]
 		if hasDigest(s.Container.Image) || writesVolume(s) {

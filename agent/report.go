@@ -75,7 +75,8 @@ func newReporter(to Reporter, cfg Config, log *slog.Logger) *reporter {
 // setPending replaces the pending replica reports and the pending volume report, which may be nil.
 // It queues the audit events, which are sent after the reports. The reporter forgets every replica
 // that is missing from the map assigned.
-func (r *reporter) setPending(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes, assigned map[string]bool, events []cluster.Event) {
+func (r *reporter) setPending(now time.Time, reports []cluster.ReplicaReport, volumes *cluster.ReportVolumes,
+	assigned map[string]bool, events []cluster.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wanted := make(map[string]pendingReport, len(reports))

@@ -50,7 +50,8 @@ func diffAlone(in *input, endedByShutdown map[string]bool) *plan {
 		}
 		resumes := m.resumes
 		switch {
-		case c != nil && c.Status == engine.StatusExited && !m.events.dieReceived && (endedByShutdown[c.ID] || c.ExitCode != 0 || s.Restart.Condition == desired.RestartAny):
+		case c != nil && c.Status == engine.StatusExited && !m.events.dieReceived &&
+			(endedByShutdown[c.ID] || c.ExitCode != 0 || s.Restart.Condition == desired.RestartAny):
 			resumes = &resumption{ended: c.ID, addresses: map[string]netip.Addr{}}
 			recorded := r.Addresses.All()
 			for bridge := range c.Networks {

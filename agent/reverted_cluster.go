@@ -140,7 +140,8 @@ func isRotating(snapshot Snapshot, view *verified.View) bool {
 }
 
 // revertedObjection returns why a copy must wait if one of its own backups is newer than its mark, or "".
-func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness, deployment string, v *desired.Volume, held *cluster.Volume, own []verified.CopyBackup) string {
+func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness, deployment string, v *desired.Volume,
+	held *cluster.Volume, own []verified.CopyBackup) string {
 	synced := c.syncedAt(ctx, held)
 	onDisk, _ := c.readMark(ctx, held.DockerName) // x-jaco-home gives a copy a new generation, which the disk gets at its start
 	// Each replica of a service has its own copy, and only one of them is backed up.
@@ -148,7 +149,8 @@ func (c *copyChecker) revertedObjection(ctx context.Context, w *verified.Witness
 		return o.DockerName == held.DockerName && o.Node != held.Node && o.State == cluster.VolumePresent && o.Generation == held.Generation
 	})
 	for _, b := range slices.Backward(own) {
-		ofThisCopy := b.Generation > held.Generation || (b.Generation == held.Generation || b.Generation == onDisk.Generation) && (!hasPeer || b.Branch == held.Branch)
+		ofThisCopy := b.Generation > held.Generation ||
+			(b.Generation == held.Generation || b.Generation == onDisk.Generation) && (!hasPeer || b.Branch == held.Branch)
 		if b.DockerName == held.DockerName && ofThisCopy && !synced.IsZero() && b.At.After(synced) {
 			return w.RevertedObjection(deployment, v, held, synced, b.At)
 		}

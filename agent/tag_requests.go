@@ -42,7 +42,8 @@ func (l *loop) refusedRuns(snapshot Snapshot, in *input, own map[string]*engine.
 			if !found || request.Deployment != r.Deployment || request.Job != r.Service {
 				refused[r.ID] = refusedRun{reason: "no tag requests this run of job " + job, misbehaviour: true}
 			} else if err := l.VerifyTag(&request); err != nil {
-				refused[r.ID] = refusedRun{reason: "this node does not accept the tag " + request.Tag + " for job " + job + ": " + err.Error(), early: errors.Is(err, ErrTooEarly)}
+				refused[r.ID] = refusedRun{reason: "this node does not accept the tag " + request.Tag + " for job " + job + ": " + err.Error(),
+					early: errors.Is(err, ErrTooEarly)}
 			}
 		case len(s.Schedules) == 0:
 			refused[r.ID] = refusedRun{reason: "job " + job + " has no schedule, and no tag requests this run", misbehaviour: true}

@@ -210,7 +210,8 @@ func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 	}
 	var stops sync.WaitGroup
 	for _, c := range all {
-		if c.Labels[engine.LabelCluster] != f.cfg.Cluster || c.Status != engine.StatusRunning && c.Status != engine.StatusPaused || !slices.ContainsFunc(volumes, c.WritesTo) {
+		if c.Labels[engine.LabelCluster] != f.cfg.Cluster || c.Status != engine.StatusRunning && c.Status != engine.StatusPaused ||
+			!slices.ContainsFunc(volumes, c.WritesTo) {
 			continue
 		}
 		f.put(replicaFenced{replica: c.Labels[engine.LabelReplica]})
@@ -218,7 +219,8 @@ func (f *fence) stopWriters(ctx context.Context, volumes []string) {
 			ctx, cancel := context.WithTimeout(ctx, f.cfg.CallTimeout+c.StopGrace)
 			defer cancel()
 			if err := f.Engine.Stop(ctx, c.ID); err != nil && !errors.Is(err, engine.ErrNotFound) {
-				f.Log.Error("cannot stop a container that writes to a volume with failover, although this node lost contact with the cluster", "container", c.Name, "error", err)
+				f.Log.Error("cannot stop a container that writes to a volume with failover, although this node lost contact with the cluster",
+					"container", c.Name, "error", err)
 			}
 		})
 	}

@@ -204,9 +204,11 @@ func inUseError(clusterID, deployment, what string, other *engine.Container) err
 	case other.Labels[engine.LabelReplica] == "":
 		return fmt.Errorf("%s is in use by container %s, which JACO did not create: stop it (docker stop %s)", what, other.Name, other.Name)
 	case other.Labels[engine.LabelCluster] != clusterID:
-		return fmt.Errorf("%s is in use by container %s of another cluster, %s: stop it (docker stop %s)", what, other.Name, other.Labels[engine.LabelCluster], other.Name)
+		return fmt.Errorf("%s is in use by container %s of another cluster, %s: stop it (docker stop %s)",
+			what, other.Name, other.Labels[engine.LabelCluster], other.Name)
 	case other.Labels[engine.LabelDeployment] != deployment:
-		return fmt.Errorf("%s is in use by container %s; waiting for it to stop; if deployment %s keeps it running, run `docker stop -t 60 %[2]s` on this replica's node",
+		return fmt.Errorf("%s is in use by container %s; waiting for it to stop; "+
+			"if deployment %s keeps it running, run `docker stop -t 60 %[2]s` on this replica's node",
 			what, other.Name, other.Labels[engine.LabelDeployment])
 	}
 	return fmt.Errorf("%s is in use by container %s; waiting for it to stop", what, other.Name)

@@ -248,7 +248,8 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 	err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
 	switch {
 	case errors.Is(err, engine.ErrNotFound) && record != nil && record.PinsService():
-		return nil, x.retryLater(fmt.Errorf("volume %s is missing from this node, and JACO will not replace it with an empty volume: see jaco status volumes", v.Name))
+		return nil, x.retryLater(fmt.Errorf("volume %s is missing from this node, and JACO will not replace it with an empty volume: see jaco status volumes",
+			v.Name))
 	case errors.Is(err, engine.ErrNotFound) && !v.External:
 		if why := x.mustNotCreate(a, v, record); why != "" {
 			return nil, x.retryLater(errors.New(why))
@@ -270,7 +271,8 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 // reportOf returns the report on a volume that a start has prepared.
 func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *backup.Info) cluster.VolumeReport {
 	r := cluster.VolumeReport{
-		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
+		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume],
+		Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
 	}
 	if saved != nil && !record.Restored.IsZero() {
 		r.Restored = saved.At

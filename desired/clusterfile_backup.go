@@ -239,9 +239,11 @@ func readS3(v *value, name string, rep *report) *S3Target {
 		return nil
 	}
 	rep.required(v, name, "endpoint", "bucket", "access_key", "secret_key")
-	if u, err := url.Parse(t.Endpoint); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == "" {
+	if u, err := url.Parse(t.Endpoint); err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.User == nil &&
+		strings.Trim(u.Path, "/") == "" && u.RawQuery == "" {
 		if u.Scheme == "http" && !t.Insecure {
-			rep.addf(v.child("endpoint").line, join(name, "endpoint"), "http lets an attacker on the network observe requests and modify stored backups: use https, or add insecure: true")
+			rep.addf(v.child("endpoint").line, join(name, "endpoint"),
+				"http lets an attacker on the network observe requests and modify stored backups: use https, or add insecure: true")
 		}
 		t.Endpoint = u.Host
 	}
@@ -281,7 +283,8 @@ func readSFTP(v *value, name string, rep *report) *SFTPTarget {
 	t.HostKey = strings.TrimSpace(t.HostKey)
 	for line := range strings.Lines(t.HostKey) {
 		if !hostKey.MatchString(strings.TrimSpace(line)) {
-			rep.addf(v.child("host_key").line, join(name, "host_key"), "must be the server's public keys, one per line, as ssh-keyscan prints them but without the host name, such as ssh-ed25519 AAAA…")
+			rep.addf(v.child("host_key").line, join(name, "host_key"),
+				"must be the server's public keys, one per line, as ssh-keyscan prints them but without the host name, such as ssh-ed25519 AAAA…")
 			break
 		}
 	}

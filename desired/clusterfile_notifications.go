@@ -89,7 +89,8 @@ const (
 
 // NoticeKinds returns all kinds, sorted.
 func NoticeKinds() []NoticeKind {
-	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained, NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeRepository, NoticeUpgradeFailed}
+	return []NoticeKind{NoticeAwaiting, NoticeBackup, NoticeCertificate, NoticeConverged, NoticeDegraded, NoticeDrained,
+		NoticeDrift, NoticeJobFailed, NoticeNodeDown, NoticeRefused, NoticeRepository, NoticeUpgradeFailed}
 }
 
 const maxChannels = 16
@@ -225,7 +226,8 @@ func readSecret(v *value, name string, rep *report) string {
 		}
 	}
 	rep.addf(v.line, name, "%s", `must be an armored age file (printf %s "$SECRET" | age -a -r "$(jaco status recipient cluster)"), `+
-		"or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); if you committed a plaintext secret, rotate it, because it stays in the git history")
+		"or a name from secret_files in jacod.yaml (lower-case letters, digits and dashes); "+
+		"if you committed a plaintext secret, rotate it, because it stays in the git history")
 	return ""
 }
 

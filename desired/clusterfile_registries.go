@@ -32,8 +32,9 @@ const (
 var (
 	// registryPrefix matches a host and optional path segments. The host must contain a dot or a
 	// port, or be localhost. Otherwise the engine would treat it as a Docker Hub namespace.
-	registryPrefix = regexp.MustCompile(`^(localhost|[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)+|[a-zA-Z0-9.-]+:[0-9]{1,5}|localhost:[0-9]{1,5})(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$`)
-	registryUser   = regexp.MustCompile(`^[^\s:[:cntrl:]]+$`)
+	registryPrefix = regexp.MustCompile(`^(localhost|[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)+|[a-zA-Z0-9.-]+:[0-9]{1,5}|localhost:[0-9]{1,5})` +
+		`(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$`)
+	registryUser = regexp.MustCompile(`^[^\s:[:cntrl:]]+$`)
 )
 
 // Registry returns the credentials for pulling an image, or nil if the image is pulled anonymously.

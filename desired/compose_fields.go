@@ -217,7 +217,8 @@ func unknownExtension(key string) string {
 		return refused(planned, "not implemented yet; remove it")
 	case "x-jaco-drain", timeoutField, "x-jaco-update":
 		return "only allowed on a service"
-	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-backup", "x-jaco-restore", "x-jaco-ignore-backups", "x-jaco-failover":
+	case "x-jaco-prune", "x-jaco-from", "x-jaco-shared", "x-jaco-home", "x-jaco-node", "x-jaco-backup", "x-jaco-restore",
+		"x-jaco-ignore-backups", "x-jaco-failover":
 		return "only allowed on a volume"
 	}
 	return "unknown field"

@@ -211,7 +211,8 @@ func (m *merger) removeRedefined(service *value, name string) {
 		unique(v, key)
 		for i, item := range all {
 			if kept := last[key(item)]; field != "ports" && contentKey(kept) != contentKey(item) {
-				m.rep.notef(item.line, fmt.Sprintf("%s.%s[%d]", name, field, i), "ignored: line %d redefines this entry, and the later entry wins, as in docker compose", kept.line&lineMask)
+				m.rep.notef(item.line, fmt.Sprintf("%s.%s[%d]", name, field, i), "ignored: line %d redefines this entry, and the later entry wins, as in docker compose",
+					kept.line&lineMask)
 			}
 		}
 	}

@@ -472,7 +472,8 @@ func (c *conflictResolver) reportUnshared(name string, domains []unsharedDomain,
 		privileges = append(privileges, d.privilege)
 	}
 	first := domains[0]
-	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privileges...), "%s", first.message)
+	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privileges...), "%s",
+		first.message)
 	for _, d := range domains[1:] {
 		rep.forFile(d.at.file).addf(d.at.line, d.at.field, "%s, which the same `allow` entry grants", d.message)
 	}
@@ -484,7 +485,8 @@ func (c *conflictResolver) checkClusterDomains(name string, rep *report) {
 		what := resource{resourceDomain, domain}
 		_, had := c.active[name][what]
 		if own, wants := c.next[name][what]; wants && !had {
-			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another domain", quoted(what.name), field)
+			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another domain",
+				quoted(what.name), field)
 		}
 	}
 }
@@ -519,7 +521,8 @@ func conflictMessage(what resource, own declaration, holder string, at declarati
 			quoted(what.name), holder, at)
 	case resourceDomain:
 		if own.tls != at.tls {
-			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting", quoted(what.name), at.tls, holder, at)
+			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting",
+				quoted(what.name), at.tls, holder, at)
 		}
 		return ""
 	case resourceVolume:
@@ -540,7 +543,8 @@ func volumeConflictMessage(own declaration, holder string, at declaration) strin
 	case own.from != "" && at.from != "":
 		return fmt.Sprintf("refused: deployment %s has already taken over the volume %s%s, and only one deployment can own a volume", holder, quoted(own.from), at)
 	case own.own && at.from != "":
-		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; rename the volume here, or remove x-jaco-from from that deployment first", holder, at)
+		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; rename the volume here, or remove x-jaco-from from that deployment first",
+			holder, at)
 	}
 	return ""
 }

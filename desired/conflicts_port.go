@@ -88,10 +88,12 @@ func (c *conflictResolver) checkPortConflicts(name string, rep *report) {
 func portConflictMessage(what resource, name, holder string, at declaration, foreign bool) string {
 	switch {
 	case foreign && what.kind == resourcePublishedPort:
-		return fmt.Sprintf("refused: host port %s belongs to the ingress, for a route of deployment %s in another environment%s; publish another port, or give the service a route",
+		return fmt.Sprintf("refused: host port %s belongs to the ingress, for a route of deployment %s in another environment%s; "+
+			"publish another port, or give the service a route",
 			what.name, holder, at)
 	case foreign:
-		return fmt.Sprintf("refused: the ingress would listen on port %s, but deployment %s publishes it in another environment (%s); change that service to publish another port",
+		return fmt.Sprintf("refused: the ingress would listen on port %s, but deployment %s publishes it in another environment (%s); "+
+			"change that service to publish another port",
 			what.name, holder, at.field)
 	}
 	whose := "deployment " + holder
@@ -103,6 +105,7 @@ func portConflictMessage(what resource, name, holder string, at declaration, for
 		return fmt.Sprintf("refused: host port %s belongs to the ingress on every node, for a route of %s%s; publish another port, give the service a route, %s",
 			what.name, whose, at, apart)
 	}
-	return fmt.Sprintf("refused: the ingress would listen on port %s on every node, but %s publishes it (%s); change that service to publish another port, give it a route, %s",
+	return fmt.Sprintf("refused: the ingress would listen on port %s on every node, but %s publishes it (%s); "+
+		"change that service to publish another port, give it a route, %s",
 		what.name, whose, at.field, apart)
 }

@@ -247,7 +247,8 @@ func (p *envParser) expand(line int, text string) (string, bool) {
 		return "", p.fail("%s", err)
 	}
 	for _, name := range unset {
-		p.rep.notef(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes", truncate(name, maxQuoted))
+		p.rep.notef(line, "", "variable %s is not set and expands to an empty string; for a literal $ write $$, or put the value in single quotes",
+			truncate(name, maxQuoted))
 	}
 	return v, true
 }

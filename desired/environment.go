@@ -241,7 +241,8 @@ func (s *overlayService) merge(own *overlayService) {
 // domain that production is about to use.
 func (b *builder) refuseSharedRoute(r *overlayRoute) {
 	if b.inFurtherEnvironment() && r.File == path.Join(b.prefix, OverlayFile) {
-		b.rep.forFile(r.File).addf(r.Line, r.name, "refused: this cluster runs several environments, and only one of them can have the route %s; move the route to %s of that environment",
+		b.rep.forFile(r.File).addf(r.Line, r.name,
+			"refused: this cluster runs several environments, and only one of them can have the route %s; move the route to %s of that environment",
 			quoted(r.Key()), EnvironmentPath("NAME", OverlayFile))
 	}
 }

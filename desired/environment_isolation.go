@@ -38,7 +38,8 @@ func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
 			wildcard, privilege := wildcardOver(what), privilegeDomain+what.name
 			if other := c.holderInOtherEnvironment(name, wildcard); other != "" && what != wildcard && !c.allows(name, privilege) {
 				rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
-					"refused: deployment %s in another environment serves the domain %s as part of %s, and using it needs the privilege %s", other, quoted(what.name), wildcard.name, privilege)
+					"refused: deployment %s in another environment serves the domain %s as part of %s, and using it needs the privilege %s",
+					other, quoted(what.name), wildcard.name, privilege)
 			}
 		}
 	}
@@ -95,7 +96,8 @@ func (b *builder) checkRestoreScope(d *Deployment, v *Volume) {
 	at, field := b.extension(v.Name, "x-jaco-restore").line, "volumes."+v.Name+".x-jaco-restore"
 	file, line := b.rep.splitLine(at)
 	if b.environmentName != "" && !strings.HasPrefix(file, path.Join(b.prefix, b.fsys.dir)+"/") {
-		b.rep.notef(at, field, "applies to every environment, because this file is shared; to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
+		b.rep.notef(at, field, "applies to every environment, because this file is shared; "+
+			"to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
 	}
 	if v.Restore.Cluster != "" {
 		d.RestoreNeeds = append(d.RestoreNeeds, Need{
@@ -152,7 +154,8 @@ func (d *Deployment) gateReservations(o Options, rep *report) {
 		if r.Domain == "" {
 			checkPort(r.Listen, r.File, r.Line, "routes")
 		} else if owner := o.Reserved.DomainOwner(r.Domain); owner != "" && !slices.Contains(o.Privileges, privilegeDomain+r.Domain) {
-			rep.forFile(r.File).addf(r.Line, "routes", "refused: trust.yaml reserves the domain %s for the environment %s; choose another domain", quoted(r.Domain), owner)
+			rep.forFile(r.File).addf(r.Line, "routes", "refused: trust.yaml reserves the domain %s for the environment %s; choose another domain",
+				quoted(r.Domain), owner)
 		}
 	}
 }

@@ -84,7 +84,8 @@ func (c *compilation) imageUpdates(tree *value, rep *report) (updates []ImageUpd
 			rep.addf(wish.line, place, "specify which tags to follow: {tag: \"semver:^1.4\"}, {tag: digest}, {tag: set} or {tag: manual}")
 			continue
 		case image == nil || image.variable == "":
-			rep.addf(wish.line, place, "the service's image must have a variable as its tag, such as `image: \"shop/web:${WEB_TAG}\"`; %s supplies the value", ImagesFile)
+			rep.addf(wish.line, place, "the service's image must have a variable as its tag, such as `image: \"shop/web:${WEB_TAG}\"`; %s supplies the value",
+				ImagesFile)
 			continue
 		}
 		u := ImageUpdate{Service: e.key, Variable: image.variable}

@@ -96,7 +96,8 @@ func updateConflict(u ImageUpdate, images []serviceImage) string {
 			return fmt.Sprintf("services %s and %s share %s, and service %s would keep its old image; %s",
 				u.Service, other.service, u.Variable, other.service, other.remedy(u.Variable))
 		case other.variable == u.Variable && (name != u.Image || otherTag != tag):
-			return fmt.Sprintf("services %s and %s share %s, but use different images (%s and %s), and a digest belongs to one image; give each service its own variable",
+			return fmt.Sprintf("services %s and %s share %s, but use different images (%s and %s), and a digest belongs to one image; "+
+				"give each service its own variable",
 				u.Service, other.service, u.Variable, strings.TrimSuffix(u.Image+":"+tag, ":"), strings.TrimSuffix(name+":"+otherTag, ":"))
 		}
 	}
@@ -146,7 +147,8 @@ func (b *builder) noteImageVariables() {
 	}
 	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(variables)), func(name string) bool { return used[name] })
 	for _, name := range unused[:min(len(unused), maxUnusedVariables)] {
-		b.layerReport(variables[name].file).notef(variables[name].line, "", "%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
+		b.layerReport(variables[name].file).notef(variables[name].line, "",
+			"%s is ignored: no image has it as its tag; write an image as NAME:${%[1]s} and add `x-jaco-update: {tag: manual}` to its service, or remove the line",
 			truncate(name, maxQuoted))
 	}
 }

@@ -51,15 +51,18 @@ func jobFields() []field {
 	const triggers = anyJob + ".triggers"
 	return []field{
 		{path: "jobs", verdict: honoured, note: "runs one container each time the job is due or requested"},
-		{path: anyJob, verdict: honoured, note: "accepts the fields of a service except `deploy`, `restart`, `scale`, `extends`, `container_name`, `links` and hooks; `placement` and `hosts` in `jaco.yaml` select its nodes"},
+		{path: anyJob, verdict: honoured, note: "accepts the fields of a service except `deploy`, `restart`, `scale`, " +
+			"`extends`, `container_name`, `links` and hooks; `placement` and `hosts` in `jaco.yaml` select its nodes"},
 		{path: triggers, verdict: honoured},
 		{path: triggers + ".manual", verdict: honoured, note: "whether a signed tag can run the job; default `true` if it has a schedule"},
 		{path: triggers + ".schedule", verdict: honoured, note: "a list of cron expressions, or of mappings with `cron`"},
 		{path: triggers + ".schedule.[]", verdict: honoured},
 		{path: triggers + ".schedule.[].cron", verdict: honoured, note: "the five fields of crontab(5)"},
 		{path: triggers + ".schedule.[].timezone", verdict: honoured, note: "default UTC"},
-		{path: triggers + ".schedule.[].concurrency", verdict: honoured, note: "if a run is due while another is in progress, `forbid` (default) skips it and `queue` starts one run afterwards"},
-		{path: triggers + ".schedule.[].missed_fires", verdict: honoured, note: "`one` (default): a single run makes up for missed runs; `skip`: missed runs are skipped"},
+		{path: triggers + ".schedule.[].concurrency", verdict: honoured,
+			note: "if a run is due while another is in progress, `forbid` (default) skips it and `queue` starts one run afterwards"},
+		{path: triggers + ".schedule.[].missed_fires", verdict: honoured,
+			note: "`one` (default): a single run makes up for missed runs; `skip`: missed runs are skipped"},
 	}
 }
 
@@ -203,7 +206,8 @@ func (b *builder) checkJobDependencies(d *Deployment) {
 	for i := range d.Services {
 		for _, on := range d.Services[i].DependsOn {
 			if b.triggers[on.Service] != nil {
-				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service}, "cannot depend on a job that has triggers; use a service with deploy.mode: replicated-job, which runs once for each version")
+				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service},
+					"cannot depend on a job that has triggers; use a service with deploy.mode: replicated-job, which runs once for each version")
 			}
 		}
 	}

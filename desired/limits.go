@@ -154,7 +154,8 @@ func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 		file.addf(0, "", "not a regular file: a symbolic link; replace it with the file itself")
 		return nil
 	case mode&fs.ModeIrregular != 0:
-		file.addf(0, "", "not a regular file: a submodule, which `git add` creates from a nested clone; run `git rm --cached` on it, remove its .git, and add its files")
+		file.addf(0, "", "not a regular file: a submodule, which `git add` creates from a nested clone; "+
+			"run `git rm --cached` on it, remove its .git, and add its files")
 		return nil
 	case !mode.IsRegular():
 		file.addf(0, "", "not a regular file")

@@ -26,9 +26,10 @@ var (
 	composeLimit         = limit.Limit{Of: "compose files", Max: MaxComposeFiles, Remedy: "Merge some of the files."}
 	servicesLimit        = limit.Limit{Of: "services", Max: MaxServices, Remedy: splitDeployment}
 	portsLimit           = limit.Limit{Of: "published ports", Max: MaxPorts, Remedy: splitDeployment}
-	optionsLimit         = limit.Limit{Of: "headers and pages of routes", Max: maxOptionBytes, Bytes: true, Remedy: "Make them smaller, or remove them from some routes."}
-	replicasLimit        = limit.Limit{Of: "replicas", Max: MaxReplicas, Remedy: "Split the service into several services."}
-	secretsLimit         = limit.Limit{Of: "encrypted files", Max: MaxSecretBytes, Bytes: true, Remedy: "Remove the secrets that the service does not use."}
+	optionsLimit         = limit.Limit{Of: "headers and pages of routes", Max: maxOptionBytes, Bytes: true,
+		Remedy: "Make them smaller, or remove them from some routes."}
+	replicasLimit = limit.Limit{Of: "replicas", Max: MaxReplicas, Remedy: "Split the service into several services."}
+	secretsLimit  = limit.Limit{Of: "encrypted files", Max: MaxSecretBytes, Bytes: true, Remedy: "Remove the secrets that the service does not use."}
 )
 
 // checkLimit records a warning if the report's file is close to a limit. A line of 0 refers to the

@@ -54,7 +54,8 @@ func (c *compilation) readOverlay() *overlay {
 	}
 	for _, s := range o.services { // check has already reported this conflict within one file
 		if s.replicas != nil && s.placement != nil && s.placement.text == string(Global) && o.origins[s.replicas] != o.origins[s.placement] {
-			c.overlayReport(o, s.replicas).addf(s.replicas.line, "services", "replicas of %s cannot be set: the shared %s has placement: global; add placement: spread", quoted(s.name), OverlayFile)
+			c.overlayReport(o, s.replicas).addf(s.replicas.line, "services",
+				"replicas of %s cannot be set: the shared %s has placement: global; add placement: spread", quoted(s.name), OverlayFile)
 		}
 	}
 	return o

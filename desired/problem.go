@@ -80,12 +80,18 @@ type report struct {
 }
 
 func newReport(file string) *report {
-	return &report{file: file, problems: &Problems{}, notes: &[]Note{}, nearLimits: new(limit.Warnings), sources: &[]source{}, jobs: map[string]bool{}, hints: map[string]Problem{}}
+	return &report{
+		file: file, problems: &Problems{}, notes: &[]Note{}, nearLimits: new(limit.Warnings),
+		sources: &[]source{}, jobs: map[string]bool{}, hints: map[string]Problem{},
+	}
 }
 
 // forFile returns a report for another file that shares r's lists.
 func (r *report) forFile(file string) *report {
-	return &report{file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits, sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict}
+	return &report{
+		file: file, problems: r.problems, notes: r.notes, nearLimits: r.nearLimits,
+		sources: r.sources, jobs: r.jobs, hints: r.hints, budget: r.budget, strict: r.strict,
+	}
 }
 
 // withLists returns a report for the same file that collects into the given lists.

@@ -31,7 +31,8 @@ func (b *builder) routes(d *Deployment) []Route {
 		}
 		held[r.Key()] = r
 		if first := domains[r.Domain]; r.Domain != "" && first != nil && first.TLS != r.TLS {
-			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s on %s: a domain has only one certificate, so all its routes need the same tls setting",
+			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"),
+				"%s has tls: %s on %s: a domain has only one certificate, so all its routes need the same tls setting",
 				quoted(r.Domain), first.TLS, first.positionFrom(r.File))
 		} else if first == nil {
 			domains[r.Domain] = r
@@ -60,7 +61,8 @@ func checkReachable(d *Deployment, service string, at place, rep *report) {
 		return
 	}
 	if owner := s.Container.Isolation.Network.Service(); owner != "" {
-		rep.addf(at.line, at.name, "service %s shares the network of %s (network_mode: service:%s): route to that service instead, with the same port", quoted(service), quoted(owner), owner)
+		rep.addf(at.line, at.name, "service %s shares the network of %s (network_mode: service:%s): route to that service instead, with the same port",
+			quoted(service), quoted(owner), owner)
 	}
 	switch s.Container.Isolation.Network {
 	case HostNetwork:

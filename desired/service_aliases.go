@@ -89,7 +89,8 @@ func (b *builder) checkHostname(d *Deployment, s *Service) {
 	first, _, _ := strings.Cut(s.Container.Hostname, ".")
 	for _, name := range []string{strings.TrimSuffix(s.Container.Hostname, "."+d.Name), first} {
 		if other := d.resolveService(name, s); other != "" {
-			b.notef([]string{"services", s.Name, "hostname"}, "ignored: %s is a name of service %s, and this container would resolve it to itself", quoted(name), quoted(other))
+			b.notef([]string{"services", s.Name, "hostname"}, "ignored: %s is a name of service %s, and this container would resolve it to itself",
+				quoted(name), quoted(other))
 			s.Container.Hostname = ""
 			return
 		}

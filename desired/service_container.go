@@ -151,7 +151,8 @@ func (b *builder) environment(svc types.ServiceConfig) (map[string]string, []Sec
 func (b *builder) envFile(service string, i int, file types.EnvFile, own, before map[string]string) map[string]string {
 	at := locate(b.tree, b.itemSteps(service, "env_file", i))
 	if file.Format != "" && file.Format != rawFormat {
-		b.rep.addf(at.line, at.name, "%s", refused(notPlanned, "format "+quoted(file.Format)+" is not supported; use raw, or remove format to read the file as docker compose does"))
+		b.rep.addf(at.line, at.name, "%s",
+			refused(notPlanned, "format "+quoted(file.Format)+" is not supported; use raw, or remove format to read the file as docker compose does"))
 		return nil
 	}
 	file.Path = b.resolvePath(at.line, file.Path)

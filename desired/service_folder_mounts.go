@@ -59,7 +59,8 @@ func (b *builder) folderMount(m Mount, v types.ServiceVolumeConfig, place []stri
 				for i := range files {
 					files[i].UID, files[i].GID = uid, gid
 				}
-				b.notef(place, "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced", quoted(v.Source))
+				b.notef(place, "%s is copied for each replica from the repository: anything that a container writes there is lost when the container is replaced",
+					quoted(v.Source))
 			}
 			return m, nil
 		}

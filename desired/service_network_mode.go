@@ -40,7 +40,8 @@ func (b *builder) shareNetworks(d *Deployment) {
 		case b.triggers[name] != nil, b.triggers[s.Name] != nil:
 			b.failf(at, "a job under jobs cannot share a network namespace; use networks instead")
 		case owner.Mode != Global && owner.Replicas > 1:
-			b.failf(at, "service %s has %d replicas, and only a single replica's network can be shared; use a separate deployment for each replica, or run both services with deploy.mode: global", quoted(name), owner.Replicas)
+			b.failf(at, "service %s has %d replicas, and only a single replica's network can be shared; "+
+				"use a separate deployment for each replica, or run both services with deploy.mode: global", quoted(name), owner.Replicas)
 		default:
 			b.shareNetwork(s, owner)
 		}

@@ -82,7 +82,8 @@ func (b *builder) networks(d *Deployment) []Network {
 		place := []string{"networks", name}
 		b.checkObjectName("networks", name)
 		if !slices.Contains([]string{"", "bridge", "overlay"}, config.Driver) {
-			b.failf(append(place, "driver"), "%s", refused(notPlanned, quoted(config.Driver)+" is not bridge; remove the driver, because JACO connects the nodes itself"))
+			b.failf(append(place, "driver"), "%s",
+				refused(notPlanned, quoted(config.Driver)+" is not bridge; remove the driver, because JACO connects the nodes itself"))
 		}
 		for _, option := range slices.Sorted(maps.Keys(config.DriverOpts)) {
 			at := append(slices.Clone(place), "driver_opts", option)
@@ -149,7 +150,8 @@ func (b *builder) markAwaitedJobs(d *Deployment) {
 				b.notef([]string{"services", s.Name, "restart"}, "treated as on-failure, because %s waits for this service to complete", quoted(d.Services[i].Name))
 			case svc.Deploy != nil && svc.Deploy.RestartPolicy != nil:
 				s.Restart.Condition = RestartOnFailure
-				b.notef([]string{"services", s.Name, "deploy", "restart_policy"}, "treated as on-failure, because %s waits for this service to complete", quoted(d.Services[i].Name))
+				b.notef([]string{"services", s.Name, "deploy", "restart_policy"}, "treated as on-failure, because %s waits for this service to complete",
+					quoted(d.Services[i].Name))
 			}
 		}
 	}

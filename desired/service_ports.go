@@ -57,7 +57,8 @@ const (
 func (b *builder) checkNodePort(port Port, place []string) {
 	switch holder := nodePortOwner(port.Host, port.Protocol); {
 	case port.Host == dnsPort && anyAddress(port.HostIP):
-		b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on some addresses of every node; publish it on one address of the node, as in \"192.168.1.10:%d:%d/%s\"",
+		b.need(forbidden, fmt.Sprintf("host port %d/%s belongs to %s on some addresses of every node; "+
+			"publish it on one address of the node, as in \"192.168.1.10:%d:%d/%s\"",
 			port.Host, port.Protocol, holder, port.Host, port.Container, port.Protocol), place...)
 	case port.Host == dnsPort:
 	case holder != "":

@@ -116,7 +116,8 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	}
 	if !isEncrypted(name) {
 		b.rep.addf(at.line, at.name, "%s", refused(notPlanned,
-			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, and encrypt it: "+b.encryptCommand(file.Path)))
+			quoted(name)+" is not named like an encrypted file: rename it to *.sops.env, *.sops.yaml, *.sops.json or *.sops.txt, "+
+				"and encrypt it: "+b.encryptCommand(file.Path)))
 		return none, nil, false
 	}
 	data, known := b.envFiles[layer]
@@ -135,7 +136,8 @@ func (b *builder) readEncrypted(name string, at place) (EncryptedFile, *sops.Fil
 	parsed, err := b.parseEncrypted(layer, data)
 	switch {
 	case errors.Is(err, sops.ErrNotEncrypted):
-		b.fileReport(name).addf(0, "", "%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
+		b.fileReport(name).addf(0, "",
+			"%s, so anyone with access to the repository can read it: encrypt it (%s), and rotate its secrets, because the plaintext stays in the history",
 			err, b.encryptCommand(file.Path))
 		return none, nil, false
 	case err != nil:

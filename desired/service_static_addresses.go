@@ -48,7 +48,8 @@ func (b *builder) checkAddressReferences(s *Service, all []fixedAddress) {
 	look := func(text, where string, steps ...string) {
 		for _, address := range all {
 			if mentions(text, address.text) {
-				b.failf(append([]string{"services", s.Name}, steps...), "%s%s is the static address of service %s, but JACO assigns addresses itself; use the name %s instead",
+				b.failf(append([]string{"services", s.Name}, steps...),
+					"%s%s is the static address of service %s, but JACO assigns addresses itself; use the name %s instead",
 					where, address.text, quoted(address.service), address.service)
 			}
 		}

@@ -223,7 +223,8 @@ func (b *builder) checkDuplicateVolumes(volumes []Volume) {
 			continue
 		}
 		if other, twice := names[v.Engine]; twice {
-			b.failf([]string{"volumes", v.Name, "x-jaco-from"}, "%s is also declared as the volume %s in this file; keep only one of the two", quoted(v.From), quoted(other))
+			b.failf([]string{"volumes", v.Name, "x-jaco-from"}, "%s is also declared as the volume %s in this file; keep only one of the two",
+				quoted(v.From), quoted(other))
 		}
 		names[v.Engine] = v.Name
 	}

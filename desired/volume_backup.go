@@ -138,7 +138,8 @@ func (b *builder) volumeBackup(v *Volume) {
 	case e.value.child("schedule") == nil:
 		rep.addf(e.line, at+".schedule", `must be set to a cron expression, such as "15 3 * * *"`)
 	case plan.Dump != nil && plan.Restore == nil:
-		rep.addf(e.line, at+".verify.restore", "must be set when dump is used: the command that loads the dump from its standard input, such as [pg_restore, -U, app, -d, app]")
+		rep.addf(e.line, at+".verify.restore",
+			"must be set when dump is used: the command that loads the dump from its standard input, such as [pg_restore, -U, app, -d, app]")
 	case plan.Dump == nil && plan.Restore != nil:
 		rep.addf(e.line, at+".verify.restore", "only allowed with dump, because files are restored without a command")
 	case plan.Dump != nil && plan.Pause:
@@ -276,7 +277,8 @@ func (b *builder) checkBackups(d *Deployment) {
 				writers = append(writers, s.Name)
 			}
 			if !v.Shared && (s.Mode == Global || s.Replicas > 1) {
-				b.failf([]string{"volumes", v.Name, extension}, "needs a single copy of the data, but each replica of service %s has its own; run one replica, or set x-jaco-shared: true if the replicas share the volume", quoted(s.Name))
+				b.failf([]string{"volumes", v.Name, extension}, "needs a single copy of the data, but each replica of service %s has its own; "+
+					"run one replica, or set x-jaco-shared: true if the replicas share the volume", quoted(s.Name))
 			}
 		}
 		if v.Backup == nil || v.Backup.Dump == nil && v.Backup.Check == nil {

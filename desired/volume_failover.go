@@ -47,7 +47,8 @@ func (d *Deployment) FencedAfter(volume string) time.Duration {
 func failoverFields() []field {
 	const failover = "volumes.*.x-jaco-failover"
 	return []field{
-		{path: failover, verdict: honoured, note: "`restore` or a mapping: restores the newest backup on another node if the volume's node is lost; see [Failover](../data/failover.md)"},
+		{path: failover, verdict: honoured,
+			note: "`restore` or a mapping: restores the newest backup on another node if the volume's node is lost; see [Failover](../data/failover.md)"},
 		{path: failover + ".max_age", verdict: honoured, note: "the maximum age of that backup; default 25h"},
 		{path: failover + ".after", verdict: honoured, note: "how long the node must be unreachable; default: the shortest safe time"},
 	}
@@ -79,7 +80,8 @@ func (b *builder) volumeFailover(v *Volume) {
 	case v.External:
 		rep.addf(e.line, at, "cannot be combined with external, because JACO never creates an external volume; remove one of the two")
 	case v.Driver != "" || len(v.Options) > 0:
-		rep.addf(e.line, at, "needs a volume on the node's own disk, but this volume has a driver or driver_opts, so its data may be stored elsewhere; remove the line")
+		rep.addf(e.line, at, "needs a volume on the node's own disk, but this volume has a driver or driver_opts, so its data may be stored elsewhere; "+
+			"remove the line")
 	case v.Home != "":
 		rep.addf(e.line, at, "cannot be combined with x-jaco-home, which pins the volume to one node; remove one of the two")
 	case v.Backup == nil:
@@ -106,7 +108,8 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 	}
 	place := []string{"volumes", v.Name, "x-jaco-failover"}
 	if least := d.FencedAfter(v.Name); v.Failover.After != 0 && v.Failover.After < least {
-		b.failf(append(place, "after"), "is %s, but containers on a disconnected node may keep writing for %s (%s, plus their stop_grace_period, plus a margin of %s); increase the value, or remove the line",
+		b.failf(append(place, "after"), "is %s, but containers on a disconnected node may keep writing for %s (%s, "+
+			"plus their stop_grace_period, plus a margin of %s); increase the value, or remove the line",
 			v.Failover.After, least, FenceAfter, fenceSlack)
 	}
 	for _, s := range d.Services {
@@ -116,7 +119,8 @@ func (b *builder) checkFailover(d *Deployment, v *Volume) {
 		}
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
-				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move",
+				b.failf(place, "service %s writes to the host path %s, which would stay behind; "+
+					"use a volume instead, or mount the path read-only if its data need not move",
 					quoted(s.Name), m.Source)
 			}
 			if other := d.Volume(m.Volume); m.Volume != "" && other != nil && other.Failover == nil {

@@ -40,12 +40,14 @@ func (b *builder) checkNode(d *Deployment, v *Volume) {
 		case s.Mode == Global:
 			b.failf(place, "names one node, and service %s has a replica on every node; remove the line", quoted(s.Name))
 		case s.Replicas > 1 && !v.Shared:
-			b.failf(place, "needs a single copy of the data, but each of the %d replicas of service %s has its own; run one replica, or set x-jaco-shared: true if the replicas share the volume",
+			b.failf(place, "needs a single copy of the data, but each of the %d replicas of service %s has its own; "+
+				"run one replica, or set x-jaco-shared: true if the replicas share the volume",
 				s.Replicas, quoted(s.Name))
 		}
 		for _, m := range mounts {
 			if m.Kind == BindMount && !m.ReadOnly {
-				b.failf(place, "service %s writes to the host path %s, which would stay behind; use a volume instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
+				b.failf(place, "service %s writes to the host path %s, which would stay behind; "+
+					"use a volume instead, or mount the path read-only if its data need not move (sockets work on read-only mounts)",
 					quoted(s.Name), m.Source)
 			}
 			other := d.Volume(m.Volume)

@@ -142,7 +142,8 @@ func restoreFields() []field {
 		{path: restore + ".from", verdict: honoured, note: "a target in `cluster.yaml`; default: the target of `x-jaco-backup`, or the only target"},
 		{path: restore + ".volume", verdict: honoured, note: "`DEPLOYMENT/VOLUME`: restores a backup of another volume"},
 		{path: restore + ".cluster", verdict: honoured, note: "the id of another cluster that made the backup"},
-		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured, note: "a time: creates the volume [although backups up to that time exist](../data/restore.md#a-volume-waits-for-its-backups)"},
+		{path: "volumes.*.x-jaco-ignore-backups", verdict: honoured,
+			note: "a time: creates the volume [although backups up to that time exist](../data/restore.md#a-volume-waits-for-its-backups)"},
 	}
 }
 
@@ -185,7 +186,8 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	}
 	written := WrittenTakeOver{Source: r.Volume, Backup: text.text, BackupLine: lineAfter(e.line, text.line)}
 	for _, field := range []string{"volume", "cluster", "from"} {
-		if value := e.value.child(field); value != nil && (b.sourceOf(value.line) != b.sourceOf(text.line) || value.line < e.line && b.sourceOf(value.line) == b.sourceOf(e.line)) {
+		if value := e.value.child(field); value != nil &&
+			(b.sourceOf(value.line) != b.sourceOf(text.line) || value.line < e.line && b.sourceOf(value.line) == b.sourceOf(e.line)) {
 			written.Merged = true
 		}
 	}
@@ -198,7 +200,8 @@ func (b *builder) volumeRestore(v *Volume, config types.VolumeConfig) {
 	}
 	v.Restore, v.Engine = r, base+r.suffix()
 	if source, volume, _ := strings.Cut(r.Volume, "/"); source != "" && source != b.name {
-		b.need(privilegeVolume+defaultVolumeName(source, volume), "this deployment restores a backup of the volume "+quoted(r.Volume), "volumes", v.Name, "x-jaco-restore", "volume")
+		b.need(privilegeVolume+defaultVolumeName(source, volume), "this deployment restores a backup of the volume "+quoted(r.Volume),
+			"volumes", v.Name, "x-jaco-restore", "volume")
 		need := &b.needs[len(b.needs)-1]
 		need.From, need.Into, need.Backup, need.Written = source, v.Engine, r.Selects(), written
 	}
@@ -290,7 +293,8 @@ func unsafeRestores(was, is *Deployment) Problems {
 		if was == nil || !slices.ContainsFunc(was.Volumes, func(o Volume) bool { return o.Name == v.Name && o.Engine == v.Engine }) {
 			problems = append(problems, Problem{
 				File: is.Path(), Field: sanitize("volumes." + v.Name),
-				Message: "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; remove driver_opts to restore into a volume on the node",
+				Message: "refused: x-jaco-restore creates a new volume, and these driver_opts would point it at the existing data; " +
+					"remove driver_opts to restore into a volume on the node",
 			})
 		}
 	}

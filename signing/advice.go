@@ -53,7 +53,8 @@ func (rv *rangeVerifier) asRootSigners() string {
 // --only keeps staged files out of the commit, and "git diff" stops the command if it would also
 // push local commits.
 func (rv *rangeVerifier) commitCommand(message, trailer, value string) string {
-	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git commit -S --allow-empty --only -m %q --trailer "%s: %s" && git push`,
+	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && `+
+		`git commit -S --allow-empty --only -m %q --trailer "%s: %s" && git push`,
 		rv.opts.Branch, message, trailer, value)
 }
 

@@ -50,7 +50,8 @@ func (rv *rangeVerifier) checkForge(c *Commit, who Approval) error {
 		return err
 	}
 	if len(own) > 0 {
-		return refuse(ReasonMerge, "%s is a forge and may only sign clean merges, but this merge makes its own change to %s, for example by combining edits from both branches: "+
+		return refuse(ReasonMerge, "%s is a forge and may only sign clean merges, but this merge makes its own change to %s, "+
+			"for example by combining edits from both branches: "+
 			"merge and sign locally", who.Signer, showPath(own[0].path))
 	}
 	return nil

@@ -69,7 +69,8 @@ func (rv *rangeVerifier) restorePolicyCommand(paths []string) string {
 		names = append(names, firstSegment(path))
 	}
 	files := strings.Join(slices.Compact(names), " ")
-	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && git restore --source=%s --staged --worktree -- %s && git commit -S -m "Restore the trust policy" -- %[3]s && git push`,
+	return fmt.Sprintf(`git switch %s && git pull --ff-only && git diff --exit-code --stat @{upstream} HEAD && `+
+		`git restore --source=%s --staged --worktree -- %s && git commit -S -m "Restore the trust policy" -- %[3]s && git push`,
 		rv.opts.Branch, rv.policy.InForce, files)
 }
 

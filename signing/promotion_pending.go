@@ -97,9 +97,11 @@ func (t *Trust) describePromotion(p *Pending, name string, state unitState, now 
 		reasons = append(reasons, fmt.Sprintf("no receipt can match, because the image of service %s is not pinned by digest: "+
 			"write it as NAME:TAG@sha256:…, or run `jaco bootstrap images --promote`", promoting.Unpinned))
 	case len(p.Eligible) > 0:
-		reasons = append(reasons, fmt.Sprintf("%s can add the receipt, with jaco connected to a cluster that runs %s", strings.Join(p.Eligible, " or "), need.Environment))
+		reasons = append(reasons, fmt.Sprintf("%s can add the receipt, with jaco connected to a cluster that runs %s",
+			strings.Join(p.Eligible, " or "), need.Environment))
 		tag := fmt.Sprintf("%s%s/%s-%d-%s", approvePrefix, name, p.Revision.Short(), len(p.Have)+1, promoting.attempt())
-		p.Command = fmt.Sprintf(`receipt=$(jaco status %s --receipt) && git fetch origin && git tag -s -m "Promote %s" -m "$receipt" %s %s && git push origin refs/tags/%[3]s`,
+		p.Command = fmt.Sprintf(`receipt=$(jaco status %s --receipt) && git fetch origin && git tag -s -m "Promote %s" -m "$receipt" %s %s && `+
+			`git push origin refs/tags/%[3]s`,
 			QualifiedName(folder, need.Environment), name, tag, p.Revision)
 	}
 	p.Reason = strings.Join(reasons, "; ")

@@ -143,7 +143,8 @@ const maxCachedSections = 64
 // visit for each guarded section that differs. It also calls visit for the path cluster.yaml,
 // except when the differences are confined to guarded sections. If the new file cannot be parsed,
 // the result "fault" holds the parse error.
-func (h *history) eachClusterDifference(read SectionReader, approved Hash, here version, visit func(path string, now version) error) (fault blockCause, err error) {
+func (h *history) eachClusterDifference(read SectionReader, approved Hash, here version,
+	visit func(path string, now version) error) (fault blockCause, err error) {
 	if here = here.deployable(ClusterUnit); here.id == approved {
 		return blockCause{}, nil
 	}

@@ -50,7 +50,8 @@ func (k *Keyring) verifyPGP(payload, signature []byte, now time.Time) (key Key, 
 		return Key{}, false, err
 	}
 	if named := len(sig.fingerprint) == 2*pgpFingerprintSize; named == form.closing {
-		return Key{}, false, badSignature("the armor does not match the signature's format: a key id without a fingerprint and a final blank line must occur together, as in GitHub's signatures")
+		return Key{}, false, badSignature("the armor does not match the signature's format: " +
+			"a key id without a fingerprint and a final blank line must occur together, as in GitHub's signatures")
 	}
 	signer, err := k.signerOf(sig.fingerprint)
 	if err != nil {

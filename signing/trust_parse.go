@@ -530,7 +530,8 @@ func (r *trustReader) checkLimits(size, nodes int) {
 	check(limit.Limit{Of: "rules", Max: maxRules, Remedy: usePatterns}, len(r.trust.rules))
 	check(limit.Limit{Of: "path patterns", Max: maxPatterns, Remedy: usePatterns}, r.patterns)
 	check(limit.Limit{Of: "entries of allow", Max: maxAllowed, Remedy: "Remove the entries of deployments that no longer exist."}, r.allowEntries)
-	check(limit.Limit{Of: "revoked keys", Max: maxRevoked, Remedy: "Remove the oldest revocations, after you have removed their keys from all signers."}, len(r.trust.Revoked))
+	check(limit.Limit{Of: "revoked keys", Max: maxRevoked, Remedy: "Remove the oldest revocations, after you have removed their keys from all signers."},
+		len(r.trust.Revoked))
 	check(limit.Limit{Of: "environments", Max: maxEnvironments, Remedy: "Remove unused environments."}, len(r.trust.Environments))
 	check(limit.Limit{Of: "clusters", Max: maxClusters, Remedy: "Remove the clusters that no longer exist."}, len(r.trust.Clusters))
 	check(limit.Limit{Of: "reserved domains and port ranges", Max: maxReserved, Remedy: "Use wildcards and ranges."}, r.trust.reserved.count())

@@ -17,14 +17,16 @@ var (
 )
 
 var trustSchema = yamlschema.Mapping(yamlschema.Fields{
-	"version":          numberSchema.About("The version of this file. Increase it with every change."),
-	"root":             rootSchema.About("The persons who may change trust.yaml and keys/."),
-	"signers":          yamlschema.Map(signerSchema).About("The signers and their keys, by name."),
-	"rules":            yamlschema.List(ruleSchema).About("Who approves which paths. For each changed path, only the last matching rule applies."),
-	"revoked":          yamlschema.List(revocationSchema).About("Keys that cannot sign anything new."),
-	"allow":            yamlschema.List(allowSchema).About("The privileges of deployments. The default is none."),
-	"history":          yamlschema.Words("every-commit", "first-parent").About("With first-parent, commits on merged side branches need no signature. The default is every-commit."),
-	"unsigned_commits": yamlschema.Words("refuse", "wait").About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
+	"version": numberSchema.About("The version of this file. Increase it with every change."),
+	"root":    rootSchema.About("The persons who may change trust.yaml and keys/."),
+	"signers": yamlschema.Map(signerSchema).About("The signers and their keys, by name."),
+	"rules":   yamlschema.List(ruleSchema).About("Who approves which paths. For each changed path, only the last matching rule applies."),
+	"revoked": yamlschema.List(revocationSchema).About("Keys that cannot sign anything new."),
+	"allow":   yamlschema.List(allowSchema).About("The privileges of deployments. The default is none."),
+	"history": yamlschema.Words("every-commit", "first-parent").
+		About("With first-parent, commits on merged side branches need no signature. The default is every-commit."),
+	"unsigned_commits": yamlschema.Words("refuse", "wait").
+		About("With wait, a commit without a valid signature delays only the deployments that it changes. The default is refuse, which stops syncing."),
 	"merges_approve":   flagSchema.About("If true, signing a merge on the branch approves all the merged changes."),
 	"require_target":   flagSchema.About("If true, changes must be signed for this branch."),
 	"images":           yamlschema.Words("any", "pinned").About("With pinned, every image reference needs a digest. The default is any."),
@@ -42,10 +44,12 @@ var rootSchema = yamlschema.Mapping(yamlschema.Fields{
 }, "signers")
 
 var signerSchema = yamlschema.Mapping(yamlschema.Fields{
-	"keys":        textsSchema.About("Public keys, or paths of key files such as keys/alice.pub."),
-	"class":       yamlschema.Words(Person, Bot, Forge).About("The kind of signer. The default is person. A bot approves only under rules that name it, and a forge is a git host."),
+	"keys": textsSchema.About("Public keys, or paths of key files such as keys/alice.pub."),
+	"class": yamlschema.Words(Person, Bot, Forge).
+		About("The kind of signer. The default is person. A bot approves only under rules that name it, and a forge is a git host."),
 	"valid_until": textSchema.About("The last day (2027-12-31) or the exact time until which the signer's signatures are valid."),
-	"commits":     yamlschema.Words("refuse", "propose").About("For a forge. With propose, its squash merges and other commits enter the history and approve nothing. The default is refuse."),
+	"commits": yamlschema.Words("refuse", "propose").
+		About("For a forge. With propose, its squash merges and other commits enter the history and approve nothing. The default is refuse."),
 }, "keys")
 
 var ruleSchema = yamlschema.Mapping(yamlschema.Fields{
@@ -92,7 +96,8 @@ var clusterSchema = yamlschema.Mapping(yamlschema.Fields{
 
 var reservedSchema = yamlschema.Mapping(yamlschema.Fields{
 	"domains": textsSchema.About("Domains such as shop.example.com. *.example.com covers every name below example.com."),
-	"ports":   yamlschema.List(yamlschema.Of(yamlschema.String, yamlschema.Number)).About("Host ports such as 5432, or ranges such as 8000-8099, for both TCP and UDP."),
+	"ports": yamlschema.List(yamlschema.Of(yamlschema.String, yamlschema.Number)).
+		About("Host ports such as 5432, or ranges such as 8000-8099, for both TCP and UDP."),
 })
 
 var sectionSchema = yamlschema.Mapping(yamlschema.Fields{

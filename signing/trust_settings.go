@@ -130,7 +130,8 @@ func (r *trustReader) approvers(made *rule, f map[string]*yaml.Node, what string
 			return err
 		}
 		if have := r.eligible(made); made.approvals > have {
-			return trustError(approvals.Line, "%s: approvals: %d exceeds the number of eligible signers (%d), so no change could be approved", what, made.approvals, have)
+			return trustError(approvals.Line, "%s: approvals: %d exceeds the number of eligible signers (%d), so no change could be approved",
+				what, made.approvals, have)
 		}
 	}
 	return nil

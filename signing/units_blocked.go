@@ -108,7 +108,8 @@ func (c blockCause) message(unit string) string {
 	case blockUnpinned:
 		return path + " has environments, but this cluster has none: a root signer must list this cluster's id and environments under clusters in trust.yaml"
 	case blockUndeclared:
-		return fmt.Sprintf("%s: trust.yaml no longer declares this cluster's environment %s: a root signer must add it to environments again, or remove %[1]s/env/%[2]s",
+		return fmt.Sprintf("%s: trust.yaml no longer declares this cluster's environment %s: "+
+			"a root signer must add it to environments again, or remove %[1]s/env/%[2]s",
 			path, c.environment)
 	case notBlocked, blockInvalidYAML:
 	}

@@ -177,7 +177,10 @@ func newRangeVerifier(src Source, from Position, opts Options) (*rangeVerifier, 
 
 // position returns the Position that has been reached.
 func (rv *rangeVerifier) position() Position {
-	return Position{Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units), Environments: rv.environments, Pulled: rv.pulled, NotBefore: rv.notBefore, Policy: rv.policy}
+	return Position{
+		Commit: rv.commit, Anchor: rv.anchor, Units: exportUnits(rv.units),
+		Environments: rv.environments, Pulled: rv.pulled, NotBefore: rv.notBefore, Policy: rv.policy,
+	}
 }
 
 // layout returns the layout at the accepted commit.

@@ -82,7 +82,8 @@ func (rv *rangeVerifier) reanchor(tip Hash, refusal *refusalError) ([]Hash, erro
 			if problem == "" {
 				return line[i+1:], rv.moveTo(found, next)
 			}
-			refusal = &refusalError{commit: refusal.commit, reason: refusal.reason, detail: fmt.Sprintf("the root signers requested a reanchor to %s, but %s", id.Short(), problem)}
+			refusal = &refusalError{commit: refusal.commit, reason: refusal.reason,
+				detail: fmt.Sprintf("the root signers requested a reanchor to %s, but %s", id.Short(), problem)}
 		} else if len(found.signers) > 0 && best == nil {
 			best = found
 		}

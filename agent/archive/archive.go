@@ -154,7 +154,8 @@ var (
 	ErrUnreachable = errors.New("the target cannot be reached: check that it is running, and check its address and the network")
 	// ErrRefused is returned when the target rejects the credentials, or its SSH host key is
 	// unknown.
-	ErrRefused = errors.New("authentication with the target failed: check the user and key, and for SFTP that the known hosts include every line that ssh-keyscan prints")
+	ErrRefused = errors.New("authentication with the target failed: " +
+		"check the user and key, and for SFTP that the known hosts include every line that ssh-keyscan prints")
 	// ErrFull is returned when the target has no free space.
 	ErrFull = errors.New("the target is full: free up space there, or keep fewer snapshots")
 	// ErrReadOnly is returned when the target can be read but not written.

@@ -150,7 +150,8 @@ const sweepFlush = 100_000
 
 // sweep deletes the unused chunks that were written before the given time. It undeletes chunks that
 // are in use again, unless they are damaged.
-func (w *worker) sweep(ctx context.Context, writer repo.DirectRepositoryWriter, used map[content.ID]struct{}, before time.Time) (*maintenancestats.SnapshotGCStats, error) {
+func (w *worker) sweep(ctx context.Context, writer repo.DirectRepositoryWriter, used map[content.ID]struct{},
+	before time.Time) (*maintenancestats.SnapshotGCStats, error) {
 	stats, manager := &maintenancestats.SnapshotGCStats{}, writer.ContentManager()
 	err := writer.ContentReader().IterateContents(ctx, content.IterateOptions{IncludeDeleted: true}, func(c content.Info) error {
 		size := int64(c.PackedLength)

@@ -56,7 +56,8 @@ func (w *worker) maintain(ctx context.Context, repository repo.DirectRepository)
 	}
 	w.target.blocks.limit = maintenanceCachedBlocks
 	err = withLock(ctx, w.target, "maintain", func(ctx context.Context) error {
-		return repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "maintain"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
+		options := repo.WriteSessionOptions{Purpose: "maintain"}
+		return repo.DirectWriteSession(ctx, repository, options, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
 			if has, err := maintenance.HasParams(ctx, writer); err != nil || !has {
 				p := maintenance.DefaultParams()
 				p.Owner = writer.ClientOptions().UsernameAtHost()

@@ -88,7 +88,8 @@ func (w *worker) dropDamaged(ctx context.Context, repository repo.DirectReposito
 	if len(damaged) == 0 {
 		return false, nil
 	}
-	return true, repo.DirectWriteSession(ctx, repository, repo.WriteSessionOptions{Purpose: "repair"}, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
+	options := repo.WriteSessionOptions{Purpose: "repair"}
+	return true, repo.DirectWriteSession(ctx, repository, options, func(ctx context.Context, writer repo.DirectRepositoryWriter) error {
 		for _, id := range damaged {
 			if err := writer.ContentManager().DeleteContent(ctx, id); err != nil && !errors.Is(err, content.ErrContentNotFound) {
 				return fmt.Errorf("mark content %s as damaged: %w", id, err)

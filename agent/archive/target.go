@@ -211,7 +211,8 @@ func (t *target) classify(err error) error {
 		return ErrReadOnly
 	case errors.Is(err, syscall.EIO) && !t.networkMount:
 		return ErrDamaged
-	case errors.Is(err, blob.ErrInvalidCredentials), errors.As(err, &hostKey), strings.Contains(err.Error(), "ssh: unable to authenticate"), strings.Contains(err.Error(), "error parsing private key"):
+	case errors.Is(err, blob.ErrInvalidCredentials), errors.As(err, &hostKey), strings.Contains(err.Error(), "ssh: unable to authenticate"),
+		strings.Contains(err.Error(), "error parsing private key"):
 		return ErrRefused
 	case errors.As(err, &urlError):
 		return ErrUnreachable

@@ -71,7 +71,8 @@ type Demand struct {
 // OpenDemands lists the unscheduled backups that each volume still needs. A before_update backup is
 // first in the list, because a rollout waits for it. Backups requested by tags follow, in the order
 // in which the tags were accepted.
-func OpenDemands(tags []cluster.TagRequest, holds map[string]*verified.BackupHold, results []cluster.BackupResult, now time.Time) map[cluster.DataName][]Demand {
+func OpenDemands(tags []cluster.TagRequest, holds map[string]*verified.BackupHold, results []cluster.BackupResult,
+	now time.Time) map[cluster.DataName][]Demand {
 	open := map[cluster.DataName][]Demand{}
 	for deployment, hold := range holds {
 		for _, b := range hold.Pending {

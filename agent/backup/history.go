@@ -73,7 +73,8 @@ func (h *History) Load(all []Info, r *Run, records Records, lastVerified *Info) 
 // if a signed commit implies the name.
 //
 // If the error wraps ErrListIncomplete, the result holds the backups that could be listed.
-func List(ctx context.Context, archive Archive, target *desired.BackupTarget, view *verified.View, records []cluster.Backup, volume cluster.DataName) ([]Info, error) {
+func List(ctx context.Context, archive Archive, target *desired.BackupTarget, view *verified.View, records []cluster.Backup,
+	volume cluster.DataName) ([]Info, error) {
 	signed := view.SignedBackupNames(volume.Deployment, volume.Volume)
 	var all []Info
 	var incomplete error

@@ -80,7 +80,10 @@ func (r *Run) useRunning(running *verified.Accepted) {
 
 // Contents returns the options for saving a run's backup.
 func (r *Run) Contents() Contents {
-	return Contents{Repair: r.Before.Unproved != "", Engine: r.DockerName, Branch: r.Branch, Generation: r.Generation, KeepUntil: r.KeepUntil, Reason: r.Reason, Pending: r.MarkPending}
+	return Contents{
+		Repair: r.Before.Unproved != "", Engine: r.DockerName, Branch: r.Branch,
+		Generation: r.Generation, KeepUntil: r.KeepUntil, Reason: r.Reason, Pending: r.MarkPending,
+	}
 }
 
 // VerificationDue reports whether a new backup must be verified. verifiedAt is the time of the

@@ -87,7 +87,8 @@ func (h Helpers) get(ctx context.Context, program, server string) (*engine.Accou
 	var stdout, stderr limitedBuffer
 	cmd := exec.CommandContext(limited, program, "get")
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = h.Home, strings.NewReader(server), &stdout, &stderr
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NOTIFY_SOCKET=") || strings.HasPrefix(v, "XDG_") }), "HOME="+h.Home)
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NOTIFY_SOCKET=") || strings.HasPrefix(v, "XDG_") }),
+		"HOME="+h.Home)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // a helper may be a script
 	cmd.WaitDelay = pipeTimeout

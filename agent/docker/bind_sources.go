@@ -110,7 +110,8 @@ func (s *Sources) checkRootVolume(ctx context.Context, source, root string) erro
 	}
 	for _, m := range host.mounts {
 		if isWithin(m.point, root) && host.dependsOn(source, m.point) && !host.mounts.has(filepath.Join(mirror, belowRoot(m.point, root))) {
-			return fmt.Errorf("bind source %s is on %s, which was mounted after volume %s and is not visible in it: stop the containers that use the volume (docker ps --filter volume=%[3]s)",
+			return fmt.Errorf("bind source %s is on %s, which was mounted after volume %s and is not visible in it: "+
+				"stop the containers that use the volume (docker ps --filter volume=%[3]s)",
 				source, m.point, res.Volume.Name)
 		}
 	}

@@ -87,7 +87,8 @@ func (e *Engine) prepareRoots(ctx context.Context, spec engine.ContainerSpec) er
 			continue
 		}
 		if e.apiMinorVersion() < subpathMinorVersion {
-			return fmt.Errorf("mounting %s through the pattern for %s needs Docker 26, but this engine has API version %s: upgrade Docker, or add bind:%s to `allow` in trust.yaml",
+			return fmt.Errorf("mounting %s through the pattern for %s needs Docker 26, but this engine has API version %s: "+
+				"upgrade Docker, or add bind:%s to `allow` in trust.yaml",
 				m.Source, root, e.api.ClientVersion(), m.Source)
 		}
 		_, err := e.api.VolumeCreate(ctx, client.VolumeCreateOptions{

@@ -68,7 +68,8 @@ func (*Engine) ScanFiles(ctx context.Context, directory string, since time.Time)
 			return ctx.Err()
 		}
 		scan.Bytes += int64(s.Size)
-		if modified := statxTime(s.Mtime); modified.After(since) && !modified.After(time.Now()) && (s.Mask&unix.STATX_BTIME == 0 || !statxTime(s.Btime).After(since)) {
+		if modified := statxTime(s.Mtime); modified.After(since) && !modified.After(time.Now()) &&
+			(s.Mask&unix.STATX_BTIME == 0 || !statxTime(s.Btime).After(since)) {
 			if scan.Changed++; scan.Changed == 1 {
 				scan.ChangedFile = name
 			}

@@ -31,7 +31,8 @@ func (e *Engine) PrepareMounts(ctx context.Context, spec *engine.ContainerSpec, 
 }
 
 // prepareMount prepares one of the spec's mounts. The callback returns the container's user.
-func (e *Engine) prepareMount(ctx context.Context, spec *engine.ContainerSpec, m *desired.Mount, folders map[string]engine.DataFolder, user func() (owner, error)) error {
+func (e *Engine) prepareMount(ctx context.Context, spec *engine.ContainerSpec, m *desired.Mount,
+	folders map[string]engine.DataFolder, user func() (owner, error)) error {
 	remapped := e.security().remapsUsers // the container's IDs are then not the node's IDs
 	folder, isFolder := folders[m.Volume]
 	switch {

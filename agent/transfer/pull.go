@@ -59,7 +59,8 @@ type Pass struct {
 // early if the stream breaks or stalls (ErrStalled), or if ctx is done.
 //
 // After a failed pass the directory is incomplete, and the next pass continues from that state.
-func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, progress func(done, all int64)) (Pass, error) {
+func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory,
+	progress func(done, all int64)) (Pass, error) {
 	t, err := openTree(directory)
 	if err != nil {
 		return Pass{}, fmt.Errorf("open the copy: %w", err)

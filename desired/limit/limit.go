@@ -41,7 +41,8 @@ func (w Warning) String() string {
 	if w.Limit.Bytes {
 		used, most = sizeText(w.Used), sizeText(w.Limit.Max)
 	}
-	return fmt.Sprintf("%s is at %d%% of the limit on %s: %s of %s\n%s See docs/reference/limits.md.", w.Subject, w.percent(), w.Limit.Of, used, most, w.Limit.Remedy)
+	return fmt.Sprintf("%s is at %d%% of the limit on %s: %s of %s\n%s See docs/reference/limits.md.",
+		w.Subject, w.percent(), w.Limit.Of, used, most, w.Limit.Remedy)
 }
 
 func (w Warning) percent() int64 { return 100 * w.Used / max(w.Limit.Max, 1) }

@@ -9,7 +9,8 @@ import (
 
 var (
 	// caddyHeader matches a directive that removes one header, or sets it to one value.
-	caddyHeader   = regexp.MustCompile(`^(header|request_header|reverse_proxy header_up|reverse_proxy header_down) (?:-(\w[\w-]*)|(\w[\w-]*) (?:"([^"\\]+)"|([^\s"\\` + "`" + `]+)))$`)
+	caddyHeader = regexp.MustCompile(`^(header|request_header|reverse_proxy header_up|reverse_proxy header_down) ` +
+		`(?:-(\w[\w-]*)|(\w[\w-]*) (?:"([^"\\]+)"|([^\s"\\` + "`" + `]+)))$`)
 	caddyRedirect = regexp.MustCompile(`^redir https://([^/{}\s]+)\{uri\}(?: (?:permanent|temporary|30[1278]))?$`)
 	// caddyAllUsers matches the first line of a basic_auth block that covers the whole site.
 	caddyAllUsers = regexp.MustCompile(`^basic_?auth( \*)?( bcrypt)?$`)

@@ -85,7 +85,8 @@ func (r *proxyRoute) setRequestHeader(name, value string) {
 func (r *proxyRoute) withHeader(headers map[string]string, name, value string) map[string]string {
 	name = textproto.CanonicalMIMEHeaderKey(name)
 	before, twice := headers[name]
-	if twice && before != value || len(headers) >= r.rules.MaxHeaderEdits || !plainHeaderValue.MatchString(value) || value != "" && credentialHeader.MatchString(name) {
+	if twice && before != value || len(headers) >= r.rules.MaxHeaderEdits || !plainHeaderValue.MatchString(value) ||
+		value != "" && credentialHeader.MatchString(name) {
 		r.block("the header " + r.rules.Quote(name))
 		return headers
 	}

@@ -46,7 +46,8 @@ func readMetadata(raw branch) (metadata, error) {
 		case "unencrypted_suffix", "encrypted_suffix", "unencrypted_regex", "encrypted_regex":
 			rules[it.key], err = text(it)
 		case "unencrypted_comment_regex", "encrypted_comment_regex":
-			err = fmt.Errorf("%w: %s: comments cannot select which values are encrypted; use a suffix or %s", ErrUnsupported, it.key, strings.Replace(it.key, "comment_", "", 1))
+			err = fmt.Errorf("%w: %s: comments cannot select which values are encrypted; use a suffix or %s",
+				ErrUnsupported, it.key, strings.Replace(it.key, "comment_", "", 1))
 		case "key_groups":
 			if !empty(it.value) {
 				err = fmt.Errorf("%w: %s: encrypt the file to individual recipients", ErrUnsupported, unsupportedGroups)

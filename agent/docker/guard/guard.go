@@ -50,7 +50,8 @@ func (g *Grant) require(privilege, field string) error {
 	if g.has(privilege) {
 		return nil
 	}
-	return refuse("%s needs the privilege %q, which was not granted to this revision: add it to `allow` in trust.yaml and commit the deployment again", field, privilege)
+	return refuse("%s needs the privilege %q, which was not granted to this revision: add it to `allow` in trust.yaml and commit the deployment again",
+		field, privilege)
 }
 
 func refuse(format string, args ...any) error {
