@@ -17,8 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
-
 const testCluster = "c0ffee"
 
 var (
@@ -80,7 +78,7 @@ func containerOf(r cluster.Replica) engine.Container {
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
-	if *update {
+	if flag.Lookup("update").Value.String() == "true" { // package clustertest defines the flag
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -75,7 +76,8 @@ func TestVerificationNeedsDisk(t *testing.T) {
 		w.restartWithDisk(desired.BindMount)
 		w.advance(61 * time.Minute)
 		_, created := w.engine.created["jaco-scratch_shop_data"]
-		if b := w.backup(); created || !strings.Contains(b.Unproved, "/mnt/disk is not mounted") {
+		b := w.backup()
+		if warning := b.Warning(cluster.BackupNotVerified); created || warning == nil || !strings.Contains(warning.Message, "/mnt/disk is not mounted") {
 			t.Errorf("temporary container created: %t; backup %+v", created, b)
 		}
 	})

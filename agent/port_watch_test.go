@@ -134,7 +134,7 @@ func TestRoutePortChanges(t *testing.T) {
 }
 
 func TestPortsAreNotReportedInOlderFormats(t *testing.T) {
-	withRoutedReplica(t, cluster.FormatRelease3, engine.PortCheck{}, func(w *world, _ *fakePorts) {
+	withRoutedReplica(t, cluster.FormatRelease2, engine.PortCheck{}, func(w *world, _ *fakePorts) {
 		if r := w.state.get("a"); !r.Phase.Live() || r.Ports != (cluster.PortState{}) {
 			t.Errorf("got %+v, want a running replica without ports", r)
 		}
