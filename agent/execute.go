@@ -10,7 +10,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -103,9 +102,7 @@ func newExecutor(a *Agent, put func(message)) *executor {
 // stops only when that context is done.
 func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 	ctx, cancel := context.WithCancel(run)
-	x.wg.Add(1)
-	go func() {
-		defer x.wg.Done()
+	x.wg.Go(func() {
 		defer cancel()
 		var d actionResult
 		switch a.kind {
@@ -132,7 +129,7 @@ func (x *executor) begin(run context.Context, a action) context.CancelFunc {
 		}
 		d.action, d.cancelled = a, ctx.Err() != nil
 		x.put(d)
-	}()
+	})
 	return cancel
 }
 
@@ -286,7 +283,8 @@ func (x *executor) adopt(ctx context.Context, a action, spec engine.ContainerSpe
 	}
 	for _, label := range []string{engine.LabelCluster, engine.LabelReplica, engine.LabelSpec} {
 		if c.Labels[label] != spec.Labels[label] {
-			return "", false, &finalError{fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: remove or rename that container",
+			return "", false, &finalError{fmt.Errorf("the container name %s is taken by container %s, which does not belong to this replica: "+
+				"remove or rename that container",
 				spec.Name, shortHash(c.ID))}
 		}
 	}
@@ -343,8 +341,7 @@ func (x *executor) stopAndRemove(ctx, run context.Context, a action, running boo
 			_, _ = x.saveLastLines(ctx, a.container.Labels[engine.LabelReplica], a.container) // a failure must not block the removal
 		}
 		x.saveLog(ctx, run, a.container)
-		err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) })
-		if err != nil {
+		if err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.Remove(ctx, a.container.ID) }); err != nil {
 			return fmt.Errorf("remove container: %w", err)
 		}
 		return nil
@@ -425,7 +422,7 @@ func (x *executor) withError(ctx context.Context, d actionResult, err error) act
 	switch {
 	case err == nil:
 	case errors.As(err, &final) && ctx.Err() == nil:
-		d.outcome = &outcome{phase: cluster.Failed, reason: display.Cut(sanitize(final.Error()), maxReasonBytes), code: reasonCodeOf(err)}
+		d.outcome = &outcome{phase: cluster.Failed, reason: engine.Reason(final.Error()), code: reasonCodeOf(err)}
 	default:
 		d.err = err
 		if errors.As(err, &later) {

@@ -1,21 +1,16 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 )
 
-// maxReasonBytes limits the length of a reason, because every node stores it. maxHealthOutputBytes
-// limits the retained output of a failed healthcheck.
-const (
-	maxReasonBytes       = 2 << 10
-	maxHealthOutputBytes = 4 << 10
-)
+// maxHealthOutputBytes limits the retained output of a failed healthcheck.
+const maxHealthOutputBytes = 4 << 10
 
 // These constants determine whether a signal caused a container's exit. Any signal is the cause if
 // the exit follows within signalWindow. A terminating signal is the cause if the exit follows
@@ -40,10 +35,7 @@ const exitedWithZero = "exited with code 0"
 // stop by the preceding engine events, because a crash produces no signal event. byShutdown is true
 // if the container ended because the engine or the machine shut down.
 func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome {
-	code := c.ExitCode
-	if code == 0 {
-		code = seen.exitCode
-	}
+	code := cmp.Or(c.ExitCode, seen.exitCode)
 	o := outcome{phase: cluster.Failed, exitCode: code}
 	died := seen.diedAt
 	signalled := !died.IsZero() &&
@@ -67,7 +59,7 @@ func exitOutcome(c engine.Container, seen eventSummary, byShutdown bool) outcome
 	if (byShutdown || o.blameless || o.event == cluster.EventDriftCorrected) && code == 0 {
 		o.exitCode = exitInterrupted
 	}
-	o.reason = display.Cut(sanitize(o.reason), maxReasonBytes)
+	o.reason = engine.Reason(o.reason)
 	return o
 }
 
@@ -77,17 +69,18 @@ func within(signal, end time.Time, window time.Duration) bool {
 	return !signal.IsZero() && !end.Before(signal) && end.Sub(signal) <= window
 }
 
-// sanitize makes container output safe to print on one terminal line. The result is valid UTF-8
-// without control characters.
-func sanitize(line string) string {
-	line = strings.ToValidUTF8(strings.TrimRight(line, "\r\n"), "�")
-	return strings.Map(func(r rune) rune {
-		if r == '\t' || r == '\n' {
-			return ' '
-		}
-		if r < 0x20 || r >= 0x7f && r < 0xa0 {
-			return -1
-		}
-		return r
-	}, line)
+// auditCrash queues an audit event if the outcome of r's exited container is a crash. A job's
+// scheduled and requested runs have their own events. Before cluster.FormatRelease3, the leader may
+// be a version that refuses the event.
+func (l *loop) auditCrash(r cluster.Replica, o outcome) {
+	if o.event != "" || o.blameless || o.code == cluster.ReplicaShutdown || !r.Due.IsZero() || l.State.Read().Format() < cluster.FormatRelease3 {
+		return
+	}
+	if spec, _ := specOf(l.Views.View(), r); o.exitCode == 0 && cluster.MayComplete(spec) {
+		return
+	}
+	l.events = append(l.events, cluster.Event{
+		Type: cluster.EventReplicaCrashed, Node: l.cfg.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID, Revision: r.Revision,
+		Message: fmt.Sprintf("%s.%d crashed on node %s: %s", serviceName(r), r.Slot, l.cfg.Node, o.reason),
+	})
 }

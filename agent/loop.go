@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -181,15 +181,12 @@ func (l *loop) gatherInput(now time.Time) *input {
 		in.retries = in.view.WaitingRetries(snapshot.TagRequests(), now)
 	}
 	in.nextClaim = nextClaimIndex(snapshot, in.view.Claim)
-	present, looked := map[string]bool{}, map[string]bool{}
+	looked := map[string]bool{}
 	own, _ := in.match()
-	for id := range own {
-		present[id] = true
-	}
-	in.refused = l.refusedRuns(snapshot, in, present)
+	in.refused = l.refusedRuns(snapshot, in, own)
 	l.verifyActions(snapshot, in, own)
 	for _, r := range in.assigned {
-		if r.Phase.Final() || r.Stop || present[r.ID] || l.memory[r.ID].outcome != nil || looked[r.Deployment] {
+		if r.Phase.Final() || r.Stop || own[r.ID] != nil || l.memory[r.ID].outcome != nil || looked[r.Deployment] {
 			continue
 		}
 		looked[r.Deployment] = true
@@ -427,7 +424,7 @@ func (l *loop) auditUnconfirmedStop(d actionResult) {
 	r := d.action.replica
 	l.events = append(l.events, cluster.Event{
 		Type: cluster.EventStopUnconfirmed, Node: l.cfg.Node, Deployment: r.Deployment, Service: r.Service, Replica: r.ID, Revision: r.Revision,
-		Message: display.Cut(sanitize(serviceName(r)+": "+d.unconfirmed), maxReasonBytes),
+		Message: engine.Reason(serviceName(r) + ": " + d.unconfirmed),
 	})
 }
 
@@ -460,9 +457,31 @@ func (l *loop) scheduleRetry(m *memory, d actionResult) {
 		m.retryAt = time.Now().Add(l.cfg.backoff(m.tries))
 	}
 	before := m.lastError
-	m.lastError, m.lastCode = display.Cut(sanitize(d.err.Error()), maxReasonBytes), reasonCodeOf(d.err)
+	m.lastError, m.lastCode = engine.Reason(d.err.Error()), reasonCodeOf(d.err)
 	if closed != nil && sameReason(before, m.lastError) {
 		return // still waiting for the same reason, which was logged before
 	}
 	l.Log.Warn("action did not complete; will retry", append(d.action.logAttrs(), "tries", m.tries, "error", d.err)...)
+}
+
+// statusCache keeps the statuses of all deployments between passes, because few log entries change them.
+type statusCache struct {
+	version cluster.Version
+	list    []cluster.DeploymentStatus
+	// view is the view with which the loop last compared the list, or nil if the list is new.
+	view          *verified.View
+	anyRolledBack bool // in that view
+}
+
+// read returns the statuses in a snapshot. The caller must not modify them.
+func (c *statusCache) read(snapshot Snapshot) []cluster.DeploymentStatus {
+	if version := snapshot.DeploymentStatusesVersion(); version != c.version || version == (cluster.Version{}) {
+		*c = statusCache{version: version, list: snapshot.DeploymentStatuses()}
+	}
+	return c.list
+}
+
+func (c *statusCache) setView(view *verified.View) {
+	c.view = view
+	c.anyRolledBack = slices.ContainsFunc(c.list, func(s cluster.DeploymentStatus) bool { return view.Deployments[s.Name].RolledBack(s) })
 }

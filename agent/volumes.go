@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
@@ -42,11 +43,9 @@ func volumesOf(clusterID string, r cluster.Replica, a *verified.Accepted, s *des
 	var out []replicaVolume
 	for _, u := range verified.VolumesOf(d, s) {
 		v := replicaVolume{Volume: engine.Volume{Name: u.DockerName, External: u.External, Privileges: a.Privileges, Labels: map[string]string{}}}
-		for i := range d.Volumes {
-			if declared := &d.Volumes[i]; declared.Name == u.Name {
-				v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared
-				maps.Copy(v.Labels, declared.Labels)
-			}
+		if declared := d.Volume(u.Name); declared != nil {
+			v.Driver, v.Options, v.declared = declared.Driver, declared.Options, declared
+			maps.Copy(v.Labels, declared.Labels)
 		}
 		maps.Copy(v.Labels, volumeLabels(clusterID, r))
 		v.Labels[engine.LabelVolume] = u.Name
@@ -233,7 +232,7 @@ func (x *executor) checkBackups(ctx context.Context, a *action, volumes []replic
 // prepareVolume makes sure that one volume exists. If it restores the volume, it returns the backup
 // that it used. A volume that held data and has disappeared is created again only after a signed
 // commit has given up that data.
-func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*BackupInfo, error) {
+func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolume, record *cluster.Volume) (*backup.Info, error) {
 	switch {
 	case record != nil && (record.IsCopy() || record.FailingOver()):
 		return nil, x.retryLater(fmt.Errorf("volume %s on this node is not the live copy for %s/%s", v.Name, a.replica.Deployment, a.replica.Service))
@@ -249,7 +248,8 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 	err := x.do(ctx, 0, func(ctx context.Context) error { return x.engine.FindVolume(ctx, v.Name) })
 	switch {
 	case errors.Is(err, engine.ErrNotFound) && record != nil && record.PinsService():
-		return nil, x.retryLater(fmt.Errorf("volume %s is missing from this node, and JACO will not replace it with an empty volume: see jaco status volumes", v.Name))
+		return nil, x.retryLater(fmt.Errorf("volume %s is missing from this node, and JACO will not replace it with an empty volume: see jaco status volumes",
+			v.Name))
 	case errors.Is(err, engine.ErrNotFound) && !v.External:
 		if why := x.mustNotCreate(a, v, record); why != "" {
 			return nil, x.retryLater(errors.New(why))
@@ -269,15 +269,16 @@ func (x *executor) prepareVolume(ctx context.Context, a *action, v *replicaVolum
 }
 
 // reportOf returns the report on a volume that a start has prepared.
-func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *BackupInfo) cluster.VolumeReport {
+func (a *action) reportOf(v *replicaVolume, record *cluster.Volume, saved *backup.Info) cluster.VolumeReport {
 	r := cluster.VolumeReport{
-		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume], Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
+		DockerName: v.Name, Deployment: v.Labels[engine.LabelDeployment], Name: v.Labels[engine.LabelVolume],
+		Service: a.replica.Service, Slot: a.replica.Slot, Target: v.target,
 	}
 	if saved != nil && !record.Restored.IsZero() {
 		r.Restored = saved.At
 	}
 	if saved != nil && a.format >= cluster.FormatRelease3 {
-		r.Parent, r.AsOf = saved.parent(v.Labels[engine.LabelCluster]), saved.At
+		r.Parent, r.AsOf = saved.Parent(v.Labels[engine.LabelCluster]), saved.At
 	}
 	return r
 }

@@ -40,10 +40,8 @@ func (d *Deployment) Volume(name string) *Volume {
 
 // EngineVolume returns the engine's name for one of the deployment's named volumes.
 func (d *Deployment) EngineVolume(volume string) string {
-	for _, v := range d.Volumes {
-		if v.Name == volume && v.Engine != "" {
-			return v.Engine
-		}
+	if v := d.Volume(volume); v != nil && v.Engine != "" {
+		return v.Engine
 	}
 	return defaultVolumeName(d.Name, volume)
 }
@@ -407,8 +405,7 @@ func (c *conflictResolver) checkTakeOverNames(active, next map[string]*Deploymen
 			rep.forFile(at.file).addf(at.line, at.field, "refused: deployment %s keeps the data of its volume %s in %s; write `%s`",
 				deployment, quoted(volume), had.EngineVolume(volume), write)
 		}
-		var problems Problems
-		if errors.As(rep.err(), &problems) {
+		if problems, ok := errors.AsType[Problems](rep.err()); ok {
 			c.refused[name] = problems
 		}
 	}
@@ -425,7 +422,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	c.checkClusterDomains(name, rep)
 	c.checkWildcardZones(name, rep)
 	c.checkEnvironmentConflicts(name, rep)
-	for _, what := range sortedResources(own) {
+	for _, what := range slices.SortedFunc(maps.Keys(own), compareResources) {
 		if what.kind == resourcePublishedPort || what.kind == resourceIngressPort || what.kind == resourceDomain && told[what.name] {
 			continue
 		}
@@ -454,8 +451,7 @@ func (c *conflictResolver) conflictsOf(name string) Problems {
 	if rep.err() == nil { // any other conflict has a more specific message
 		c.checkStricterOwners(name, rep)
 	}
-	var problems Problems
-	_ = errors.As(rep.err(), &problems) // the error is always of this type
+	problems, _ := errors.AsType[Problems](rep.err()) // the error is always of this type
 	return problems
 }
 
@@ -476,7 +472,8 @@ func (c *conflictResolver) reportUnshared(name string, domains []unsharedDomain,
 		privileges = append(privileges, d.privilege)
 	}
 	first := domains[0]
-	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privileges...), "%s", first.message)
+	rep.forFile(first.at.file).addWithAdvicef(first.at.line, first.at.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privileges...), "%s",
+		first.message)
 	for _, d := range domains[1:] {
 		rep.forFile(d.at.file).addf(d.at.line, d.at.field, "%s, which the same `allow` entry grants", d.message)
 	}
@@ -488,7 +485,8 @@ func (c *conflictResolver) checkClusterDomains(name string, rep *report) {
 		what := resource{resourceDomain, domain}
 		_, had := c.active[name][what]
 		if own, wants := c.next[name][what]; wants && !had {
-			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another domain", quoted(what.name), field)
+			rep.forFile(own.file).addf(own.line, own.field, "refused: the domain %s belongs to the cluster, as %s in cluster.yaml; choose another domain",
+				quoted(what.name), field)
 		}
 	}
 }
@@ -523,7 +521,8 @@ func conflictMessage(what resource, own declaration, holder string, at declarati
 			quoted(what.name), holder, at)
 	case resourceDomain:
 		if own.tls != at.tls {
-			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting", quoted(what.name), at.tls, holder, at)
+			return fmt.Sprintf("refused: the domain %s has tls: %s in deployment %s%s, and a domain has only one certificate; use the same tls setting",
+				quoted(what.name), at.tls, holder, at)
 		}
 		return ""
 	case resourceVolume:
@@ -544,7 +543,8 @@ func volumeConflictMessage(own declaration, holder string, at declaration) strin
 	case own.from != "" && at.from != "":
 		return fmt.Sprintf("refused: deployment %s has already taken over the volume %s%s, and only one deployment can own a volume", holder, quoted(own.from), at)
 	case own.own && at.from != "":
-		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; rename the volume here, or remove x-jaco-from from that deployment first", holder, at)
+		return fmt.Sprintf("refused: deployment %s has taken over this volume%s; rename the volume here, or remove x-jaco-from from that deployment first",
+			holder, at)
 	}
 	return ""
 }

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ func (d *Deployment) furtherEnvironment() string {
 // the traffic of another environment. Deployments of one environment may overlap in these ways. A
 // deployment keeps the ports and domains that it already has.
 func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
-	for _, what := range sortedResources(c.next[name]) {
+	for _, what := range slices.SortedFunc(maps.Keys(c.next[name]), compareResources) {
 		if _, had := c.active[name][what]; had {
 			continue
 		}
@@ -37,7 +38,8 @@ func (c *conflictResolver) checkEnvironmentConflicts(name string, rep *report) {
 			wildcard, privilege := wildcardOver(what), privilegeDomain+what.name
 			if other := c.holderInOtherEnvironment(name, wildcard); other != "" && what != wildcard && !c.allows(name, privilege) {
 				rep.forFile(own.file).addWithAdvicef(own.line, own.field, grantAdvice(c.revisions[name].Reference(), c.privileges(name), privilege),
-					"refused: deployment %s in another environment serves the domain %s as part of %s, and using it needs the privilege %s", other, quoted(what.name), wildcard.name, privilege)
+					"refused: deployment %s in another environment serves the domain %s as part of %s, and using it needs the privilege %s",
+					other, quoted(what.name), wildcard.name, privilege)
 			}
 		}
 	}
@@ -94,7 +96,8 @@ func (b *builder) checkRestoreScope(d *Deployment, v *Volume) {
 	at, field := b.extension(v.Name, "x-jaco-restore").line, "volumes."+v.Name+".x-jaco-restore"
 	file, line := b.rep.splitLine(at)
 	if b.environmentName != "" && !strings.HasPrefix(file, path.Join(b.prefix, b.fsys.dir)+"/") {
-		b.rep.notef(at, field, "applies to every environment, because this file is shared; to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
+		b.rep.notef(at, field, "applies to every environment, because this file is shared; "+
+			"to restore only one environment, put the line in an override file in %s/", b.fsys.dir)
 	}
 	if v.Restore.Cluster != "" {
 		d.RestoreNeeds = append(d.RestoreNeeds, Need{
@@ -120,4 +123,39 @@ func (d *Deployment) gateRestores(o Options, rep *report) (decided []string) {
 		}
 	}
 	return decided
+}
+
+// Reservations looks up the domains and host ports that trust.yaml reserves for other environments
+// than a deployment's own. Each method returns such an environment, or "".
+type Reservations interface {
+	DomainOwner(domain string) string
+	PortOwner(port uint16) string
+}
+
+// gateReservations adds a problem for each domain and host port that is reserved for another
+// environment. HTTP routes of all environments share ports 80 and 443, so only their domains count.
+func (d *Deployment) gateReservations(o Options, rep *report) {
+	if o.Reserved == nil {
+		return
+	}
+	checkPort := func(port uint16, file string, line int, field string) {
+		if owner := o.Reserved.PortOwner(port); owner != "" {
+			rep.forFile(file).addf(line, field, "refused: trust.yaml reserves host port %d for the environment %s; choose another port", port, owner)
+		}
+	}
+	for i := range d.Services {
+		s := &d.Services[i]
+		for _, p := range s.Container.Ports {
+			checkPort(p.Host, d.Path(), 0, "services."+s.Name+".ports")
+		}
+	}
+	for i := range d.Routes {
+		r := &d.Routes[i]
+		if r.Domain == "" {
+			checkPort(r.Listen, r.File, r.Line, "routes")
+		} else if owner := o.Reserved.DomainOwner(r.Domain); owner != "" && !slices.Contains(o.Privileges, privilegeDomain+r.Domain) {
+			rep.forFile(r.File).addf(r.Line, "routes", "refused: trust.yaml reserves the domain %s for the environment %s; choose another domain",
+				quoted(r.Domain), owner)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
 )
@@ -50,15 +51,18 @@ func jobFields() []field {
 	const triggers = anyJob + ".triggers"
 	return []field{
 		{path: "jobs", verdict: honoured, note: "runs one container each time the job is due or requested"},
-		{path: anyJob, verdict: honoured, note: "accepts the fields of a service except `deploy`, `restart`, `scale`, `extends`, `container_name`, `links` and hooks; `placement` and `hosts` in `jaco.yaml` select its nodes"},
+		{path: anyJob, verdict: honoured, note: "accepts the fields of a service except `deploy`, `restart`, `scale`, " +
+			"`extends`, `container_name`, `links` and hooks; `placement` and `hosts` in `jaco.yaml` select its nodes"},
 		{path: triggers, verdict: honoured},
 		{path: triggers + ".manual", verdict: honoured, note: "whether a signed tag can run the job; default `true` if it has a schedule"},
 		{path: triggers + ".schedule", verdict: honoured, note: "a list of cron expressions, or of mappings with `cron`"},
 		{path: triggers + ".schedule.[]", verdict: honoured},
 		{path: triggers + ".schedule.[].cron", verdict: honoured, note: "the five fields of crontab(5)"},
 		{path: triggers + ".schedule.[].timezone", verdict: honoured, note: "default UTC"},
-		{path: triggers + ".schedule.[].concurrency", verdict: honoured, note: "if a run is due while another is in progress, `forbid` (default) skips it and `queue` starts one run afterwards"},
-		{path: triggers + ".schedule.[].missed_fires", verdict: honoured, note: "`one` (default): a single run makes up for missed runs; `skip`: missed runs are skipped"},
+		{path: triggers + ".schedule.[].concurrency", verdict: honoured,
+			note: "if a run is due while another is in progress, `forbid` (default) skips it and `queue` starts one run afterwards"},
+		{path: triggers + ".schedule.[].missed_fires", verdict: honoured,
+			note: "`one` (default): a single run makes up for missed runs; `skip`: missed runs are skipped"},
 	}
 }
 
@@ -202,8 +206,41 @@ func (b *builder) checkJobDependencies(d *Deployment) {
 	for i := range d.Services {
 		for _, on := range d.Services[i].DependsOn {
 			if b.triggers[on.Service] != nil {
-				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service}, "cannot depend on a job that has triggers; use a service with deploy.mode: replicated-job, which runs once for each version")
+				b.failf([]string{"services", d.Services[i].Name, "depends_on", on.Service},
+					"cannot depend on a job that has triggers; use a service with deploy.mode: replicated-job, which runs once for each version")
 			}
+		}
+	}
+}
+
+const timeoutField = "x-jaco-timeout"
+
+// applyTimeout reads x-jaco-timeout. A time limit shows that the service is meant to finish, so the
+// service becomes a job unless its restart policy restarts it after a success.
+func (b *builder) applyTimeout(s *Service, svc types.ServiceConfig) {
+	limit, ok := svc.Extensions[timeoutField]
+	if !ok {
+		return
+	}
+	at, text := []string{"services", svc.Name, timeoutField}, fmt.Sprint(limit)
+	var d types.Duration
+	switch number, err := strconv.ParseUint(text, 10, 32); {
+	case err == nil && number > 0:
+		b.failf(at, "%s needs a unit: write %[1]ss for seconds or %[1]sm for minutes", text)
+	case d.DecodeMapstructure(limit) != nil, time.Duration(d) < time.Second, time.Duration(d) > maxDuration:
+		b.failf(at, "must be a duration with a unit, like 10m, between 1s and 366d; remove the field for no limit")
+	default:
+		s.Timeout = time.Duration(d)
+		s.Job = s.Job || s.Restart.Condition != RestartAny
+	}
+}
+
+// checkTimeouts refuses a time limit on a service that is not a job. It must run after
+// markAwaitedJobs.
+func (b *builder) checkTimeouts(d *Deployment) {
+	for i := range d.Services {
+		if s := &d.Services[i]; s.Timeout > 0 && !s.Job {
+			b.failf([]string{"services", s.Name, timeoutField}, `only a service that runs to completion can have a time limit: set restart: "no", or remove the field`)
 		}
 	}
 }

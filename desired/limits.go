@@ -154,7 +154,8 @@ func (c *fileCount) add(file *report, entry fs.DirEntry) error {
 		file.addf(0, "", "not a regular file: a symbolic link; replace it with the file itself")
 		return nil
 	case mode&fs.ModeIrregular != 0:
-		file.addf(0, "", "not a regular file: a submodule, which `git add` creates from a nested clone; run `git rm --cached` on it, remove its .git, and add its files")
+		file.addf(0, "", "not a regular file: a submodule, which `git add` creates from a nested clone; "+
+			"run `git rm --cached` on it, remove its .git, and add its files")
 		return nil
 	case !mode.IsRegular():
 		file.addf(0, "", "not a regular file")
@@ -231,8 +232,7 @@ func readError(err error) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "no such file"
 	}
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		return pathErr.Err.Error()
 	}
 	return err.Error()

@@ -1,9 +1,11 @@
 package desired
 
 import (
+	"cmp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/jaco-sh/jaco/desired/yamlhint"
 )
 
 // maxAllowEntry is the maximum length of an `allow` entry in a message. A truncated entry could not
@@ -63,24 +65,50 @@ func grantAdvice(deployment string, granted []string, needed ...string) string {
 // Deployment.Reference.
 func allowEntry(deployment string, privileges []string) string {
 	folder, environment, found := strings.Cut(deployment, "@")
-	subject := yamlWord(folder)
+	subject := yamlhint.Word(folder)
 	if found {
-		subject += ", environments: [" + yamlWord(environment) + "]"
+		subject += ", environments: [" + yamlhint.Word(environment) + "]"
 	}
 	words := make([]string, len(privileges))
 	for i, privilege := range privileges {
-		words[i] = yamlWord(privilege)
+		words[i] = yamlhint.Word(privilege)
 	}
 	slices.Sort(words)
 	return "- {deployment: " + subject + ", privileges: [" + strings.Join(slices.Compact(words), ", ") + "]}"
 }
 
-// yamlWord quotes text unless YAML reads it as the same string in a flow sequence.
-func yamlWord(text string) string {
-	const letters = "abcdefghijklmnopqrstuvwxyz"
-	plain := text != "" && strings.Contains(letters, text[:1]) && strings.Trim(text, letters+"0123456789_-") == ""
-	if !plain || text == "true" || text == "false" || text == "null" {
-		return strconv.Quote(text)
+// AssumedGrants returns the privileges and HostRoots of a revision that was accepted by an older
+// release, which did not record privileges. Because the revision was accepted, it is assumed to
+// have every privilege that it needs. The argument holds the HostRoots that the older release
+// stored.
+func (d *Deployment) AssumedGrants(recorded map[string]string) (privileges []string, roots map[string]string) {
+	roots = map[string]string{}
+	for _, n := range d.Needs {
+		privilege := n.Privilege
+		if source := strings.TrimPrefix(privilege, privilegeBind); n.Below {
+			// Older releases stored a root directory under the sanitized source path. They stored
+			// no root if the source path was itself the granted pattern.
+			root := cmp.Or(recorded[source], recorded[strings.TrimPrefix(sanitize(privilege), privilegeBind)], patternRoot([]string{privilege}, source))
+			if root != "" {
+				roots[source], privilege = root, privilegeBind+strings.TrimSuffix(root, "/")+everythingBelow
+			}
+		}
+		if privilege != unpinnedImage && privilege != forbidden {
+			privileges = append(privileges, privilege)
+		}
 	}
-	return text
+	slices.Sort(privileges)
+	return slices.Compact(privileges), roots
+}
+
+// TakeOverGrants returns a volume: privilege for each volume that the deployment takes over with
+// x-jaco-from. Approvals grant these, so trust.yaml need not list them.
+func (d *Deployment) TakeOverGrants() []string {
+	var privileges []string
+	for i := range d.Volumes {
+		if v := &d.Volumes[i]; v.takesOver() {
+			privileges = append(privileges, privilegeVolume+v.Engine)
+		}
+	}
+	return privileges
 }

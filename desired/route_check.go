@@ -31,7 +31,8 @@ func (b *builder) routes(d *Deployment) []Route {
 		}
 		held[r.Key()] = r
 		if first := domains[r.Domain]; r.Domain != "" && first != nil && first.TLS != r.TLS {
-			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"), "%s has tls: %s on %s: a domain has only one certificate, so all its routes need the same tls setting",
+			rep.addf(cmp.Or(r.lines["tls"], r.Line), join(r.name, "tls"),
+				"%s has tls: %s on %s: a domain has only one certificate, so all its routes need the same tls setting",
 				quoted(r.Domain), first.TLS, first.positionFrom(r.File))
 		} else if first == nil {
 			domains[r.Domain] = r
@@ -60,7 +61,8 @@ func checkReachable(d *Deployment, service string, at place, rep *report) {
 		return
 	}
 	if owner := s.Container.Isolation.Network.Service(); owner != "" {
-		rep.addf(at.line, at.name, "service %s shares the network of %s (network_mode: service:%s): route to that service instead, with the same port", quoted(service), quoted(owner), owner)
+		rep.addf(at.line, at.name, "service %s shares the network of %s (network_mode: service:%s): route to that service instead, with the same port",
+			quoted(service), quoted(owner), owner)
 	}
 	switch s.Container.Isolation.Network {
 	case HostNetwork:
@@ -113,4 +115,26 @@ func (b *builder) routeSecret(d *Deployment, r *overlayRoute, rep *report) {
 	}
 	d.RouteSecrets = append(d.RouteSecrets, RouteSecret{Name: name, File: file})
 	slices.SortFunc(d.RouteSecrets, func(x, y RouteSecret) int { return cmp.Compare(x.Name, y.Name) })
+}
+
+// needWildcard records that a wildcard route with tls: auto needs the privilege for its domain.
+func (b *builder) needWildcard(r *overlayRoute) {
+	if r.TLS.Mode == TLSAuto && strings.HasPrefix(r.Domain, "*.") {
+		b.needAt(r.File, privilegeDomain+r.Domain, "tls: auto on a wildcard gives a certificate that is also valid for other deployments' domains",
+			place{line: r.lines["domain"], name: r.name})
+	}
+}
+
+// checkWildcardZones reports new wildcard routes with tls: auto that no zone in cluster.yaml covers.
+// A deployment that already has such a route is not refused, so that removing a zone does not block
+// its next revision. The certificate's status reports the missing zone in that case.
+func (c *conflictResolver) checkWildcardZones(name string, rep *report) {
+	for what, own := range c.next[name] {
+		if what.kind != resourceDomain || own.tls != TLSAuto || c.active[name][what].tls == TLSAuto {
+			continue
+		}
+		if err := c.terms.Cluster.Ingress.DNSZones().CheckWildcard(what.name); err != nil {
+			rep.forFile(own.file).addf(own.line, own.field, "refused: %s", err)
+		}
+	}
 }

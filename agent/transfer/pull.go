@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,7 +59,8 @@ type Pass struct {
 // early if the stream breaks or stalls (ErrStalled), or if ctx is done.
 //
 // After a failed pass the directory is incomplete, and the next pass continues from that state.
-func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory, progress func(done, all int64)) (Pass, error) {
+func Pull(ctx context.Context, directory string, of Of, open func(context.Context) (Requests, error), memory *Memory,
+	progress func(done, all int64)) (Pass, error) {
 	t, err := openTree(directory)
 	if err != nil {
 		return Pass{}, fmt.Errorf("open the copy: %w", err)
@@ -212,7 +214,7 @@ func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 	wrong := !isLocal(name) || p.byPath[name] != nil || e.GetSize() < 0 || e.GetUsed() < 0 || len(e.GetTarget()) > maxPath
 	if name == "" {
 		wrong = wrong || !isDirectory(e)
-	} else if up, _ := path.Split(name); p.byPath[trimSlash(up)] == nil || !isDirectory(p.byPath[trimSlash(up)]) {
+	} else if up, _ := path.Split(name); !isDirectory(p.byPath[strings.TrimSuffix(up, "/")]) {
 		wrong = true
 	}
 	switch kindOf(e) {
@@ -226,13 +228,6 @@ func (p *puller) checkEntry(e *jacov1.CopyEntry) error {
 		return fmt.Errorf("%w: invalid entry %q with mode %o and size %d", ErrMalformed, name, e.GetMode(), e.GetSize())
 	}
 	return nil
-}
-
-func trimSlash(directory string) string {
-	if directory == "" {
-		return ""
-	}
-	return directory[:len(directory)-1]
 }
 
 // isLinked reports whether a file has several hard links.

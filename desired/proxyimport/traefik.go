@@ -1,0 +1,182 @@
+package proxyimport
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+var (
+	traefikObject = regexp.MustCompile(`^traefik\.http\.(routers|services|middlewares)\.([^.]+)\.(.+)$`)
+	// These match the labels and options that do not restrict access to an HTTP route.
+	traefikHarmlessLabel   = regexp.MustCompile(`^traefik\.(enable|(docker|swarm)\.(network|lbswarm)|(tcp|udp)\..*)$`)
+	traefikHarmlessRouter  = regexp.MustCompile(`^(rule|rulesyntax|tls|tls\.certresolver|tls\.domains\[.*|observability\..*)$`)
+	traefikHarmlessService = regexp.MustCompile(`^loadbalancer\.(passhostheader|(sticky|healthcheck|responseforwarding)(\..*)?)$`)
+	// traefikEntryPointSetting matches flags and variables of Traefik itself that restrict an entry
+	// point: middlewares, TLS options, or an address with a host.
+	traefikEntryPointSetting = regexp.MustCompile(`(?i)entrypoints[._][^.= ]+[._](http[._](middlewares|tls[._]options)|address[= ](\[?[0-9a-z]|\[::1))`)
+)
+
+// traefikPublicEntryPoints are the conventional names of entry points on ports 80 and 443.
+var traefikPublicEntryPoints = []string{"web", "websecure", "http", "https"}
+
+// maxMiddlewares bounds the middlewares of one router, including those in chains.
+const maxMiddlewares = 32
+
+// traefikObjects holds the options of routers, services or middlewares, by name and option.
+type traefikObjects map[string]map[string]string
+
+// add sets an option of a Traefik object. Labels are case-insensitive, so an option can occur
+// twice. If the two values differ, the second is stored under an unrecognized name, which prevents
+// a route from being suggested.
+func (o traefikObjects) add(name, option, value string) {
+	if o[name] == nil {
+		o[name] = map[string]string{}
+	}
+	if before, twice := o[name][option]; twice && before != value {
+		option = "conflicting " + option
+	}
+	o[name][option] = value
+}
+
+// traefikLabels are the Traefik labels of one service.
+type traefikLabels struct {
+	routers, services traefikObjects
+	disabled          bool
+	unknown           string // a label that is not recognized
+}
+
+// readTraefikLabels groups a service's Traefik labels by router and service. Middleware definitions
+// are added to the given map, because the whole deployment shares them.
+func readTraefikLabels(labels map[string]string, middlewares traefikObjects, rules *Rules) traefikLabels {
+	l := traefikLabels{routers: traefikObjects{}, services: traefikObjects{}}
+	kinds := map[string]traefikObjects{"routers": l.routers, "services": l.services, "middlewares": middlewares}
+	for _, written := range slices.Sorted(maps.Keys(labels)) {
+		key, value := strings.ToLower(written), labels[written]
+		if !strings.HasPrefix(key, "traefik.") {
+			continue
+		}
+		if m := traefikObject.FindStringSubmatch(key); m != nil {
+			kinds[m[1]].add(m[2], m[3], value)
+		} else if !traefikHarmlessLabel.MatchString(key) {
+			l.unknown = "the label " + rules.Quote(written)
+		} else if key == "traefik.enable" {
+			enabled, _ := strconv.ParseBool(value)
+			l.disabled = !enabled
+		}
+	}
+	return l
+}
+
+// traefikRoutes returns the routes of Traefik's HTTP routers.
+func traefikRoutes(services []Service, rules *Rules) (routes []proxyRoute) {
+	middlewares, entryPoint := traefikObjects{}, ""
+	labels := make([]traefikLabels, len(services))
+	for i, s := range services {
+		labels[i] = readTraefikLabels(s.Labels, middlewares, rules)
+		settings := strings.Join(s.Arguments, " ")
+		for name, value := range s.Environment {
+			if strings.HasPrefix(name, "TRAEFIK_") {
+				settings += " " + name + "=" + value
+			}
+		}
+		if traefikEntryPointSetting.MatchString(strings.ReplaceAll(settings, "0.0.0.0:", ":")) {
+			entryPoint = "the entry point settings of service " + s.Name
+		}
+	}
+	for i, l := range labels {
+		for _, name := range slices.Sorted(maps.Keys(l.routers)) {
+			if l.disabled || len(routes) > maxProxyRoutes {
+				break
+			}
+			for _, r := range parseTraefikRule(l.routers[name]["rule"], rules) {
+				r.rules, r.proxy, r.service, r.field = rules, proxyTraefik, services[i].Name, "labels"
+				r.applyTraefikRouter(l.routers[name], middlewares)
+				r.applyTraefikService(l.routers[name]["service"], l.services)
+				r.block(l.unknown)
+				r.block(entryPoint)
+				routes = append(routes, r)
+			}
+		}
+	}
+	return routes
+}
+
+func (r *proxyRoute) applyTraefikRouter(options map[string]string, middlewares traefikObjects) {
+	r.priority = len(options["rule"])
+	for _, option := range slices.Sorted(maps.Keys(options)) {
+		switch value := options[option]; {
+		case option == "service", traefikHarmlessRouter.MatchString(option):
+		case option == "middlewares":
+			r.applyTraefikMiddlewares(commaList(value), middlewares)
+		case option == "priority":
+			if priority, err := strconv.Atoi(value); err == nil && priority != 0 {
+				r.priority = priority
+			}
+		case option == "entrypoints":
+			for _, name := range commaList(value) {
+				if !slices.Contains(traefikPublicEntryPoints, strings.ToLower(name)) {
+					r.block("the entry point " + r.rules.Quote(name))
+				}
+			}
+		default:
+			r.block("the router option " + r.rules.Quote(option))
+		}
+	}
+}
+
+// traefikName returns the name of an object that labels define, without its provider.
+func traefikName(reference string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(reference), "@docker"), "@swarm")
+}
+
+func (r *proxyRoute) applyTraefikMiddlewares(names []string, middlewares traefikObjects) {
+	for i := 0; i < len(names); i++ { // a chain appends to names
+		if len(names) > maxMiddlewares {
+			r.block("the chain of middlewares")
+			return
+		}
+		options := middlewares[traefikName(names[i])]
+		if options == nil {
+			r.block("the middleware " + r.rules.Quote(names[i]) + " (defined elsewhere)")
+		}
+		for _, option := range slices.Sorted(maps.Keys(options)) {
+			if option == "chain.middlewares" {
+				names = append(names, commaList(options[option])...)
+			} else if !r.applyTraefikOption(traefikName(names[i]), option, options) {
+				r.block("the option " + r.rules.Quote(option) + " of middleware " + r.rules.Quote(names[i]))
+			}
+		}
+	}
+}
+
+// applyTraefikService sets the route's port from the Traefik service that the router names. If the
+// router names no service, the only Traefik service in the container's labels is used.
+func (r *proxyRoute) applyTraefikService(reference string, services traefikObjects) {
+	options := services[traefikName(reference)]
+	switch {
+	case reference == "noop@internal" && r.redirectTo != "":
+	case reference != "" && options == nil:
+		r.block("the service " + r.rules.Quote(reference) + " (defined elsewhere)")
+	case reference == "" && len(services) > 1:
+		r.block("a router that names none of several services")
+	case reference == "":
+		for _, only := range services {
+			options = only
+		}
+	}
+	for _, option := range slices.Sorted(maps.Keys(options)) {
+		switch value := options[option]; {
+		case option == "loadbalancer.server.port" && number(value) != "":
+			r.port = value
+		case option == "loadbalancer.server.scheme" && (value == "http" || value == "https"):
+			r.https = value == "https"
+		case traefikHarmlessService.MatchString(option):
+			r.sticky = r.sticky || strings.HasPrefix(option, "loadbalancer.sticky.cookie.") || strings.HasPrefix(option, "loadbalancer.sticky") && value != "false"
+		default:
+			r.block("the service option " + r.rules.Quote(option))
+		}
+	}
+}
