@@ -22,27 +22,27 @@ const commandRecordAge = cluster.RunRequestAge
 func (s *service) runsCommands() bool { return cluster.IsExecService(s.key.Service) }
 
 // declaredBy returns the service whose commands s runs, or nil.
-func (p *pass) declaredBy(s *service) *service {
-	return p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: cluster.DeclaredService(s.key.Service)}]
+func (ss *serviceSet) declaredBy(s *service) *service {
+	return ss.find(s.key.Deployment, cluster.DeclaredService(s.key.Service))
 }
 
 // indexCommandRequests finds the oldest approved request of each service that can begin now.
-func (p *pass) indexCommandRequests() {
-	for _, q := range p.actions {
-		if q.Action() != signing.ActionExec || !q.Waits(p.now) || verified.Overtaken(q, p.accepted) || len(q.Signers(p.in.Requests)) < q.Need {
+func (as *actions) indexCommandRequests() {
+	for _, q := range as.open {
+		if q.Action() != signing.ActionExec || !q.Waits(as.in.Now) || verified.Overtaken(q, as.accepted) || len(q.Signers(as.in.Requests)) < q.Need {
 			continue
 		}
-		declared := p.byKey[cluster.ServiceKey{Deployment: q.Deployment, Service: q.Service}]
+		declared := as.services.find(q.Deployment, q.Service)
 		if declared != nil && declared.spec != nil && declared.revisionOf(declared.spec) == q.Revision {
-			s := p.service(cluster.ServiceKey{Deployment: q.Deployment, Service: cluster.ExecService(q.Service)})
+			s := as.services.ensure(cluster.ServiceKey{Deployment: q.Deployment, Service: cluster.ExecService(q.Service)})
 			s.command = cmp.Or(s.command, q)
 		}
 	}
 }
 
 // indexCommandSpecs sets the specs of s if s has a command that waits or runs.
-func (p *pass) indexCommandSpecs(s *service) {
-	declared := p.declaredBy(s)
+func (ss *serviceSet) indexCommandSpecs(s *service) {
+	declared := ss.declaredBy(s)
 	if declared == nil || declared.spec == nil || s.command == nil && !slices.ContainsFunc(s.replicas, active) {
 		return
 	}
@@ -55,11 +55,11 @@ func (p *pass) indexCommandSpecs(s *service) {
 // indexCommandVolumes marks the copies that the running commands of s use.
 func (p *pass) indexCommandVolumes(s *service) {
 	for _, r := range s.replicas {
-		if !active(r) || p.isLost(s, r, p.node(r.Node)) {
+		if !active(r) || p.isLost(s, r, p.nodes.named(r.Node)) {
 			continue
 		}
 		for _, u := range p.usesOfReplica(s, r) {
-			if d := p.copyOn(u.DockerName, r.Node); d != nil {
+			if d := p.volumes.copyOn(u.DockerName, r.Node); d != nil {
 				d.used = true
 			}
 		}
@@ -70,7 +70,7 @@ func (p *pass) indexCommandVolumes(s *service) {
 // before its start is reported, so each writable copy counts as written from now on.
 func (p *pass) lendVolumes(s *service, node string) {
 	for _, u := range s.usesOf(s.spec) {
-		d := p.copyOn(u.DockerName, node)
+		d := p.volumes.copyOn(u.DockerName, node)
 		d.used, d.changed = true, true // writing the record makes the plan conditional on it
 		if !u.ReadOnly {
 			d.UsedAt = p.now
@@ -83,18 +83,17 @@ func (p *pass) lendVolumes(s *service, node string) {
 // reports whether the service's record may need to be written.
 func (p *pass) reconcileCommands(s *service) bool {
 	p.lose(s)
-	if declared := p.declaredBy(s); declared == nil || declared.spec == nil && !declared.untouchable || s.command == nil && len(s.replicas) == 0 {
+	if declared := p.services.declaredBy(s); declared == nil || declared.spec == nil && !declared.untouchable || s.command == nil && len(s.replicas) == 0 {
 		p.retire(s)
 		return false
 	}
 	for _, r := range s.replicas {
-		expiry := r.FinishedAt.Add(commandRecordAge)
 		switch {
 		case active(r):
-			p.watchCommand(s, r)
-		case p.now.Before(expiry):
-			p.out.wakeAt(expiry)
-		default:
+			if startBlocked(r, p.nodes) && !p.out.waitUntil(p.in.deadline(r.CreatedAt, progressDeadline)) {
+				p.out.stop(s, r, "the command cannot start"+causeSuffix(r))
+			}
+		case !p.out.waitUntil(r.FinishedAt.Add(commandRecordAge)):
 			p.out.remove(s, r, "the record of an old command is no longer needed")
 		}
 	}
@@ -110,42 +109,30 @@ func (p *pass) reconcileCommands(s *service) bool {
 	return true
 }
 
-// watchCommand stops the command r if its node cannot start it within progressDeadline.
-func (p *pass) watchCommand(s *service, r *cluster.Replica) {
-	if r.Reason == "" || !r.StartedAt.IsZero() || r.Stop || !p.isReady(r.Node) {
-		return
-	}
-	if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
-		p.out.wakeAt(at)
-		return
-	}
-	p.out.stop(s, r, "the command cannot start"+causeSuffix(r))
-}
-
 // startCommand creates the replica for s.command. It returns the reason if the command must wait.
 func (p *pass) startCommand(s *service) string {
 	sl, prefer, why := p.commandSlot(s)
 	if why != "" {
 		return why
 	}
-	q := p.request(s, s.spec)
+	q := p.nodes.request(s, s.spec)
 	q.pin, q.slot = sl.pin, sl
-	i := p.place(q, prefer)
+	i := p.placer.place(q, prefer)
 	if i < 0 {
-		return "cannot place the command: " + p.describeRefusals(q, "")
+		return "cannot place the command: " + p.placer.describeRefusals(q, "")
 	}
 	r := cluster.Replica{
 		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
-		Deployment: s.key.Deployment, Service: s.key.Service, Slot: sl.number, Serial: s.rec.NextSerial, Node: p.nodes[i].name,
+		Deployment: s.key.Deployment, Service: s.key.Service, Slot: sl.number, Serial: s.rec.NextSerial, Node: p.nodes.all[i].name,
 		Revision: s.command.Revision, SpecHash: s.spec.SpecHash, Phase: cluster.Assigned, Due: s.command.SignedAt, Request: s.command.ID,
 	}
 	s.rec.NextSerial++
 	p.lendVolumes(s, r.Node)
-	if declared := p.declaredBy(s); len(declared.replicas) == 0 && !p.paths.home(declared.paths, 0).own {
+	if declared := p.services.declaredBy(s); len(declared.replicas) == 0 && !p.paths.home(declared.paths, 0).own {
 		p.paths.occupy(declared, sl.number, declared.spec, r.Node)
 	}
-	p.book(s, s.spec, i, r.ID)
-	p.out.create(r, &p.nodes[i], "requested by "+s.command.Signer+" with tag "+s.command.Tag)
+	p.nodes.book(s, s.spec, i, r.ID)
+	p.out.create(r, &p.nodes.all[i], "requested by "+s.command.Signer+" with tag "+s.command.Tag)
 	p.out.dependOnService(s)
 	return ""
 }
@@ -154,12 +141,12 @@ func (p *pass) startCommand(s *service) string {
 // The slot is pinned to that node if the command needs the node's data or a container's network. If
 // the command cannot run now, why is the reason.
 func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
-	declared, uses := p.declaredBy(s), s.usesOf(s.spec)
+	declared, uses := p.services.declaredBy(s), s.usesOf(s.spec)
 	if declared.refused {
 		return nil, "", "waiting for the service, whose revision may not use its volumes (see jaco status)"
 	}
-	node = p.liveNode(declared)
-	if d := p.dataOf(declared); node == "" && d != nil {
+	node = declared.liveNode(p.nodes)
+	if d := p.volumes.dataOf(declared); node == "" && d != nil {
 		node = d.Node
 	}
 	if home := p.paths.home(declared.paths, 0); node == "" {
@@ -170,9 +157,9 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 			return nil, "", home.wait.text
 		}
 	}
-	owner := p.networkOwner(s)
+	owner := p.services.networkOwner(s)
 	if owner != nil {
-		if node = cmp.Or(node, p.liveNode(owner)); node == "" {
+		if node = cmp.Or(node, owner.liveNode(p.nodes)); node == "" {
 			return nil, "", "waiting for service " + owner.key.Service + ", whose network the command shares"
 		}
 	}
@@ -182,11 +169,11 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 		sl.pin = node
 	}
 	for _, u := range uses {
-		d := p.copyOn(u.DockerName, node)
+		d := p.volumes.copyOn(u.DockerName, node)
 		if d == nil || !d.PinsService() {
 			return nil, "", fmt.Sprintf("waiting for service %s to create or restore volume %s", declared.key.Service, u.DockerName)
 		}
-		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
+		if c := p.volumes.moveTargetOf(d); c != nil && c.inFinalPass() {
 			return nil, "", fmt.Sprintf("waiting for volume %s to move to node %s", u.DockerName, c.Node)
 		}
 		sl.home, sl.data, sl.ranOnHome = d, append(sl.data, d), true
@@ -196,9 +183,9 @@ func (p *pass) commandSlot(s *service) (sl *slot, node, why string) {
 }
 
 // liveNode returns the Ready node of the lowest slot of s that runs the current spec, or "".
-func (p *pass) liveNode(s *service) string {
+func (s *service) liveNode(nodes *nodeSet) string {
 	for _, r := range s.replicas {
-		if r.Phase.Live() && !r.Stop && p.isReady(r.Node) && s.spec != nil && r.SpecHash == s.spec.SpecHash {
+		if r.Phase.Live() && !r.Stop && nodes.isReady(r.Node) && s.spec != nil && r.SpecHash == s.spec.SpecHash {
 			return r.Node
 		}
 	}

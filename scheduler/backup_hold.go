@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -34,7 +33,7 @@ func (p *pass) freezeHeld() {
 	if len(p.backupHolds) == 0 {
 		return
 	}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if hold := p.backupHolds[s.key.Deployment]; hold != nil && !hold.CanRestart() && (s.spec == nil || s.rec.Rollout.SpecHash != s.spec.SpecHash) {
 			s.spec, s.previous, s.untouchable = nil, nil, true
 		}
@@ -52,7 +51,7 @@ func (p *pass) reportHold(d *DeploymentHealth) {
 		reason += "; until then, the services that it changes are not restarted or failed over, because the running revision may no longer be started"
 	}
 	for i := range d.Services {
-		if h := &d.Services[i]; p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: h.Service}].untouchable {
+		if h := &d.Services[i]; p.services.find(d.Deployment, h.Service).untouchable {
 			h.State, h.Reason = status.HealthProgressing, reason
 		}
 	}

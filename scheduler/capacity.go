@@ -38,8 +38,8 @@ type reservation struct {
 
 // reserveFor reserves resources on the node of the stopped replica r for its replacement, unless the
 // replacement may not run there.
-func (p *pass) reserveFor(s *service, sl *slot, r *cluster.Replica) {
-	n, spec := p.node(r.Node), s.fallback()
+func (ns *nodeSet) reserveFor(s *service, sl *slot, r *cluster.Replica) {
+	n, spec := ns.named(r.Node), s.fallback()
 	if !s.madeRoom(r) || n == nil || !n.status.keepsReplicas() || fixedRefusal(spec, n).kind != fits {
 		return
 	}
@@ -47,7 +47,7 @@ func (p *pass) reserveFor(s *service, sl *slot, r *cluster.Replica) {
 	if active(r) {
 		k.held = needOf(s.likelySpecOf(r))
 	}
-	n.reservations, p.hasReservations = append(n.reservations, k), true
+	n.reservations, ns.hasReservations = append(n.reservations, k), true
 }
 
 // madeRoom reports whether the stopped replica r has an outdated spec, and so was stopped for an
@@ -57,39 +57,39 @@ func (s *service) madeRoom(r *cluster.Replica) bool { return r.SpecHash != s.spe
 // reserveFreed rebuilds, from the replica records, the reservations for the slots of s that are
 // between a stopped replica and its replacement. It also marks each old replica that already has a
 // replacement as ending.
-func (p *pass) reserveFreed(s *service) {
+func (ns *nodeSet) reserveFreed(s *service) {
 	if s.triggered() {
 		return
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.paired() {
-			p.markEnding(s, sl.old)
+			ns.markEnding(s, sl.old)
 		}
 		if sl.old != nil || sl.current != nil || sl.waits || len(sl.replicas) == 0 {
 			continue
 		}
 		if r := sl.replicas[len(sl.replicas)-1]; r.Stop {
-			p.reserveFor(s, sl, r)
+			ns.reserveFor(s, sl, r)
 		}
 	}
 }
 
 // dropReservations drops the reservations of a slot that has a replica again.
-func (p *pass) dropReservations(sl *slot) {
-	if !p.hasReservations {
+func (ns *nodeSet) dropReservations(sl *slot) {
+	if !ns.hasReservations {
 		return
 	}
-	for i := range p.nodes {
-		if n := &p.nodes[i]; len(n.reservations) > 0 {
+	for i := range ns.all {
+		if n := &ns.all[i]; len(n.reservations) > 0 {
 			n.reservations = slices.DeleteFunc(n.reservations, func(k reservation) bool { return k.slot == sl })
 		}
 	}
 }
 
 // markEnding records that a replica is ending, so its resources will soon be free.
-func (p *pass) markEnding(s *service, r *cluster.Replica) {
-	n := p.node(r.Node)
+func (ns *nodeSet) markEnding(s *service, r *cluster.Replica) {
+	n := ns.named(r.Node)
 	if n == nil || slices.Contains(n.ending, r.ID) {
 		return
 	}
@@ -167,11 +167,11 @@ func portRefusal(q *request, n *node) refusal {
 
 // fitsLater reports whether some node can take the requested replica once the replicas that are
 // stopping or being replaced have freed their resources.
-func (p *pass) fitsLater(q *request) bool {
+func (pl *placer) fitsLater(q *request) bool {
 	q.afterEnding = true
 	defer func() { q.afterEnding = false }()
-	for i := range p.nodes {
-		if p.filterNode(q, i).kind == fits {
+	for i := range pl.nodes.all {
+		if pl.filterNode(q, i).kind == fits {
 			return true
 		}
 	}
@@ -189,12 +189,12 @@ func (p *pass) handleUnplaced(s *service, q *request) {
 		s.addReason(reasonLimit, reasonf(cluster.ServiceOther, "slot %d is waiting for free capacity on another node", sl.number))
 		return
 	}
-	if p.fitsLater(q) || sl.old != nil && !q.stopsFirst && !p.fitsWithout(q, sl.old, false) && p.fitsWithout(q, sl.old, true) {
+	if p.placer.fitsLater(q) || sl.old != nil && !q.stopsFirst && !p.placer.fitsWithout(q, sl.old, false) && p.placer.fitsWithout(q, sl.old, true) {
 		s.addCapacityWait(sl)
 		return
 	}
 	sl.unplaced = sl.old == nil
-	inTheWay := sl.old != nil && !q.stopsFirst && p.fitsWithout(q, sl.old, false)
+	inTheWay := sl.old != nil && !q.stopsFirst && p.placer.fitsWithout(q, sl.old, false)
 	if inTheWay && !s.spec.Update.OrderGiven {
 		sl.stopsFirst = true
 		return
@@ -208,11 +208,9 @@ func (p *pass) handleUnplaced(s *service, q *request) {
 
 // recheckStuck reports whether a slot for which no node had room will fit after all, because this
 // pass has since stopped other replicas. If so, it clears sl.stuck.
-func (p *pass) recheckStuck(s *service, sl *slot) bool {
-	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, false
-	p.countReplicas(s)
-	if !p.fitsLater(q) && (sl.old == nil || !p.fitsWithout(q, sl.old, true)) {
+func (pl *placer) recheckStuck(s *service, sl *slot) bool {
+	q := pl.nodes.probe(s, sl.pin, sl, sl.old)
+	if !pl.fitsLater(q) && (sl.old == nil || !pl.fitsWithout(q, sl.old, true)) {
 		return false
 	}
 	sl.stuck, s.reasons[reasonUnplaced] = false, reason{}
@@ -231,31 +229,31 @@ const orderAdvice = "; the new replica would fit if the old replica stopped firs
 // fitsWithout reports whether the requested replica fits on the old replica's node once the old
 // replica has ended. If the parameter later is true, fitsWithout assumes that all other replicas
 // that are stopping or being replaced have ended too.
-func (p *pass) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
-	i, known := p.nodeAt[old.Node]
+func (pl *placer) fitsWithout(q *request, old *cluster.Replica, later bool) bool {
+	i, known := pl.nodes.at[old.Node]
 	if !known {
 		return false
 	}
 	q.leaving, q.stopsFirst, q.afterEnding, q.stays = old, true, later, true
 	defer func() { q.stopsFirst, q.afterEnding, q.stays = false, false, false }()
-	return p.filterNode(q, i).kind == fits
+	return pl.filterNode(q, i).kind == fits
 }
 
 // addUnplacedReason adds the reason why a slot cannot be placed. Only the first such slot of a
 // service is reported.
 func (p *pass) addUnplacedReason(s *service, q *request) {
-	if home := q.slot.home; home != nil && !p.isReady(home.Node) {
-		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s", home.DockerName, home.Node, p.node(home.Node).stateText()))
+	if home := q.slot.home; home != nil && !p.nodes.isReady(home.Node) {
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s", home.DockerName, home.Node, p.nodes.named(home.Node).stateText()))
 		return
 	}
 	if home := q.slot.home; home != nil {
-		if d := p.conflictingCopy(q, p.node(home.Node)); d != nil && !d.GivenUp.IsZero() {
+		if d := p.volumes.conflictingCopy(q, p.nodes.named(home.Node)); d != nil && !d.GivenUp.IsZero() {
 			s.addReason(reasonVolume, volumeReason(p.unavailableReason(d))) // one of the slot's volumes was given up, but not all
 			return
 		}
 	}
 	if s.reasons[reasonUnplaced].text == "" {
-		r := p.noNodeReason(q)
+		r := p.placer.noNodeReason(q)
 		if home := q.slot.path; home.path != "" {
 			r.text += "; host path " + home.path + " keeps the replica on node " + home.node
 		}

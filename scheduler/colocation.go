@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -15,7 +14,7 @@ import (
 // The second result is a node to which one of those services is already tied, or "". Without it,
 // two services could be placed apart before a third service that needs both of them.
 func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*desired.Service, node string) {
-	if len(s.usesOf(spec)) == 0 && len(p.networkUsers(s)) == 0 {
+	if len(s.usesOf(spec)) == 0 && len(p.services.networkUsers(s)) == 0 {
 		return nil, ""
 	}
 	group := []*service{s}
@@ -26,11 +25,11 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 			tenants, node = append(tenants, spec), cmp.Or(node, p.tiedNode(member))
 		}
 		for j := range s.accepted.Desired.Services {
-			other := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: s.accepted.Desired.Services[j].Name}]
+			other := p.services.find(s.key.Deployment, s.accepted.Desired.Services[j].Name)
 			if other.spec == nil || other.spec.Mode == desired.Global || len(other.replicas) > 0 || other.placed != "" || slices.Contains(group, other) {
 				continue
 			}
-			if p.networkOwner(other) == member || p.networkOwner(member) == other || p.sharesNewVolume(member.usesOf(spec), other) {
+			if p.services.networkOwner(other) == member || p.services.networkOwner(member) == other || p.volumes.sharesNewVolume(member.usesOf(spec), other) {
 				group = append(group, other)
 			}
 		}
@@ -40,10 +39,10 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 }
 
 // sharesNewVolume reports whether s mounts one of the given volumes that has no copy yet.
-func (p *pass) sharesNewVolume(uses []volumeUse, s *service) bool {
+func (vp *volumePass) sharesNewVolume(uses []volumeUse, s *service) bool {
 	return len(uses) > 0 && slices.ContainsFunc(s.usesOf(s.spec), func(o volumeUse) bool {
 		return slices.ContainsFunc(uses, func(u volumeUse) bool {
-			return u.DockerName == o.DockerName && len(p.volumes.copies[u.DockerName]) == 0
+			return u.DockerName == o.DockerName && len(vp.copies[u.DockerName]) == 0
 		})
 	})
 }
@@ -52,11 +51,11 @@ func (p *pass) sharesNewVolume(uses []volumeUse, s *service) bool {
 // either, it returns the node that x-jaco-node names for a volume of s, the node of its host
 // paths, or "".
 func (p *pass) tiedNode(s *service) string {
-	if d := p.dataOf(s); d != nil {
+	if d := p.volumes.dataOf(s); d != nil {
 		return d.Node
 	}
 	named := cmp.Or(p.namedNode(s.usesOf(s.spec)), p.paths.home(s.paths, 0).node)
-	if on := p.networkOwner(s); on != nil {
+	if on := p.services.networkOwner(s); on != nil {
 		return cmp.Or(on.placed, on.runsOn(), named)
 	}
 	return named

@@ -64,7 +64,7 @@ type Input struct {
 	Gap Gap
 	// Images holds each node's report on the images that it needs next. A node without an entry has
 	// not reported yet. If the map is nil, the scheduler does not wait for images. A pass must read
-	// the entries through pass.imageReports.
+	// the entries through imageChecker.reports.
 	Images map[string]*liveness.PrefetchStatus
 	// Pressure holds the CPU and memory pressure of the nodes that the leader has observed for long
 	// enough.
@@ -87,6 +87,14 @@ type Input struct {
 	frozen map[string]bool
 	// workspace is reused between the passes of a Scheduler. It is nil for other callers of Compute.
 	workspace *workspace
+}
+
+// statusOf returns the status of a deployment. If it has none, only the name is set.
+func (in *Input) statusOf(name string) cluster.DeploymentStatus {
+	if i := slices.IndexFunc(in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name }); i >= 0 {
+		return in.Deployments[i]
+	}
+	return cluster.DeploymentStatus{Name: name}
 }
 
 // serialsPerEntry is the maximum number of replicas that one log entry creates. A service without a
@@ -120,23 +128,23 @@ func Compute(in Input) Result {
 		return Result{}
 	}
 	p := newPass(in)
-	p.initMesh()
+	p.mesh.allocateMissing()
 	if !actionable(in.View) {
 		return p.out.result() // nodes get address blocks even before a commit is accepted
 	}
-	services := p.schedulingOrder()
+	services := p.services.schedulingOrder()
 	for _, s := range services {
 		if s.spec != nil && !s.runsCommands() && !p.steady(s) {
 			p.chooseSlots(s)
 			s.needsWork = true
-			p.reserveFreed(s)
+			p.nodes.reserveFreed(s)
 		}
 	}
 	p.failOver(services)
 	p.moveVolumes(services)
-	p.drain(services)
-	p.restartDependents()
-	p.retryRequested()
+	p.placer.drain(services)
+	p.dependencies.restartDependents()
+	p.actions.retryRequested()
 	var decided []*service
 	for _, s := range services {
 		if p.out.full() {
@@ -146,19 +154,19 @@ func Compute(in Input) Result {
 			decided = append(decided, s)
 		}
 	}
-	p.resolveDeadlocks()
+	p.deadlocks.resolveDeadlocks()
 	for _, s := range decided {
 		s.setReason(s.topReason())
 		s.recordMixedDigests()
 		p.out.record(s)
 	}
-	p.growMesh()
-	p.releaseMesh()
+	p.mesh.grow()
+	p.mesh.release()
 	p.recordVolumes()
-	p.paths.record(&p.out)
-	p.retryPulls()
+	p.paths.record(p.out)
+	p.actions.retryPulls()
 	p.converge()
-	p.rebalance()
+	p.rebalancer.rebalance()
 	p.out.omit(in.frozen)
 	return p.out.result()
 }
@@ -186,18 +194,18 @@ func (p *pass) reconcile(s *service) bool {
 	case !s.needsWork:
 		return false
 	}
-	s.quota = p.newQuota(s)
-	p.unblockNetworkUsers(s)
+	s.quota = s.newQuota(p.nodes)
+	p.services.unblockNetworkUsers(s)
 	p.lose(s)
 	if s.triggered() {
-		p.runJob(s)
+		p.jobs.runJob(s)
 		return true
 	}
-	p.recordCompletion(s)
+	s.recordCompletion(p.in)
 	p.addWaitReasons(s)
 	p.stopWriters(s)
 	p.checkMove(s)
-	if why := p.missingAddresses(s); why != "" {
+	if why := p.mesh.missingAddresses(s); why != "" {
 		s.addReason(reasonAddresses, noAddressReason(why))
 	}
 	p.removeSurplus(s)
@@ -207,7 +215,7 @@ func (p *pass) reconcile(s *service) bool {
 	p.rollOut(s)
 	p.pruneRecords(s)
 	p.finishRollout(s)
-	p.addCrashLoopReason(s)
+	s.addCrashLoopReason(p.in, p.out)
 	return true
 }
 

@@ -16,7 +16,7 @@ func (p *pass) converge() {
 		statuses[p.in.Deployments[i].Name] = &p.in.Deployments[i]
 	}
 	lacking := map[string]bool{}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if !s.runsCommands() && !p.inDesiredState(s) {
 			lacking[s.key.Deployment] = true
 		}
@@ -29,11 +29,17 @@ func (p *pass) converge() {
 	}
 	slices.Sort(open)
 	for _, name := range open {
-		if p.writesStatus(name) {
+		if p.out.writesStatus(name) {
 			continue // the deployment is being rolled back
 		}
 		if a := p.in.View.Deployments[name]; p.allStable(a) {
-			p.markConverged(a, statuses[name])
+			st := cluster.DeploymentStatus{}
+			if was := statuses[name]; was != nil {
+				st = *was
+			}
+			st.Name, st.Converged, st.ConvergedAt, st.Kept = a.Name, a.Revision, p.now, nil
+			p.out.status(st)
+			p.out.event(cluster.EventConverged, a, fmt.Sprintf("all services of %s run revision %s and are healthy", a.Name, a.Revision.Short()))
 		}
 	}
 	for name := range statuses {
@@ -44,16 +50,16 @@ func (p *pass) converge() {
 	slices.Sort(removed)
 	for _, name := range removed {
 		p.out.plan.DropDeployments = append(p.out.plan.DropDeployments, name)
-		p.expectStatus(name, statuses[name])
+		p.out.expect[expectKey{cluster.ExpectDeployment, name}] = statuses[name].ModifyIndex
 	}
-	p.recordKept()
+	p.rollbacks.recordKept()
 }
 
 // allStable reports whether all running replicas of a deployment are stable. Being up is not enough,
 // because a replica in a crash loop is up for a moment between crashes.
 func (p *pass) allStable(a *verified.Accepted) bool {
 	for i := range a.Desired.Services {
-		s := p.byKey[cluster.ServiceKey{Deployment: a.Name, Service: a.Desired.Services[i].Name}]
+		s := p.services.find(a.Name, a.Desired.Services[i].Name)
 		if s.rec.Code() == cluster.ServiceCrashLoop {
 			return false
 		}
@@ -61,7 +67,7 @@ func (p *pass) allStable(a *verified.Accepted) bool {
 			if r.Stop || !active(r) || s.triggered() {
 				continue
 			}
-			if ok, at := p.isStable(s, r); !ok {
+			if ok, at := s.isStable(r, p.now); !ok {
 				if !at.IsZero() {
 					p.out.wakeAt(at)
 				}
@@ -70,28 +76,6 @@ func (p *pass) allStable(a *verified.Accepted) bool {
 		}
 	}
 	return true
-}
-
-func (p *pass) markConverged(a *verified.Accepted, was *cluster.DeploymentStatus) {
-	st := cluster.DeploymentStatus{}
-	if was != nil {
-		st = *was
-	}
-	st.Name, st.Converged, st.ConvergedAt, st.Kept = a.Name, a.Revision, p.now, nil
-	p.out.plan.Deployments = append(p.out.plan.Deployments, st)
-	p.expectStatus(a.Name, was)
-	p.out.events = append(p.out.events, cluster.Event{
-		Type: cluster.EventConverged, Deployment: a.Name, Revision: a.Revision,
-		Message: fmt.Sprintf("all services of %s run revision %s and are healthy", a.Name, a.Revision.Short()),
-	})
-}
-
-func (p *pass) expectStatus(name string, was *cluster.DeploymentStatus) {
-	var index uint64
-	if was != nil {
-		index = was.ModifyIndex
-	}
-	p.out.expect[expectKey{cluster.ExpectDeployment, name}] = index
 }
 
 // inDesiredState reports whether a service is in its desired state: each slot either holds exactly
@@ -124,7 +108,7 @@ func (p *pass) inDesiredState(s *service) bool {
 		case sl.touched || sl.stopping > 0 || sl.old != nil:
 			return false
 		case s.completed(sl):
-		case sl.current == nil || s.spec.Job || !s.healthy(sl.current) || !p.portsOpen(s, sl.current) || p.isDown(sl.current.Node):
+		case sl.current == nil || s.spec.Job || !s.healthy(sl.current) || !s.portsOpen(sl.current) || p.nodes.isDown(sl.current.Node):
 			return false
 		}
 	}

@@ -9,8 +9,8 @@ import (
 // addCrashLoopReason adds a reason to s if one of its slots is in a crash loop, and requests a pass
 // for the time at which the loop can end. Only replicas of the current spec count, so the rollout of
 // a fix is not Degraded. A paused rollout has its own reason.
-func (p *pass) addCrashLoopReason(s *service) {
-	if p.in.Format < cluster.FormatRelease3 || s.rec.Rollout.State == cluster.RolloutPaused {
+func (s *service) addCrashLoopReason(in *Input, out *builder) {
+	if in.Format < cluster.FormatRelease3 || s.rec.Rollout.State == cluster.RolloutPaused {
 		return
 	}
 	for i := range s.slots {
@@ -25,12 +25,12 @@ func (p *pass) addCrashLoopReason(s *service) {
 		if ro := &s.rec.Rollout; !active(r) && ro.State == cluster.RolloutProgressing && r.CreatedAt.Before(ro.StartedAt) {
 			continue // a commit retries the slot, which may be waiting for a fixed dependency
 		}
-		history, looping := r.CrashLoop(p.now)
+		history, looping := r.CrashLoop(in.Now)
 		if !looping {
 			continue
 		}
 		if active(r) && !r.HealthyAt.IsZero() {
-			p.out.wakeAt(r.HealthyAt.Add(history.Streak.RecoveryDelay()))
+			out.wakeAt(r.HealthyAt.Add(history.Streak.RecoveryDelay()))
 		}
 		s.addReason(reasonCrashLoop, crashLoopReason(sl.number, history))
 	}

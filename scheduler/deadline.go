@@ -32,9 +32,9 @@ func (g *gapDetector) observe(now time.Time) Gap {
 // deadline returns the time at which an operation times out, given its start time and its timeout.
 // If the most recent gap in scheduling interrupted the operation, the deadline is extended by the
 // length of that gap.
-func (p *pass) deadline(since time.Time, patience time.Duration) time.Time {
+func (in *Input) deadline(since time.Time, patience time.Duration) time.Time {
 	at := since.Add(patience)
-	if gap := p.in.Gap; !since.After(gap.From) && at.After(gap.From) {
+	if gap := in.Gap; !since.After(gap.From) && at.After(gap.From) {
 		at = at.Add(gap.Duration)
 	}
 	return at

@@ -7,6 +7,24 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
+// deadlockResolver stops old replicas together if their rollouts wait for each other's resources.
+type deadlockResolver struct {
+	nodes        *nodeSet
+	services     *serviceSet
+	placer       *placer
+	images       *imageChecker
+	dependencies *dependencies
+	rollouts     rolloutStepper
+}
+
+// rolloutStepper finds the slots that a rollout may replace next, and stops their old replicas.
+type rolloutStepper interface {
+	progress(s *service) progress
+	updateQueue(s *service) []*slot
+	refreshDataPin(s *service, sl *slot, spec *desired.Service) bool
+	makeRoom(s *service, sl *slot)
+}
+
 // mover is a slot that takes part in resolving a resource deadlock. Its old replica stops to free
 // resources for its own replacement and for other slots. The first mover of a group is the slot
 // that needs the room, and may have no old replica.
@@ -28,42 +46,42 @@ type movers struct {
 // resolveDeadlocks resolves resource deadlocks between rollouts. For example, two services swap
 // their host ports, or a service waits for a dependency that needs the service's resources. Neither
 // can go first, so the old replicas stop together, provided that all their replacements then fit.
-func (p *pass) resolveDeadlocks() {
+func (dr *deadlockResolver) resolveDeadlocks() {
 	var others *movers
-	for _, s := range p.services {
+	for _, s := range dr.services.all {
 		hopeless := false // set once no room can be made for a new slot; all new slots are alike
 		for i := range s.slots {
 			sl := &s.slots[i]
 			isNew := len(sl.replicas) == 0 && sl.pin == ""
-			if !sl.stuck || s.fallback() != s.spec || isNew && hopeless || p.recheckStuck(s, sl) {
+			if !sl.stuck || s.fallback() != s.spec || isNew && hopeless || dr.placer.recheckStuck(s, sl) {
 				continue
 			}
 			if others == nil {
-				others = p.movers()
+				others = dr.movers()
 			}
 			if sl.old == nil || others.spare[s] > 0 && slices.Contains(others.on[sl.old.Node], mover{s, sl}) {
-				hopeless = !p.exchangeFor(mover{s, sl}, others) && isNew
+				hopeless = !dr.exchangeFor(mover{s, sl}, others) && isNew
 			}
 		}
 	}
 }
 
-func (p *pass) movers() *movers {
+func (dr *deadlockResolver) movers() *movers {
 	all := &movers{on: map[string][]mover{}, spare: map[*service]int{}, extraNeed: map[int]need{}}
-	for _, s := range p.services {
+	for _, s := range dr.services.all {
 		if s.spec == nil || !s.needsWork || s.rec.Rollout.State != cluster.RolloutProgressing || s.order() == desired.StartFirst && s.spec.Update.OrderGiven {
 			continue
 		}
-		blocked := p.dependsOnStuck(s, map[*service]bool{})
+		blocked := dr.dependsOnStuck(s, map[*service]bool{})
 		if !blocked && !slices.ContainsFunc(s.slots, func(sl slot) bool { return sl.stuck }) {
 			continue
 		}
 		all.spare[s] = len(s.slots)
 		if s.spec.Update.Parallelism > 0 {
-			all.spare[s] = s.spec.Update.Parallelism - p.progress(s).inFlight
+			all.spare[s] = s.spec.Update.Parallelism - dr.rollouts.progress(s).inFlight
 		}
-		for _, sl := range p.updateQueue(s) {
-			if why, _ := p.imageWait(s, sl.old); why == "" && (blocked || sl.stuck) && p.refreshDataPin(s, sl, s.spec) {
+		for _, sl := range dr.rollouts.updateQueue(s) {
+			if why, _ := dr.images.imageWait(s, sl.old); why == "" && (blocked || sl.stuck) && dr.rollouts.refreshDataPin(s, sl, s.spec) {
 				all.on[sl.old.Node] = append(all.on[sl.old.Node], mover{s, sl})
 			}
 		}
@@ -97,35 +115,35 @@ func (all *movers) markStopped(m mover) {
 
 // dependsOnStuck reports whether s depends, directly or indirectly, on a service that has no room
 // for a replica.
-func (p *pass) dependsOnStuck(s *service, seen map[*service]bool) bool {
-	if seen[s] || s.spec == nil || p.unreadyDependency(s) == "" {
+func (dr *deadlockResolver) dependsOnStuck(s *service, seen map[*service]bool) bool {
+	if seen[s] || s.spec == nil || dr.dependencies.unreadyDependency(s) == "" {
 		return false
 	}
 	seen[s] = true
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
-		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
-		return d.Required && on != nil && (slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.stuck }) || p.dependsOnStuck(on, seen))
+		on := dr.services.find(s.key.Deployment, d.Service)
+		return d.Required && on != nil && (slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.stuck }) || dr.dependsOnStuck(on, seen))
 	})
 }
 
 // exchangeFor makes room for the given mover's replica. It searches for a node on which stopping
 // the old replicas of some movers frees enough resources, and stops a minimal set of those
 // replicas. It reports whether it found a node.
-func (p *pass) exchangeFor(first mover, others *movers) bool {
-	for i := range p.nodes {
-		n := &p.nodes[i]
+func (dr *deadlockResolver) exchangeFor(first mover, others *movers) bool {
+	for i := range dr.nodes.all {
+		n := &dr.nodes.all[i]
 		if len(others.on[n.name]) == 0 || first.slot.old != nil && first.slot.old.Node != n.name {
 			continue
 		}
-		if first.slot.old == nil && !p.fitsAfterExchange(first, others, i) {
+		if first.slot.old == nil && !dr.fitsAfterExchange(first, others, i) {
 			continue // a cheap check, because thousands of slots may lack room
 		}
 		group := others.groupWith(first, n.name)
-		if len(group) == 1 || !p.fitTogether(group, i) {
+		if len(group) == 1 || !dr.fitTogether(group, i) {
 			continue
 		}
 		for at := len(group) - 1; at > 0; at-- {
-			if fewer := slices.Delete(slices.Clone(group), at, at+1); p.fitTogether(fewer, i) {
+			if fewer := slices.Delete(slices.Clone(group), at, at+1); dr.fitTogether(fewer, i) {
 				group = fewer
 			}
 		}
@@ -133,7 +151,7 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 			m.slot.stuck, m.service.reasons[reasonUnplaced] = false, reason{}
 			if m.slot.old != nil {
 				others.markStopped(m)
-				p.makeRoom(m.service, m.slot)
+				dr.rollouts.makeRoom(m.service, m.slot)
 			}
 		}
 		return true
@@ -143,8 +161,8 @@ func (p *pass) exchangeFor(first mover, others *movers) bool {
 
 // fitsAfterExchange reports whether the i-th node has enough CPU and memory for a new slot once the
 // movers on that node have replaced their old replicas.
-func (p *pass) fitsAfterExchange(first mover, others *movers, i int) bool {
-	n := &p.nodes[i]
+func (dr *deadlockResolver) fitsAfterExchange(first mover, others *movers, i int) bool {
+	n := &dr.nodes.all[i]
 	more, known := others.extraNeed[i]
 	if !known {
 		for _, m := range others.groupWith(first, n.name)[1:] {
@@ -160,8 +178,8 @@ func (p *pass) fitsAfterExchange(first mover, others *movers, i int) bool {
 // fitTogether reports whether the new replicas of all slots in the group fit on the i-th node. It
 // assumes that the group's old replicas have ended, as have all replicas that are already stopping
 // or being replaced.
-func (p *pass) fitTogether(group []mover, i int) bool {
-	n := &p.nodes[i]
+func (dr *deadlockResolver) fitTogether(group []mover, i int) bool {
+	n := &dr.nodes.all[i]
 	cpu, memory := n.usedCPU-n.endingCPU, n.usedMemory-n.endingMemory
 	gone, ports := slices.Clone(n.ending), []desired.Port{}
 	for _, k := range n.reservations {
@@ -186,7 +204,7 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 		}
 	}
 	for _, m := range group {
-		if !p.fitsIgnoringResources(m, i) {
+		if !dr.fitsIgnoringResources(m, i) {
 			return false
 		}
 		for _, port := range needOf(m.service.spec).ports {
@@ -201,15 +219,14 @@ func (p *pass) fitTogether(group []mover, i int) bool {
 
 // fitsIgnoringResources reports whether the i-th node can take the slot's next replica, apart from
 // CPU, memory and host ports.
-func (p *pass) fitsIgnoringResources(m mover, i int) bool {
-	q := p.request(m.service, m.service.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst = m.slot.pin, m.slot, m.slot.old, m.slot.old != nil
-	p.countReplicas(m.service)
-	switch r := p.filterNode(q, i); r.kind {
+func (dr *deadlockResolver) fitsIgnoringResources(m mover, i int) bool {
+	q := dr.nodes.probe(m.service, m.slot.pin, m.slot, m.slot.old)
+	q.stopsFirst = m.slot.old != nil
+	switch r := dr.placer.filterNode(q, i); r.kind {
 	case fits:
 		return true
 	case refusedMemory, refusedCPU, refusedPort:
-		return !m.slot.drains && p.nodes[i].status.keepsReplicas() && meshRefusal(q, &p.nodes[i]).kind == fits
+		return !m.slot.drains && dr.nodes.all[i].status.keepsReplicas() && meshRefusal(q, &dr.nodes.all[i]).kind == fits
 	default:
 		return false
 	}

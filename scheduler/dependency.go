@@ -10,6 +10,17 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
+// dependencies decides when a service waits for its depends_on entries, and when it restarts for them.
+type dependencies struct {
+	in         *Input
+	nodes      *nodeSet
+	services   *serviceSet
+	migrations *migrations
+	out        *builder
+	// slotFailure returns why a slot has failed in its service's rollout, or "".
+	slotFailure func(*service, *slot) string
+}
+
 // revisionOf returns the revision that contains spec, which must be s.spec or s.previous.
 func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 	if spec == s.previous {
@@ -22,29 +33,29 @@ func (s *service) revisionOf(spec *desired.Service) signing.Hash {
 // wait, or "". Only the first replica of a spec and the retry of a failed start wait for their
 // required dependencies; otherwise a brief failure of a dependency would block every restart. For
 // the exceptions, see earlierRunWait, newDataWait, rerunWait and downDependency.
-func (p *pass) unreadyDependency(s *service) string {
-	if why := cmp.Or(p.earlierRunWait(s), p.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
+func (ds *dependencies) unreadyDependency(s *service) string {
+	if why := cmp.Or(ds.migrations.earlierRunWait(s), ds.newDataWait(s)); why != "" || len(s.spec.DependsOn) == 0 {
 		return why
 	}
 	if s.dependencyProof() != nil {
-		return cmp.Or(p.rerunWait(s), p.downDependency(s))
+		return cmp.Or(ds.rerunWait(s), ds.downDependency(s))
 	}
 	for _, d := range s.spec.DependsOn {
-		switch on := p.dependency(s, d); {
+		switch on := ds.services.dependency(s, d); {
 		case !d.Required:
 		case on == nil:
 			return fmt.Sprintf("waiting for dependency %s, which is not a service of this deployment", d.Service)
-		case !p.meetsCondition(s, on, d.Condition):
+		case !ds.meetsCondition(s, on, d.Condition):
 			return waitingForDependency(d)
 		}
 	}
-	return p.indirectDependencyWait(s)
+	return ds.indirectDependencyWait(s)
 }
 
 // dependency returns the service that an entry in the depends_on of s names, or nil if that service
 // has no spec.
-func (p *pass) dependency(s *service, d desired.Dependency) *service {
-	if on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]; on != nil && on.spec != nil {
+func (ss *serviceSet) dependency(s *service, d desired.Dependency) *service {
+	if on := ss.find(s.key.Deployment, d.Service); on != nil && on.spec != nil {
 		return on
 	}
 	return nil
@@ -53,12 +64,12 @@ func (p *pass) dependency(s *service, d desired.Dependency) *service {
 // meetsCondition reports whether a dependency allows the first start of s. Every slot of the
 // dependency must meet the condition with its current spec. A triggered job also accepts the old
 // replicas of a dependency whose update is blocked, so that its runs are not blocked too.
-func (p *pass) meetsCondition(s, on *service, condition desired.Condition) bool {
+func (ds *dependencies) meetsCondition(s, on *service, condition desired.Condition) bool {
 	if condition == desired.Completed {
-		return on.countCompleted() == len(on.slots) || p.failedAgain(on)
+		return on.countCompleted() == len(on.slots) || ds.failedAgain(on)
 	}
 	healthy := condition == desired.Healthy
-	return p.countUp(on, healthy) == len(on.slots) || s.triggered() && on.blocked() && p.anyUp(on, healthy)
+	return on.countUp(healthy, ds.nodes) == len(on.slots) || s.triggered() && on.blocked() && on.anyUp(healthy, ds.nodes)
 }
 
 // blocked reports whether the rollout of s is paused, or s has recorded a reason to wait.
@@ -69,14 +80,14 @@ func (s *service) blocked() bool {
 // downDependency returns a reason for the job s to wait if a required dependency has no replica
 // that could serve the run, or else "". A triggered job waits only to repeat a run, or while the
 // dependency is being updated. Its other runs start and fail, which notifies the user.
-func (p *pass) downDependency(s *service) string {
+func (ds *dependencies) downDependency(s *service) string {
 	if !s.spec.Job {
 		return ""
 	}
-	always := !s.triggered() || len(s.slots) > 0 && p.shouldRetryRun(s.slots[0].last)
+	always := !s.triggered() || len(s.slots) > 0 && ds.in.shouldRetryRun(s.slots[0].last)
 	for _, d := range s.spec.DependsOn {
-		on := p.dependency(s, d)
-		if !d.Required || d.Condition == desired.Completed || on == nil || len(on.slots) == 0 || p.anyUp(on, d.Condition == desired.Healthy) {
+		on := ds.services.dependency(s, d)
+		if !d.Required || d.Condition == desired.Completed || on == nil || len(on.slots) == 0 || on.anyUp(d.Condition == desired.Healthy, ds.nodes) {
 			continue
 		}
 		if always || on.rec.Rollout.State == cluster.RolloutProgressing {
@@ -100,9 +111,9 @@ func waitingForDependency(d desired.Dependency) string {
 
 // dependencyPaused reports whether a required dependency of s has a paused rollout and falls back
 // to its previous spec.
-func (p *pass) dependencyPaused(s *service) bool {
+func (ss *serviceSet) dependencyPaused(s *service) bool {
 	return slices.ContainsFunc(s.spec.DependsOn, func(d desired.Dependency) bool {
-		on := p.dependency(s, d)
+		on := ss.dependency(s, d)
 		return d.Required && on != nil && on.fallback() != on.spec
 	})
 }
@@ -135,22 +146,22 @@ func (s *service) dependencyProof() *cluster.Replica {
 
 // anyUp reports whether s has a replica of any spec that runs or has completed. If the parameter
 // healthy is true, a running replica must also be healthy.
-func (p *pass) anyUp(s *service, healthy bool) bool {
+func (s *service) anyUp(healthy bool, nodes *nodeSet) bool {
 	return slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		return s.completedBy(r) || !r.Stop && r.Phase.Live() && !p.isDown(r.Node) && (!healthy || r.Serving(s.specOf(r)))
+		return s.completedBy(r) || !r.Stop && r.Phase.Live() && !nodes.isDown(r.Node) && (!healthy || r.Serving(s.specOf(r)))
 	})
 }
 
 // countUp returns the number of slots that run the current spec or have completed it. If the
 // parameter healthy is true, a running replica is included only if it is healthy.
-func (p *pass) countUp(s *service, healthy bool) int {
+func (s *service) countUp(healthy bool, nodes *nodeSet) int {
 	n := 0
 	for i := range s.slots {
 		sl := &s.slots[i]
 		switch {
 		case s.completed(sl):
 			n++
-		case sl.current == nil || !sl.current.Phase.Live() || p.isDown(sl.current.Node):
+		case sl.current == nil || !sl.current.Phase.Live() || nodes.isDown(sl.current.Node):
 		case !healthy || sl.current.Serving(s.spec): // as in Docker, only the healthcheck counts
 			n++
 		}

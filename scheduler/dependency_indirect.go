@@ -13,17 +13,17 @@ import (
 
 // indirectDependencyWait returns a reason for the one-shot service s to wait, or else "". It waits
 // while a required dependency, direct or indirect, is being updated or is about to restart.
-func (p *pass) indirectDependencyWait(s *service) string {
+func (ds *dependencies) indirectDependencyWait(s *service) string {
 	if !s.isOneShot(s.accepted.Desired, s.spec) {
 		return ""
 	}
 	found := []*service{s}
 	for i := 0; i < len(found); i++ {
 		for _, d := range found[i].spec.DependsOn {
-			on := p.dependency(s, d)
+			on := ds.services.dependency(s, d)
 			switch {
 			case !d.Required || on == nil:
-			case on.updating() && !p.meetsCondition(s, on, d.Condition):
+			case on.updating() && !ds.meetsCondition(s, on, d.Condition):
 				return waitingForDependency(d)
 			case on.restartsSoon():
 				return fmt.Sprintf("waiting for dependency %s to be restarted (depends_on restart: true)", d.Service)

@@ -45,23 +45,23 @@ func (s *service) outdated(r *cluster.Replica) bool { return r.Serial < s.rec.Re
 
 // indexRestartDependencies compares each service's restart dependencies with its record, and updates
 // the digests that need no restart.
-func (p *pass) indexRestartDependencies() {
-	if p.in.Format < cluster.FormatRelease3 {
+func (ds *dependencies) indexRestartDependencies() {
+	if ds.in.Format < cluster.FormatRelease3 {
 		return
 	}
-	for _, s := range p.services {
+	for _, s := range ds.services.all {
 		if s.spec == nil {
 			continue
 		}
 		recorded := s.rec.Dependencies
 		s.rec.Dependencies = nil
 		for _, d := range s.spec.DependsOn {
-			on := p.dependency(s, d)
-			if !d.Restart || on == nil || !p.restartsWith(s, on) {
+			on := ds.services.dependency(s, d)
+			if !d.Restart || on == nil || !ds.restartsWith(s, on) {
 				continue
 			}
 			on.restartsOthers = true
-			now := p.digestOf(on)
+			now := ds.digestOf(on)
 			seen := now
 			i := slices.IndexFunc(recorded, func(o cluster.DependencyDigest) bool { return o.Service == d.Service })
 			if i >= 0 && recorded[i].Digest != 0 && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop }) {
@@ -81,21 +81,21 @@ func (p *pass) indexRestartDependencies() {
 // restartsWith reports whether s can be restarted for a dependency. A job is never interrupted or
 // repeated for one, and a service ends with the owner of its network namespace anyway. A rollback
 // that mixes revisions can create a cycle, whose services would restart each other forever.
-func (p *pass) restartsWith(s, on *service) bool {
-	return !s.spec.Job && p.networkOwner(s) != on && !slices.Contains(dependenciesOf(s.accepted.Desired, on.key.Service), s.key.Service)
+func (ds *dependencies) restartsWith(s, on *service) bool {
+	return !s.spec.Job && ds.services.networkOwner(s) != on && !slices.Contains(dependenciesOf(s.accepted.Desired, on.key.Service), s.key.Service)
 }
 
 // digestOf returns a digest of the specs and addresses of the replicas of s that run or have
 // completed. For a job, it covers only the specs of the completed runs. It returns 0 if there are
 // no such replicas, because a dependent that restarts then could not resolve the name.
-func (p *pass) digestOf(s *service) uint64 {
+func (ds *dependencies) digestOf(s *service) uint64 {
 	var parts []string
 	for _, r := range s.replicas {
 		switch {
 		case !s.completedBy(r) && (s.spec.Job || r.Stop || !r.Phase.Live()):
 		case s.spec.Job:
 			parts = append(parts, r.SpecHash)
-		case p.networkOwner(s) != nil: // the replica has the owner's address, and ends with the owner
+		case ds.services.networkOwner(s) != nil: // the replica has the owner's address, and ends with the owner
 			parts = append(parts, r.ID)
 		default:
 			parts = append(parts, fmt.Sprint(r.SpecHash, " ", r.Node, " ", r.Address, " ", r.Addresses))
@@ -121,23 +121,23 @@ func (s *service) restartRecorded() bool {
 // restartDependents marks the replicas of each service as outdated if one of its dependencies has
 // changed and settled. The next pass begins the rollout. restartDependents must run before any
 // service is reconciled, so that its results do not depend on the order of the services.
-func (p *pass) restartDependents() {
-	for _, s := range p.services {
+func (ds *dependencies) restartDependents() {
+	for _, s := range ds.services.all {
 		for i, d := range s.restart.dependencies {
 			why := fmt.Sprintf("waiting for dependency %s to settle before this service is restarted (depends_on restart: true)", d.on.key.Service)
-			changing := p.isChanging(d.on)
+			changing := ds.isChanging(d.on)
 			if changing && (d.changed || d.on.restartsSoon()) {
 				s.restart.wait = why
 			}
 			switch {
 			case !d.changed:
-			case changing || !p.anyUp(d.on, true):
+			case changing || !d.on.anyUp(true, ds.nodes):
 				s.addReason(reasonGate, otherReason(why))
 			default:
 				s.rec.Dependencies[i].Digest, s.rec.ReplaceBefore = d.digest, s.rec.NextSerial
 				s.restart.dependencies[i].changed = false
-				p.resumeForRestart(s)
-				p.out.addDecision(Decision{Action: ActionRollout, Deployment: s.key.Deployment, Service: s.key.Service,
+				s.resumeForRestart(ds.in)
+				ds.out.addDecision(Decision{Action: ActionRollout, Deployment: s.key.Deployment, Service: s.key.Service,
 					Why: "restart, because dependency " + d.on.key.Service + " was replaced"})
 			}
 		}
@@ -152,12 +152,12 @@ func (s *service) restartsSoon() bool {
 // isChanging reports whether replicas of s are being replaced, so that its digest is about to
 // change again. A blocked service is changing only while a replica starts, because its dependents
 // must follow the replicas that it has.
-func (p *pass) isChanging(s *service) bool {
+func (ds *dependencies) isChanging(s *service) bool {
 	if s.restart.pending && !s.blocked() {
 		return true
 	}
 	return slices.ContainsFunc(s.slots, func(sl slot) bool {
-		if sl.paired() || p.isStarting(s, sl.current) || p.isStarting(s, sl.old) {
+		if sl.paired() || ds.isStarting(s, sl.current) || ds.isStarting(s, sl.old) {
 			return true
 		}
 		return !s.blocked() && (sl.old != nil || sl.current == nil && !s.completed(&sl))
@@ -166,23 +166,23 @@ func (p *pass) isChanging(s *service) bool {
 
 // isStarting reports whether r is on its way to become stable, or to complete if s is a job. r may
 // be nil.
-func (p *pass) isStarting(s *service, r *cluster.Replica) bool {
-	if r == nil || r.Phase == cluster.Unhealthy || cannotStart(r) || !p.isReady(r.Node) {
+func (ds *dependencies) isStarting(s *service, r *cluster.Replica) bool {
+	if r == nil || r.Phase == cluster.Unhealthy || cannotStart(r) || !ds.nodes.isReady(r.Node) {
 		return false
 	}
-	stable, at := p.isStable(s, r)
+	stable, at := s.isStable(r, ds.in.Now)
 	if !stable && !at.IsZero() {
-		p.out.wakeAt(at)
+		ds.out.wakeAt(at)
 	}
 	return !stable
 }
 
 // resumeForRestart resumes a paused rollout of s, because the dependency's former state may have
 // caused the failure. A rollout that has paused between two specs stays paused.
-func (p *pass) resumeForRestart(s *service) {
+func (s *service) resumeForRestart(in *Input) {
 	ro := &s.rec.Rollout
 	if ro.State == cluster.RolloutPaused && !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && r.SpecHash != ro.SpecHash }) {
-		*ro = cluster.Rollout{State: cluster.RolloutProgressing, Revision: ro.Revision, SpecHash: ro.SpecHash, StartedAt: p.rolloutStartTime()}
+		*ro = cluster.Rollout{State: cluster.RolloutProgressing, Revision: ro.Revision, SpecHash: ro.SpecHash, StartedAt: in.rolloutStartTime()}
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // drain marks the replicas that must leave a drained node for replacement. It must run after
 // reserveFreed, so that resources reserved on other nodes are taken into account.
-func (p *pass) drain(services []*service) {
+func (pl *placer) drain(services []*service) {
 	for _, s := range services {
 		if !s.needsWork || !s.onDisruptedNode {
 			continue
@@ -24,8 +24,8 @@ func (p *pass) drain(services []*service) {
 			sl := &s.slots[i]
 			switch {
 			case sl.old != nil:
-				sl.drains = sl.old.SpecHash == s.spec.SpecHash && !s.outdated(sl.old) && p.canDrain(s, sl, sl.old)
-			case sl.current != nil && p.canDrain(s, sl, sl.current) && p.hasPlaceElsewhere(s, sl):
+				sl.drains = sl.old.SpecHash == s.spec.SpecHash && !s.outdated(sl.old) && s.canDrain(sl, sl.old, pl.nodes)
+			case sl.current != nil && s.canDrain(sl, sl.current, pl.nodes) && pl.hasPlaceElsewhere(s, sl):
 				sl.old, sl.current, sl.drains = sl.current, nil, true
 			}
 		}
@@ -35,10 +35,10 @@ func (p *pass) drain(services []*service) {
 // canDrain reports whether r is on a drained node and can move if another node has room. Replicas
 // with data and replicas that run only once do not move. A replica that uses another service's
 // network namespace is not drained on its own, but follows that service.
-func (p *pass) canDrain(s *service, sl *slot, r *cluster.Replica) bool {
-	i, known := p.nodeAt[r.Node]
-	return known && p.nodes[i].status == nodeDraining && sl.pin == "" && sl.home == nil && !sl.waits &&
-		!hasVolume(s.spec) && !runsOnce(s.spec) && p.isEligible(s, i)
+func (s *service) canDrain(sl *slot, r *cluster.Replica, nodes *nodeSet) bool {
+	i, known := nodes.at[r.Node]
+	return known && nodes.all[i].status == nodeDraining && sl.pin == "" && sl.home == nil && !sl.waits &&
+		!hasVolume(s.spec) && !runsOnce(s.spec) && nodes.isEligible(s, i)
 }
 
 // runsOnce reports whether replicas of spec run to completion and are not restarted.
@@ -48,23 +48,21 @@ func runsOnce(spec *desired.Service) bool {
 
 // replacedByDrain reports whether r is on a drained node and already has a replacement on a node
 // that is not drained.
-func (p *pass) replacedByDrain(s *service, sl *slot, r *cluster.Replica) bool {
-	return p.canDrain(s, sl, r) && slices.ContainsFunc(sl.replicas, func(o *cluster.Replica) bool {
-		n := p.node(o.Node)
+func (s *service) replacedByDrain(sl *slot, r *cluster.Replica, nodes *nodeSet) bool {
+	return s.canDrain(sl, r, nodes) && slices.ContainsFunc(sl.replicas, func(o *cluster.Replica) bool {
+		n := nodes.named(o.Node)
 		return o != r && active(o) && !o.Stop && o.SpecHash == s.spec.SpecHash && n != nil && n.status != nodeDraining
 	})
 }
 
 // hasPlaceElsewhere reports whether another node can take the slot's replica, together with the
 // services that use its network namespace.
-func (p *pass) hasPlaceElsewhere(s *service, sl *slot) bool {
-	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst = "", sl, sl.current, false
-	q.colocated = p.networkUserSpecs(s)
+func (pl *placer) hasPlaceElsewhere(s *service, sl *slot) bool {
+	q := pl.nodes.probe(s, "", sl, sl.current)
+	q.colocated = pl.services.networkUserSpecs(s)
 	defer func() { q.colocated = nil }()
-	p.countReplicas(s)
-	for i := range p.nodes {
-		if n := &p.nodes[i]; n.status == nodeActive && p.filterNode(q, i).kind == fits && n.hasAddresses(q) {
+	for i := range pl.nodes.all {
+		if n := &pl.nodes.all[i]; n.status == nodeActive && pl.filterNode(q, i).kind == fits && n.hasAddresses(q) {
 			return true
 		}
 	}
@@ -77,9 +75,9 @@ func (n *node) hasAddresses(q *request) bool {
 	return len(q.networks) == 0 || n.freeSlices > cluster.FewSlices || n.slicesHaveRoom(q)
 }
 
-func (p *pass) networkUserSpecs(s *service) []*desired.Service {
+func (ss *serviceSet) networkUserSpecs(s *service) []*desired.Service {
 	var specs []*desired.Service
-	for _, joiner := range p.networkUsers(s) {
+	for _, joiner := range ss.networkUsers(s) {
 		specs = append(specs, joiner.spec)
 	}
 	return specs
@@ -92,18 +90,18 @@ func (p *pass) placeSlot(q *request) int {
 	case q.slot.drains:
 	case s.isMoving(q.slot) && q.slot.old != nil: // a rebalancing move accepts only its target node
 		q.pin = s.move.To
-		return p.place(q, "")
+		return p.placer.place(q, "")
 	case s.isMoving(q.slot):
-		return p.place(q, s.move.To)
+		return p.placer.place(q, s.move.To)
 	default:
 		return p.placeColocated(q, cmp.Or(s.prefetchNode(q.slot), q.slot.node()))
 	}
-	if q.colocated = p.networkUserSpecs(q.service); len(q.colocated) == 0 {
-		return p.place(q, "")
+	if q.colocated = p.services.networkUserSpecs(q.service); len(q.colocated) == 0 {
+		return p.placer.place(q, "")
 	}
 	q.ranking = nil
 	defer func() { q.colocated, q.ranking = nil, nil }()
-	return p.place(q, "")
+	return p.placer.place(q, "")
 }
 
 // staysOn reports whether n accepts the requested replica even if n is paused or drained. That is
@@ -124,21 +122,21 @@ func (q *request) restartsOn(n *node) bool {
 
 // mayStay reports whether the i-th node can take the replica, given that the slot is already on
 // that node.
-func (p *pass) mayStay(q *request, i int) bool {
+func (pl *placer) mayStay(q *request, i int) bool {
 	q.stays = true
 	defer func() { q.stays = false }()
-	return p.filterNode(q, i).kind == fits
+	return pl.filterNode(q, i).kind == fits
 }
 
 // fallbackNode is the last resort when no other node fits. It returns the index of the slot's
 // current node if that node is paused or drained but can still take the replica. Otherwise it
 // returns -1.
-func (p *pass) fallbackNode(q *request) int {
+func (pl *placer) fallbackNode(q *request) int {
 	if q.slot == nil || q.slot.drains {
 		return -1
 	}
-	i, known := p.nodeAt[q.slot.node()]
-	if !known || p.nodes[i].status == nodeActive || !p.mayStay(q, i) {
+	i, known := pl.nodes.at[q.slot.node()]
+	if !known || pl.nodes.all[i].status == nodeActive || !pl.mayStay(q, i) {
 		return -1
 	}
 	return i
@@ -155,8 +153,8 @@ func (n *node) takesGlobal() bool {
 // because their node is drained and runs no non-global replicas. Global replicas stop last, because
 // other replicas on the node may depend on them. The global replicas stop within the service's
 // update parallelism, and the last serving replica never stops.
-func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
-	if !slices.ContainsFunc(p.nodes, func(n node) bool { return n.status == nodeDraining }) {
+func (s *service) endingGlobals(groups []slot, nodes *nodeSet) map[int]bool {
+	if !slices.ContainsFunc(nodes.all, func(n node) bool { return n.status == nodeDraining }) {
 		return nil
 	}
 	ending := map[int]bool{}
@@ -165,14 +163,14 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 	for i := range groups {
 		g := &groups[i]
 		name, runs := slotNode(g.replicas)
-		n, newest := p.node(name), g.replicas[len(g.replicas)-1]
+		n, newest := nodes.named(name), g.replicas[len(g.replicas)-1]
 		if n == nil || n.status == nodeGone {
 			continue
 		}
 		if slices.ContainsFunc(g.replicas, active) {
 			slots++
 		}
-		if p.servesIn(s, g) {
+		if s.servesIn(g, nodes) {
 			serving++
 		}
 		switch {
@@ -189,7 +187,7 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 	}
 	for _, g := range due {
 		switch {
-		case !p.servesIn(s, g):
+		case !s.servesIn(g, nodes):
 			ending[g.number] = serving > 0
 		case serving-1 >= max(1, slots-parallel):
 			ending[g.number] = true
@@ -200,6 +198,6 @@ func (p *pass) endingGlobals(s *service, groups []slot) map[int]bool {
 }
 
 // servesIn reports whether the slot has a replica that serves and is not being stopped.
-func (p *pass) servesIn(s *service, sl *slot) bool {
-	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return !r.Stop && p.isServing(s, r) })
+func (s *service) servesIn(sl *slot, nodes *nodeSet) bool {
+	return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return !r.Stop && nodes.isServing(s, r) })
 }

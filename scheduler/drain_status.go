@@ -19,22 +19,22 @@ func Drains(in Input) map[string]*status.Drain {
 	}
 	p := newPass(in)
 	drains := map[string]*status.Drain{}
-	for i := range p.nodes {
-		if n := &p.nodes[i]; n.status == nodeDraining {
+	for i := range p.nodes.all {
+		if n := &p.nodes.all[i]; n.status == nodeDraining {
 			drains[n.name] = &status.Drain{Stays: []status.StayingReplica{}}
 		}
 	}
-	services := p.schedulingOrder()
+	services := p.services.schedulingOrder()
 	for _, s := range services {
 		if s.spec != nil && len(drains) > 0 {
 			p.chooseSlots(s)
 			s.needsWork = true
-			p.reserveFreed(s)
+			p.nodes.reserveFreed(s)
 		}
 	}
-	p.drain(services)
+	p.placer.drain(services)
 	for _, global := range []bool{false, true} { // global services come last, because their status depends on the others
-		for _, s := range p.services {
+		for _, s := range p.services.all {
 			if (s.spec != nil && s.spec.Mode == desired.Global) == global {
 				p.addDrainStatus(s, drains)
 			}
@@ -92,30 +92,29 @@ func (p *pass) drainBlocker(s *service, r *cluster.Replica, d *status.Drain) str
 	case sl.current != r:
 		return ""
 	case s.spec.Mode == desired.Global:
-		return p.globalDrainBlocker(s, r, d)
+		return s.globalDrainBlocker(r, d, p.nodes)
 	case sl.home != nil:
 		return fmt.Sprintf("volume %s is on this node, so the replica will be down while the node is off; to move both, set x-jaco-node to another node", sl.home.DockerName)
 	case sl.path.path != "":
 		return fmt.Sprintf("host path %s is on this node, so the replica will be down while the node is off; to move it, %s", sl.path.path, p.paths.moveAdvice(s.paths, sl.path))
 	case runsOnce(s.spec):
 		return "the replica runs once and cannot be moved; wait until it has finished"
-	case p.networkOwner(s) != nil:
-		return "the replica shares the network of service " + p.networkOwner(s).key.Service + ", and moves only with that service"
+	case p.services.networkOwner(s) != nil:
+		return "the replica shares the network of service " + p.services.networkOwner(s).key.Service + ", and moves only with that service"
 	}
-	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst, q.colocated = "", sl, r, false, p.networkUserSpecs(s)
-	p.countReplicas(s)
+	q := p.nodes.probe(s, "", sl, r)
+	q.colocated = p.services.networkUserSpecs(s)
 	return fmt.Sprintf("no other node can run the replica (%s), so it will be down while this node is off; to move it, add capacity or change its placement",
-		p.describeRefusals(q, r.Node))
+		p.placer.describeRefusals(q, r.Node))
 }
 
 // globalDrainBlocker is drainBlocker for a replica of a global service.
-func (p *pass) globalDrainBlocker(s *service, r *cluster.Replica, d *status.Drain) string {
+func (s *service) globalDrainBlocker(r *cluster.Replica, d *status.Drain, nodes *nodeSet) string {
 	elsewhere := slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool { return o.Node != r.Node && active(o) && !o.Stop })
 	switch {
 	case !elsewhere:
 		return "no other node runs this global service"
-	case d.Moving == 0 && p.node(r.Node).nonGlobal > 0:
+	case d.Moving == 0 && nodes.named(r.Node).nonGlobal > 0:
 		return "a global service stops only after all other replicas have left the node"
 	}
 	return ""

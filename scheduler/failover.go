@@ -84,14 +84,14 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 				}
 			}
 		}
-		for _, o := range p.services {
+		for _, o := range p.services.all {
 			if o.spec != nil && !o.runsCommands() && !slices.Contains(l.services, o) && p.failsOverWith(o, l.services[i], l) {
 				l.services = append(l.services, o)
 			}
 		}
 	}
 	slices.SortFunc(l.sets, compareCopyKeys)
-	if !slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return p.failoverOf(l, d) != nil }) {
+	if !slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return l.failoverOf(d) != nil }) {
 		return nil
 	}
 	return l
@@ -100,14 +100,14 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 // failsOverWith reports whether service o must join the failover group l. That is the case if o
 // shares a network namespace with s, or mounts a volume of the group.
 func (p *pass) failsOverWith(o, s *service, l *failoverGroup) bool {
-	return p.networkOwner(o) == s || p.networkOwner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
+	return p.services.networkOwner(o) == s || p.services.networkOwner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
 		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.DockerName == u.DockerName })
 	})
 }
 
 // failoverOf returns the compose file's declaration of the volume that d is a copy of. It returns
 // nil unless the volume has failover enabled.
-func (p *pass) failoverOf(l *failoverGroup, d *volumeCopy) *desired.Volume {
+func (l *failoverGroup) failoverOf(d *volumeCopy) *desired.Volume {
 	for _, s := range l.services {
 		for i := range s.accepted.Desired.Volumes {
 			v := &s.accepted.Desired.Volumes[i]
@@ -127,7 +127,7 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 		return blocked + "not all nodes run a version of jacod that supports it (see jaco status nodes)"
 	}
 	for _, d := range l.sets {
-		v := p.failoverOf(l, d)
+		v := l.failoverOf(d)
 		switch {
 		case v == nil && d.Unnamed():
 			return fmt.Sprintf("%sthe unnamed volume at %s would be left behind; declare it as a named volume with x-jaco-failover", blocked, d.Target)
@@ -140,10 +140,10 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 			return blocked + why + "; bring the node back, or choose a backup with x-jaco-restore"
 		}
 	}
-	if p.inMassLossPause() {
+	if p.in.inMassLossPause() {
 		return p.pauseReason()
 	}
-	silence, after := p.in.Silences[l.node.name], p.failoverDelay(l)
+	silence, after := p.in.Silences[l.node.name], l.failoverDelay()
 	switch {
 	case silence.Answers:
 		return blocked + "the node's containers may still be running: " + jacodUnresponsive
@@ -162,7 +162,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 		return time.Time{}
 	}
 	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
-	for _, o := range p.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.volumeCopies(d.DockerName) {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
@@ -201,7 +201,7 @@ func (p *pass) usableBackup(l *failoverGroup, d *volumeCopy, v *desired.Volume) 
 // That is at least the configured delay, and long enough for the node to have stopped the volumes'
 // writers. Earlier revisions are included, because the node may still be running an earlier
 // revision.
-func (p *pass) failoverDelay(l *failoverGroup) time.Duration {
+func (l *failoverGroup) failoverDelay() time.Duration {
 	var after time.Duration
 	for _, s := range l.services {
 		for a := s.accepted; a != nil; a = a.Previous {
@@ -222,15 +222,13 @@ func (p *pass) failoverDelay(l *failoverGroup) time.Duration {
 // "" if some node can run them.
 func (p *pass) failoverPlacementBlocker(l *failoverGroup) string {
 	var why string
-	for i := range p.nodes {
+	for i := range p.nodes.all {
 		if fit := !slices.ContainsFunc(l.services, func(s *service) bool {
-			q := p.request(s, s.spec)
-			q.pin, q.slot, q.leaving, q.stopsFirst = "", &slot{number: 1}, nil, false
-			p.countReplicas(s)
-			if p.filterNode(q, i).kind == fits {
+			q := p.nodes.probe(s, "", &slot{number: 1}, nil)
+			if p.placer.filterNode(q, i).kind == fits {
 				return false
 			}
-			why = cmp.Or(why, "failover cannot start, because no other node can run service "+s.key.Service+": "+p.describeRefusals(q, l.node.name))
+			why = cmp.Or(why, "failover cannot start, because no other node can run service "+s.key.Service+": "+p.placer.describeRefusals(q, l.node.name))
 			return true
 		}); fit {
 			return ""
@@ -244,7 +242,7 @@ func (p *pass) failoverPlacementBlocker(l *failoverGroup) string {
 func (p *pass) startFailover(l *failoverGroup) string {
 	var from []string
 	for _, d := range l.sets {
-		at, _ := p.usableBackup(l, d, p.failoverOf(l, d))
+		at, _ := p.usableBackup(l, d, l.failoverOf(d))
 		d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation, Step: cluster.CopyLost, SteppedAt: p.now, Restored: at}
 		d.used, d.changed = false, true
 		if l.node.since.After(d.UsedAt) {
@@ -259,8 +257,8 @@ func (p *pass) startFailover(l *failoverGroup) string {
 }
 
 // lostCopy returns the copy of a volume that a failover is replacing, or nil.
-func (p *pass) lostCopy(engine string) *volumeCopy {
-	for _, d := range p.volumes.copies[engine] {
+func (vp *volumePass) lostCopy(engine string) *volumeCopy {
+	for _, d := range vp.copies[engine] {
 		if d.FailingOver() {
 			return d
 		}
@@ -271,7 +269,7 @@ func (p *pass) lostCopy(engine string) *volumeCopy {
 // planFailoverRestore records the backup from which a failover will restore the planned copy d. If
 // the volume is not failing over, it clears that backup time.
 func (p *pass) planFailoverRestore(d *volumeCopy) {
-	lost := p.lostCopy(d.DockerName)
+	lost := p.volumes.lostCopy(d.DockerName)
 	switch {
 	case d.State != cluster.VolumePlanned:
 	case lost == nil:
@@ -287,16 +285,16 @@ func (p *pass) finishFailovers() {
 	if !slices.ContainsFunc(p.in.Volumes, func(v cluster.Volume) bool { return v.FailingOver() }) {
 		return
 	}
-	pending := slices.DeleteFunc(p.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
+	pending := slices.DeleteFunc(p.volumes.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
 	for _, lost := range pending {
-		if replacement := newest(p.volumeCopies(lost.DockerName), func(o *volumeCopy) bool {
+		if replacement := newest(p.volumes.volumeCopies(lost.DockerName), func(o *volumeCopy) bool {
 			return o.PinsService() && !o.Found() && o.Generation > lost.Generation
 		}); replacement != nil {
 			p.completeFailover(lost, replacement)
 		}
 	}
 	for _, lost := range pending {
-		returned := p.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
+		returned := p.nodes.isReady(lost.Node) && p.volumes.inventoried[lost.Node] && lost.State != cluster.VolumeMissing && lost.GivenUp.IsZero()
 		if v := p.declaration(lost.DockerName); lost.FailingOver() && (v == nil || v.Failover == nil || returned && !p.partlyFailedOver(lost)) {
 			p.cancelFailover(lost)
 		}
@@ -309,7 +307,7 @@ func (p *pass) finishFailovers() {
 func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
 	together := []string{lost.DockerName}
 	for i := 0; i < len(together); i++ {
-		for _, s := range p.services {
+		for _, s := range p.services.all {
 			uses := s.usesOf(s.spec)
 			if !slices.ContainsFunc(uses, func(u volumeUse) bool { return u.DockerName == together[i] }) {
 				continue
@@ -322,7 +320,7 @@ func (p *pass) partlyFailedOver(lost *volumeCopy) bool {
 		}
 	}
 	return slices.ContainsFunc(together, func(engine string) bool {
-		d := p.copyOn(engine, lost.Node)
+		d := p.volumes.copyOn(engine, lost.Node)
 		return d != nil && d.State == cluster.VolumeSuperseded && !d.FailingOver() && !d.Restored.IsZero()
 	})
 }
@@ -352,7 +350,7 @@ func (p *pass) cancelFailover(lost *volumeCopy) {
 		lost.State = cluster.VolumePresent
 	}
 	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
-	for _, d := range p.volumeCopies(lost.DockerName) {
+	for _, d := range p.volumes.volumeCopies(lost.DockerName) {
 		if d.State == cluster.VolumePlanned {
 			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
 			d.used, d.changed = false, true
@@ -367,7 +365,7 @@ func (p *pass) stopCancelledRestore(s *service, sl *slot) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.specOf(r)), func(u volumeUse) bool {
-			d := p.copyOn(u.DockerName, r.Node)
+			d := p.volumes.copyOn(u.DockerName, r.Node)
 			return d != nil && d.State == cluster.VolumeCopying
 		}) {
 			p.stopReplica(s, sl, r, "the failover was cancelled")

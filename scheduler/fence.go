@@ -95,7 +95,7 @@ const jacodUnresponsive = "the machine responds but its jacod does not; start ja
 // awaitFence returns why a slot must wait for a Down node to stop a replica that uses the slot's
 // volumes. It returns "" if the slot need not wait.
 func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
-	if slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && !p.isDown(r.Node) }) {
+	if slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && !p.nodes.isDown(r.Node) }) {
 		return ""
 	}
 	for _, u := range uses {

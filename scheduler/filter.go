@@ -44,15 +44,15 @@ const (
 )
 
 // filterNode runs the placement filters on the i-th node and returns the first refusal.
-func (p *pass) filterNode(q *request, i int) refusal {
-	n := &p.nodes[i]
+func (pl *placer) filterNode(q *request, i int) refusal {
+	n := &pl.nodes.all[i]
 	if q.pin != "" && q.pin != n.name {
 		return refusal{kind: refusedPin}
 	}
 	if n.removed { // checked early, because fixing any other cause would not help
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if d := p.conflictingCopy(q, n); d != nil && d.isLeftover() {
+	if d := pl.volumes.conflictingCopy(q, n); d != nil && d.isLeftover() {
 		return refusal{kind: refusedLeftover}
 	} else if d != nil && d.IsCopy() {
 		return refusal{kind: refusedCopy}
@@ -62,7 +62,7 @@ func (p *pass) filterNode(q *request, i int) refusal {
 	if !q.admits(i) {
 		return fixedRefusal(q.spec, n)
 	}
-	if p.paths.lacksNetworkPath(q.service, n.name) {
+	if pl.paths.lacksNetworkPath(q.service, n.name) {
 		return refusal{kind: refusedNetworkPath}
 	}
 	if r := capacityRefusal(q, n); r.kind != fits {
@@ -74,7 +74,7 @@ func (p *pass) filterNode(q *request, i int) refusal {
 	if n.status != nodeActive && !q.staysOn(n) {
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if q.spec == q.service.spec && p.refusedRevision(q.service, n.name) {
+	if q.spec == q.service.spec && pl.images.refusedRevision(q.service, n.name) {
 		return refusal{kind: refusedRevision}
 	}
 	if r := meshRefusal(q, n); r.kind != fits {
@@ -140,20 +140,20 @@ func maxRefusal(q *request, n *node) refusal {
 }
 
 // noNodeReason returns the reason for a replica that no node can take.
-func (p *pass) noNodeReason(q *request) reason {
-	return reason{code: cluster.ServiceNoNode, text: "cannot place a replica: " + p.describeRefusals(q, "")}
+func (pl *placer) noNodeReason(q *request) reason {
+	return reason{code: cluster.ServiceNoNode, text: "cannot place a replica: " + pl.describeRefusals(q, "")}
 }
 
 // describeRefusals summarises why the nodes cannot take the replica. The last parameter names a
 // node to leave out, or is "". Each node is counted under the first filter that rejects it. Node
 // states are listed first, because they may resolve without intervention.
-func (p *pass) describeRefusals(q *request, but string) string {
+func (pl *placer) describeRefusals(q *request, but string) string {
 	counts := map[refusal]int{}
-	for i := range p.nodes {
-		if p.nodes[i].name == but {
+	for i := range pl.nodes.all {
+		if pl.nodes.all[i].name == but {
 			continue
 		}
-		r := p.filterNode(q, i)
+		r := pl.filterNode(q, i)
 		if r.kind != fits && (r.kind != refusedPin || q.slot != nil && q.slot.home != nil) {
 			counts[r]++
 		}
@@ -180,7 +180,7 @@ func (p *pass) describeRefusals(q *request, but string) string {
 	}
 	text := strings.Join(parts, ", ")
 	if counts[refusal{kind: refusedAddresses}] > 0 {
-		text += ": " + p.mesh.firstError
+		text += ": " + pl.mesh.firstError
 	}
 	return text
 }

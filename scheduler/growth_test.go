@@ -11,6 +11,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -18,6 +19,33 @@ import (
 // auditSegment is the number of entries in an audit segment. The number of audit entries in the
 // state cycles with this period.
 const auditSegment = 1024
+
+// soak runs the scheduler against the real state machine.
+type soak struct {
+	t     testing.TB
+	state *cluster.State
+	view  *verified.View
+	now   time.Time
+}
+
+var soakStart = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+// apply applies a command one second after the previous command.
+func (s *soak) apply(c cluster.Command) {
+	s.t.Helper()
+	s.now = s.now.Add(time.Second)
+	data, err := cluster.Encode(cluster.Entry{Time: s.now, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "node-1"}, Command: c})
+	if err == nil {
+		err = s.state.Apply(s.state.Read().Index()+1, data).Err
+	}
+	if err != nil {
+		s.t.Fatalf("apply %s: %v", c.Kind(), err)
+	}
+}
+
+func soakNode(name string) cluster.Node {
+	return cluster.Node{Name: name, Address: name + ":7000", CertificateKey: [32]byte{1}, State: cluster.NodeReady, Version: "v1"}
+}
 
 // aging is a real state in which the scheduler keeps starting replicas that end at once.
 type aging struct {

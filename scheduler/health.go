@@ -52,17 +52,17 @@ func Health(in Input) []DeploymentHealth {
 		return nil
 	}
 	p := newPass(in)
-	taken := p.heldReasons()
+	taken := p.rollbacks.heldReasons()
 	byName := map[string]*DeploymentHealth{}
 	for name := range in.View.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
 	}
-	for _, s := range p.schedulingOrder() {
+	for _, s := range p.services.schedulingOrder() {
 		if s.spec != nil && !s.runsCommands() {
 			p.chooseSlots(s)
 		}
 	}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if s.runsCommands() {
 			continue
 		}
@@ -77,7 +77,7 @@ func Health(in Input) []DeploymentHealth {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		d := byName[name]
 		d.State, d.Reason = combineHealth(d.Services)
-		if d.State == status.HealthSuspended && p.hasTriggers(name) {
+		if d.State == status.HealthSuspended && p.services.hasTriggers(name) {
 			d.State = status.HealthHealthy
 		}
 		p.reportHold(d)
@@ -98,7 +98,7 @@ func combineHealth(services []ServiceHealth) (status.HealthAxis, string) {
 	stuck := ""
 	for _, s := range services {
 		count[s.State]++
-		if s.State == status.HealthMissing && isFault(s.code) && stuck == "" {
+		if s.State == status.HealthMissing && IsFault(s.code) && stuck == "" {
 			stuck = s.Service + ": " + s.Reason
 		}
 		if _, ok := reasons[s.State]; !ok && s.Reason != "" {
@@ -132,7 +132,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	if s.spec == nil {
 		h.State, h.Reason = status.HealthProgressing, "the service is being removed"
 		for _, r := range s.replicas {
-			if why := p.migrationWait(r); why != "" {
+			if why := p.migrations.migrationWait(r); why != "" {
 				h.Reason += ": " + why
 				break
 			}
@@ -144,13 +144,13 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	}
 	if s.triggered() {
 		h.Desired, h.State = 0, status.HealthSuspended
-		if isFault(s.rec.Code()) {
+		if IsFault(s.rec.Code()) {
 			h.State, h.Reason = status.HealthDegraded, s.rec.Reason
 		}
 		return h
 	}
 	whole := p.countSlots(s, &h)
-	silence := p.silenceReason(s)
+	silence := s.silenceReason(p.nodes, p.now)
 	switch trouble := p.degradedReason(s); {
 	case trouble.text != "" && h.Running == 0 && s.lostToOutage():
 		h.State, h.Reason, h.code = status.HealthMissing, trouble.text, trouble.code
@@ -165,7 +165,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	case len(s.replicas) == 0 && s.rec.Reason == "":
 		h.State, h.Reason = status.HealthMissing, "no replica has been created yet"
 	default:
-		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+p.portWaitSuffix(s)
+		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+s.portWaitSuffix()
 	}
 	return h
 }
@@ -177,7 +177,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		done := s.completed(sl)
 		running, healthy := done, done
 		for _, r := range sl.replicas {
-			if !r.Stop && !p.hasOutage(r.Node) {
+			if !r.Stop && !p.nodes.hasOutage(r.Node) {
 				running = running || r.Phase.Live()
 				healthy = healthy || s.healthy(r) && s.closedPort(r) == 0
 			}
@@ -188,7 +188,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		if healthy {
 			h.Healthy++
 		}
-		if done || sl.current != nil && sl.current.Phase.Live() && !p.hasOutage(sl.current.Node) {
+		if done || sl.current != nil && sl.current.Phase.Live() && !p.nodes.hasOutage(sl.current.Node) {
 			h.Updated++
 		}
 	}
@@ -198,12 +198,12 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 // degradedReason returns why the service is degraded, or the zero reason if it is not.
 func (p *pass) degradedReason(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
-		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.resumeAdvice(s))
+		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.actions.resumeAdvice(s))
 	}
 	switch recorded := s.recordedReason(); {
 	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:
 		// The record is about the previous spec, and the next plan clears it.
-	case isFault(recorded.code):
+	case IsFault(recorded.code):
 		return recorded
 	case recorded.code == cluster.ServiceVolumeMoving:
 		return reason{}
@@ -223,7 +223,7 @@ func (p *pass) degradedReason(s *service) reason {
 			return reasonf(cluster.ServiceOther, "slot %d on node %s failed%s", sl.number, r.Node, causeSuffix(r))
 		}
 	}
-	return otherReason(p.outageReason(s))
+	return otherReason(s.outageReason(p.nodes))
 }
 
 // lostToOutage reports whether the service lacks replicas because nodes or volumes are unavailable.

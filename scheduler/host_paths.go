@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -73,23 +74,22 @@ func (u *pathUser) sharedWith(o *pathUser) string {
 	return ""
 }
 
-// indexHostPaths loads the records of host paths, and sets service.paths.
-func (p *pass) indexHostPaths() {
-	h := &p.paths
-	h.in, h.nodes, h.byPath, h.detected = p.in, p.nodes, map[string][]*pathRecord{}, cluster.DetectedPaths(p.in.HostPaths, p.in.Nodes)
-	for _, record := range slices.SortedFunc(slices.Values(p.in.HostPaths), comparePaths) {
+// index loads the records of host paths, and sets service.paths.
+func (h *hostPaths) index(in *Input, accepted *verified.View, nodes []node, services *serviceSet) {
+	h.in, h.nodes, h.byPath, h.detected = in, nodes, map[string][]*pathRecord{}, cluster.DetectedPaths(in.HostPaths, in.Nodes)
+	for _, record := range slices.SortedFunc(slices.Values(in.HostPaths), comparePaths) {
 		h.add(record)
 	}
-	for _, s := range p.services {
+	for _, s := range services.all {
 		if s.untouchable {
 			h.untouchable = append(h.untouchable, s.key)
 		}
 		if s.spec != nil && !s.runsCommands() && len(s.spec.Container.Mounts) > 0 {
-			h.addUser(s, s.accepted.Desired.HostPaths(s.spec, &p.in.View.Cluster))
+			h.addUser(s, s.accepted.Desired.HostPaths(s.spec, &in.View.Cluster))
 		}
 	}
 	for _, u := range slices.Clone(h.users) {
-		if owner := p.networkOwner(u.service); owner != nil && owner.spec != nil && len(u.data) > 0 {
+		if owner := services.networkOwner(u.service); owner != nil && owner.spec != nil && len(u.data) > 0 {
 			read := slices.Clone(u.data)
 			for i := range read {
 				read[i].ReadOnly = true
@@ -102,11 +102,11 @@ func (p *pass) indexHostPaths() {
 		return
 	}
 	slices.SortFunc(h.users, func(a, b *pathUser) int { return compareKeys(a.key, b.key) })
-	for i := range p.in.Replicas {
-		h.arrival = max(h.arrival, p.in.Replicas[i].CreateIndex+1)
+	for i := range in.Replicas {
+		h.arrival = max(h.arrival, in.Replicas[i].CreateIndex+1)
 	}
 	for _, u := range h.users {
-		u.rolledBack = p.accepted.Deployments[u.key.Deployment].Revision != u.accepted.Revision
+		u.rolledBack = accepted.Deployments[u.key.Deployment].Revision != u.accepted.Revision
 		h.adoptReplicas(u)
 	}
 }

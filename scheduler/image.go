@@ -7,20 +7,27 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 )
 
+// imageChecker decides from the nodes' image reports whether an update or a move must wait for a pull.
+type imageChecker struct {
+	in    *Input
+	nodes *nodeSet
+	out   *builder
+}
+
 // imageWait returns a reason to keep an old replica running if its node does not have the
 // replacement's image yet, or else "". The result trouble is true if the pull has failed, as
 // opposed to being in progress.
-func (p *pass) imageWait(s *service, old *cluster.Replica) (why string, trouble bool) {
-	if p.in.Images == nil {
+func (ic *imageChecker) imageWait(s *service, old *cluster.Replica) (why string, trouble bool) {
+	if ic.in.Images == nil {
 		return "", false
 	}
-	beat, heard := p.imageReports()[old.Node]
+	beat, heard := ic.reports()[old.Node]
 	switch {
 	case heard && beat == nil: // an older jacod pulls the image only after the old replica has stopped
 		return "", false
 	case !heard || beat.Claim < s.accepted.Claim:
 		return "node " + old.Node + " is checking whether it has the image", false
-	case p.refusedRevision(s, old.Node):
+	case ic.refusedRevision(s, old.Node):
 		return "node " + old.Node + " has not accepted this revision (see jaco status nodes)", false
 	}
 	text, missing := beat.Missing[s.spec.Container.Image]
@@ -44,19 +51,19 @@ func pullFailedText(node, image, cause string) string {
 // refusedRevision reports whether a node has checked the commit that introduced the revision of s,
 // and has refused that commit. That happens, for example, if the leader's clock is wrong. The node
 // would reject every replica of that revision.
-func (p *pass) refusedRevision(s *service, node string) bool {
-	beat := p.imageReports()[node]
+func (ic *imageChecker) refusedRevision(s *service, node string) bool {
+	beat := ic.reports()[node]
 	return beat != nil && s.accepted != nil && beat.Accepted != 0 && beat.Claim >= s.accepted.Claim && beat.Accepted < s.accepted.ClaimIndex
 }
 
 // targetImageWait returns a reason to delay a move if the target node does not have the service's
 // image yet, or else "".
-func (p *pass) targetImageWait(s *service, to string) string {
-	if p.in.Images == nil {
+func (ic *imageChecker) targetImageWait(s *service, to string) string {
+	if ic.in.Images == nil {
 		return ""
 	}
 	image := s.spec.Container.Image
-	beat, heard := p.imageReports()[to]
+	beat, heard := ic.reports()[to]
 	switch {
 	case heard && beat == nil || heard && slices.Contains(beat.Here, image):
 		return ""
@@ -70,49 +77,48 @@ func (p *pass) targetImageWait(s *service, to string) string {
 // is the record of a replica that has started there with the image. The result is nil if there is
 // no such record. Input.Images does not help here, because nodes report only on the images that
 // they need next.
-func (p *pass) nodesWithImage(image string) []bool {
-	if p.imageNodes == nil {
-		p.imageNodes = map[string][]bool{}
-		for _, s := range p.services {
+func (pl *placer) nodesWithImage(image string) []bool {
+	if pl.imageNodes == nil {
+		pl.imageNodes = map[string][]bool{}
+		for _, s := range pl.services.all {
 			for _, r := range s.replicas {
-				i, known := p.nodeAt[r.Node]
+				i, known := pl.nodes.at[r.Node]
 				spec := s.specOf(r)
 				if !known || spec == nil || r.StartedAt.IsZero() {
 					continue
 				}
-				nodes := p.imageNodes[spec.Container.Image]
+				nodes := pl.imageNodes[spec.Container.Image]
 				if nodes == nil {
-					nodes = make([]bool, len(p.nodes))
-					p.imageNodes[spec.Container.Image] = nodes
+					nodes = make([]bool, len(pl.nodes.all))
+					pl.imageNodes[spec.Container.Image] = nodes
 				}
 				nodes[i] = true
 			}
 		}
 	}
-	return p.imageNodes[image]
+	return pl.imageNodes[image]
 }
 
 // imageFailure returns a failure message if a slot still runs its old replica because the new image
 // cannot be pulled, or else "". The slot fails at once if the registry does not have the image, and
 // otherwise after progressDeadline.
-func (p *pass) imageFailure(s *service, sl *slot) string {
-	if sl.old == nil || sl.current != nil || sl.waits || !p.isReady(sl.old.Node) {
+func (ic *imageChecker) imageFailure(s *service, sl *slot) string {
+	if sl.old == nil || sl.current != nil || sl.waits || !ic.nodes.isReady(sl.old.Node) {
 		return ""
 	}
 	node := sl.old.Node
-	why, trouble := p.imageWait(s, sl.old)
+	why, trouble := ic.imageWait(s, sl.old)
 	if to := s.prefetchNode(sl); to != "" {
 		node = to
-		why, trouble = p.prefetchWait(s, to)
+		why, trouble = ic.prefetchWait(s, to)
 	}
 	if !trouble {
 		return ""
 	}
-	if slices.Contains(p.imageReports()[node].Unknown, s.spec.Container.Image) {
+	if slices.Contains(ic.reports()[node].Unknown, s.spec.Container.Image) {
 		return fmt.Sprintf("slot %d was not updated: %s", sl.number, why)
 	}
-	if at := p.deadline(s.rec.Rollout.StartedAt, progressDeadline); p.now.Before(at) {
-		p.out.wakeAt(at)
+	if ic.out.waitUntil(ic.in.deadline(s.rec.Rollout.StartedAt, progressDeadline)) {
 		return ""
 	}
 	return fmt.Sprintf("slot %d was not updated within %s: %s", sl.number, progressDeadline, why)

@@ -35,17 +35,17 @@ func (s *service) countCompleted() int {
 // neededForRollback reports whether r completed the previous spec and a rollback to that spec is
 // still possible. As long as no other spec has run, the record of r then prevents the job from
 // running again after the rollback.
-func (p *pass) neededForRollback(s *service, r *cluster.Replica) bool {
+func (s *service) neededForRollback(r *cluster.Replica, in *Input) bool {
 	if s.previous == nil || r.SpecHash != s.previous.SpecHash || !r.Completed(s.previous) || s.superseded[r] {
 		return false
 	}
-	return !slices.ContainsFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool {
+	return !slices.ContainsFunc(in.Deployments, func(d cluster.DeploymentStatus) bool {
 		return d.Name == s.key.Deployment && d.Converged == s.accepted.Revision
 	})
 }
 
 // remembersJob reports whether a global job has completed on the i-th node and that node is Down.
 // The slot is then retained, so that the job does not run again when the node returns.
-func (p *pass) remembersJob(s *service, i int, replicas []*cluster.Replica) bool {
-	return !p.nodes[i].removed && p.nodes[i].status == nodeGone && slices.ContainsFunc(replicas, s.completedBy)
+func (s *service) remembersJob(i int, replicas []*cluster.Replica, nodes *nodeSet) bool {
+	return !nodes.all[i].removed && nodes.all[i].status == nodeGone && slices.ContainsFunc(replicas, s.completedBy)
 }

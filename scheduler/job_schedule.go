@@ -25,64 +25,74 @@ const (
 	missedAfter = time.Minute
 )
 
+// jobRunner starts and watches the runs of triggered jobs.
+type jobRunner struct {
+	in           *Input
+	nodes        *nodeSet
+	lost         map[*cluster.Replica]bool // the replicas that this plan marks as lost
+	mesh         *meshPass
+	migrations   *migrations
+	dependencies *dependencies
+	out          *builder
+	slots        slotWriter
+}
+
+// slotWriter creates and stops replicas, together with the changes to their volumes.
+type slotWriter interface {
+	create(s *service, sl *slot, spec *desired.Service, v startDecision) bool
+	stopReplica(s *service, sl *slot, r *cluster.Replica, why string)
+	removeSurplus(s *service)
+}
+
 // triggered reports whether s is a job that runs by a schedule or on request.
 func (s *service) triggered() bool { return s.spec != nil && s.spec.Triggered() }
 
 // hasTriggers reports whether a deployment has a triggered job.
-func (p *pass) hasTriggers(deployment string) bool {
-	first, _ := slices.BinarySearchFunc(p.services, cluster.ServiceKey{Deployment: deployment}, func(s *service, key cluster.ServiceKey) int { return compareKeys(s.key, key) })
-	for _, s := range p.services[first:] {
-		if s.key.Deployment != deployment {
-			break
-		}
-		if s.triggered() {
-			return true
-		}
-	}
-	return false
+func (ss *serviceSet) hasTriggers(deployment string) bool {
+	return slices.ContainsFunc(ss.of(deployment), (*service).triggered)
 }
 
 // runJob starts the run that is due, and reports the result of the previous run.
-func (p *pass) runJob(s *service) {
-	p.removeSurplus(s)
+func (j *jobRunner) runJob(s *service) {
+	j.slots.removeSurplus(s)
 	s.rec.Rollout = cluster.Rollout{}
 	sl := &s.slots[0]
 	running := sl.running()
 	if running != nil && running.Due.IsZero() {
-		if !running.Stop && !p.keepsForMigration(s, running) {
-			p.stopReplica(s, sl, running, "the service now runs by schedule or on request")
+		if !running.Stop && !j.migrations.keepsForMigration(s, running) {
+			j.slots.stopReplica(s, sl, running, "the service now runs by schedule or on request")
 		}
 		return
 	}
-	if p.in.Format < cluster.FormatRelease2 && !p.in.Preview {
+	if j.in.Format < cluster.FormatRelease2 && !j.in.Preview {
 		s.addReason(reasonGate, otherReason("waiting until all nodes run a version of jacod that supports scheduled and requested jobs"))
 		return
 	}
-	if p.in.Preview {
+	if j.in.Preview {
 		return
 	}
-	p.adoptSchedule(s)
-	request := p.nextRequest(s)
-	switch decided, start := p.dueRun(s, sl, running); {
+	s.adoptSchedule(j.in.Now)
+	request := s.nextRequest(j.in)
+	switch decided, start := s.dueRun(sl, running, j.in.Now, j.out); {
 	case running != nil:
 		s.rec.Decided = decided
-		p.watchRun(s, sl, running)
-	case !start.IsZero() && p.shouldRetryRun(sl.last) && sl.last.Request != cluster.RunID{}:
-		p.repeatRun(s, sl) // a later scheduled run does not replace a requested run
-	case request != nil && !p.shouldRetryRun(sl.last) && (start.IsZero() || dueDuringRun(sl.last, start) && request.CreatedAt.Before(start)):
+		j.watchRun(s, sl, running)
+	case !start.IsZero() && j.in.shouldRetryRun(sl.last) && sl.last.Request != cluster.RunID{}:
+		j.repeatRun(s, sl) // a later scheduled run does not replace a requested run
+	case request != nil && !j.in.shouldRetryRun(sl.last) && (start.IsZero() || dueDuringRun(sl.last, start) && request.CreatedAt.Before(start)):
 		if start.IsZero() {
 			s.rec.Decided = decided
 		}
-		p.startRun(s, sl, startDecision{due: request.SignedAt, request: request.ID, why: "requested by " + request.Signer + " with tag " + request.Tag})
+		j.startRun(s, sl, startDecision{due: request.SignedAt, request: request.ID, why: "requested by " + request.Signer + " with tag " + request.Tag})
 	case !start.IsZero():
-		if p.startRun(s, sl, startDecision{due: start, why: "scheduled for " + scheduleTime(start)}) {
+		if j.startRun(s, sl, startDecision{due: start, why: "scheduled for " + scheduleTime(start)}) {
 			s.rec.Decided = decided
 		}
 	default:
 		s.rec.Decided = decided
-		p.repeatRun(s, sl)
+		j.repeatRun(s, sl)
 	}
-	p.pruneRuns(s, sl)
+	j.pruneRuns(s, sl)
 }
 
 // running returns the slot's first active replica, or nil.
@@ -96,7 +106,7 @@ func (sl *slot) running() *cluster.Replica {
 // adoptSchedule restarts a job's schedule from the current time in two cases: the schedule has
 // changed, or a clock that was ahead has marked future runs as processed. In the second case,
 // alreadyRan prevents runs that started early from being repeated.
-func (p *pass) adoptSchedule(s *service) {
+func (s *service) adoptSchedule(now time.Time) {
 	var all []string
 	for _, schedule := range s.spec.Schedules {
 		all = append(all, schedule.String())
@@ -104,27 +114,27 @@ func (p *pass) adoptSchedule(s *service) {
 	sum := sha256.Sum256([]byte(strings.Join(all, "\n")))
 	const enough = 8
 	id := hex.EncodeToString(sum[:enough])
-	if s.rec.Schedule != id || s.rec.Decided.After(p.now.Add(clockSlack)) {
-		s.rec.Schedule, s.rec.Decided = id, p.now.UTC()
+	if s.rec.Schedule != id || s.rec.Decided.After(now.Add(clockSlack)) {
+		s.rec.Schedule, s.rec.Decided = id, now.UTC()
 	}
 }
 
 // dueRun returns the time up to which the schedule is now processed (cluster.Service.Decided), and
 // the scheduled time of the run to start now. The second result is zero if no run is due.
-func (p *pass) dueRun(s *service, sl *slot, running *cluster.Replica) (decided, start time.Time) {
+func (s *service) dueRun(sl *slot, running *cluster.Replica, now time.Time, out *builder) (decided, start time.Time) {
 	decided = s.rec.Decided
 	queued := false
 	for i := range s.spec.Schedules {
 		schedule := &s.spec.Schedules[i]
-		if next := schedule.Next(p.now); !next.IsZero() {
-			p.out.wakeAt(next)
+		if next := schedule.Next(now); !next.IsZero() {
+			out.wakeAt(next)
 		}
-		due := schedule.Last(s.rec.Decided, p.now)
+		due := schedule.Last(s.rec.Decided, now)
 		if due.IsZero() {
 			continue
 		}
 		decided = latest(decided, due)
-		missed := p.now.Sub(due) > missedAfter && !dueDuringRun(sl.last, due)
+		missed := now.Sub(due) > missedAfter && !dueDuringRun(sl.last, due)
 		switch {
 		case running != nil:
 			queued = queued || schedule.Queue
@@ -159,44 +169,43 @@ func alreadyRan(sl *slot, due time.Time) bool {
 
 // startRun creates a run and reports whether it was created. If a prerequisite is missing, it adds
 // the reason to s.
-func (p *pass) startRun(s *service, sl *slot, v startDecision) bool {
-	if why := p.unreadyDependency(s); why != "" {
+func (j *jobRunner) startRun(s *service, sl *slot, v startDecision) bool {
+	if why := j.dependencies.unreadyDependency(s); why != "" {
 		s.addReason(reasonGate, otherReason(why))
 		return false
 	}
-	if why := p.missingAddresses(s); why != "" {
+	if why := j.mesh.missingAddresses(s); why != "" {
 		s.addReason(reasonAddresses, noAddressReason(why))
 	}
 	if sl.waits {
 		s.addReason(reasonVolume, sl.why)
 		return false
 	}
-	return p.create(s, sl, s.spec, v)
+	return j.slots.create(s, sl, s.spec, v)
 }
 
 // shouldRetryRun reports whether the slot's last run should be retried, because the run was lost or
 // its node rejected the run. A rejected run is attempted at most maxStarts times. A requested run is
 // not retried after a recovery has cancelled its request.
-func (p *pass) shouldRetryRun(last *cluster.Replica) bool {
+func (in *Input) shouldRetryRun(last *cluster.Replica) bool {
 	return last != nil && !last.Due.IsZero() && (last.Phase == cluster.Lost || last.Phase == cluster.Rejected && last.Attempt+1 < maxStarts) &&
-		(last.Request == cluster.RunID{} || slices.ContainsFunc(p.in.Requests, func(q cluster.TagRequest) bool { return q.ID == last.Request && q.Refused == "" }))
+		(last.Request == cluster.RunID{} || slices.ContainsFunc(in.Requests, func(q cluster.TagRequest) bool { return q.ID == last.Request && q.Refused == "" }))
 }
 
 // repeatRun retries a run that was lost or rejected. A failed run is not retried: repeatRun adds
 // the failure to the service's reasons, and the job waits for its next trigger.
-func (p *pass) repeatRun(s *service, sl *slot) {
+func (j *jobRunner) repeatRun(s *service, sl *slot) {
 	last := sl.last
 	if last == nil || last.Due.IsZero() || last.Succeeded() {
 		return
 	}
-	if p.shouldRetryRun(last) {
-		v := p.decideRestart(s, s.spec, last)
-		if p.now.Before(v.at) {
-			p.out.wakeAt(v.at)
+	if j.in.shouldRetryRun(last) {
+		v := s.decideRestart(s.spec, last)
+		if j.out.waitUntil(v.at) {
 			return
 		}
 		v.due, v.request = last.Due, last.Request
-		p.startRun(s, sl, v)
+		j.startRun(s, sl, v)
 		return
 	}
 	why := causeSuffix(last)
@@ -209,13 +218,9 @@ func (p *pass) repeatRun(s *service, sl *slot) {
 // watchRun checks the unfinished run r, and stops it if it cannot start within progressDeadline. If
 // a scheduled run was skipped because r is still running, watchRun adds that to the service's
 // reasons.
-func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
-	if r.Reason != "" && r.StartedAt.IsZero() && !r.Stop && p.isReady(r.Node) {
-		if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
-			p.out.wakeAt(at)
-		} else {
-			p.stopReplica(s, sl, r, "the run cannot start"+causeSuffix(r))
-		}
+func (j *jobRunner) watchRun(s *service, sl *slot, r *cluster.Replica) {
+	if startBlocked(r, j.nodes) && !j.out.waitUntil(j.in.deadline(r.CreatedAt, progressDeadline)) {
+		j.slots.stopReplica(s, sl, r, "the run cannot start"+causeSuffix(r))
 	}
 	at, since := s.rec.Decided, r.Due
 	if r.Request != (cluster.RunID{}) {
@@ -227,17 +232,22 @@ func (p *pass) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	}
 }
 
+// startBlocked reports whether the Ready node of a run or command reports why r has not started.
+func startBlocked(r *cluster.Replica, nodes *nodeSet) bool {
+	return r.Reason != "" && r.StartedAt.IsZero() && !r.Stop && nodes.isReady(r.Node)
+}
+
 // pruneRuns removes the records of runs that were retried, and of runs older than the newest
 // keptRuns runs.
-func (p *pass) pruneRuns(s *service, sl *slot) {
+func (j *jobRunner) pruneRuns(s *service, sl *slot) {
 	opener, kept, later := s.dependencyProof(), 0, new(cluster.Replica)
 	for _, r := range slices.Backward(sl.replicas) {
 		repeated := r.Due.Equal(later.Due) && r.Request == later.Request
 		later = r
-		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener {
+		if kept++; kept <= keptRuns && !repeated || !r.Phase.Final() || j.lost[r] || r == sl.dataRecord || r == opener {
 			continue
 		}
-		p.out.remove(s, r, "the record of an old run is no longer needed")
+		j.out.remove(s, r, "the record of an old run is no longer needed")
 	}
 }
 

@@ -18,59 +18,76 @@ import (
 // records them in DeploymentStatus.Kept. The record outlives the replicas and carries over to later
 // revisions.
 
+// rollbacks tracks the services and migrations that a rollback does not undo, and describes rollbacks.
+type rollbacks struct {
+	in         *Input
+	accepted   *verified.View             // includes the revisions that were rolled back
+	recorded   []cluster.DeploymentStatus // Input.Deployments before applyKept
+	services   *serviceSet
+	volumes    *volumePass
+	migrations *migrations
+	out        *builder
+
+	// kept lists, by deployment, the services that are exempt from a rollback. It has an entry for
+	// each deployment whose newest revision has a predecessor and has not converged.
+	kept map[string][]cluster.KeptService
+	// blamed maps each service that caused a rollback to the hash of its failed spec.
+	blamed map[cluster.ServiceKey]string
+}
+
 // findKept finds the services that a rollback must not revert, for every deployment that has not
 // converged. It stores them in the deployment statuses that the rest of the pass reads.
-func (p *pass) findKept() {
+func (rs *rollbacks) findKept() {
 	statuses := map[string]cluster.DeploymentStatus{}
-	for _, d := range p.recorded {
-		if a := p.accepted.Deployments[d.Name]; a != nil && a.Previous != nil {
+	for _, d := range rs.recorded {
+		if a := rs.accepted.Deployments[d.Name]; a != nil && a.Previous != nil {
 			statuses[d.Name] = d
 		}
 	}
-	for name, a := range p.accepted.Deployments {
+	for name, a := range rs.accepted.Deployments {
 		if a.Desired != nil && a.Previous != nil && statuses[name].Converged != a.Revision {
-			if p.kept == nil {
-				p.kept = map[string][]cluster.KeptService{}
+			if rs.kept == nil {
+				rs.kept = map[string][]cluster.KeptService{}
 			}
-			p.kept[name] = slices.Clone(statuses[name].Kept)
+			rs.kept[name] = slices.Clone(statuses[name].Kept)
 		}
 	}
-	if p.kept == nil {
+	if rs.kept == nil {
 		return
 	}
 	replicas := map[cluster.ServiceKey][]*cluster.Replica{}
-	for i := range p.in.Replicas {
-		r := &p.in.Replicas[i]
-		if _, open := p.kept[r.Deployment]; open {
+	for i := range rs.in.Replicas {
+		r := &rs.in.Replicas[i]
+		if _, open := rs.kept[r.Deployment]; open {
 			key := cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}
 			replicas[key] = append(replicas[key], r)
 		}
 	}
 	unnamed := map[cluster.ServiceKey][]*volumeCopy{}
-	for _, v := range p.in.Volumes {
+	for _, v := range rs.in.Volumes {
 		if v.Unnamed() && v.PinsService() {
 			key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 			unnamed[key] = append(unnamed[key], &volumeCopy{Volume: v})
 		}
 	}
-	for name, kept := range p.kept {
+	for name, kept := range rs.kept {
 		for i := range kept {
 			kept[i].Starting = signing.Hash{}
 		}
-		p.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
+		rs.kept[name] = slices.DeleteFunc(kept, func(k cluster.KeptService) bool { return k.Healthy.IsZero() })
 	}
 	for key, of := range replicas {
-		p.updateKept(key, statuses[key.Deployment].Converged, of, unnamed[key])
+		rs.updateKept(key, statuses[key.Deployment].Converged, of, unnamed[key])
 	}
-	if p.in.Format >= cluster.FormatRelease3 {
-		p.applyKept()
+	if rs.in.Format >= cluster.FormatRelease3 {
+		rs.applyKept()
 	}
 }
 
-// updateKept uses the replicas of one service to update its entry in p.kept, the list of services
+// updateKept uses the replicas of one service to update its entry in rs.kept, the list of services
 // that are exempt from a rollback.
-func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*volumeCopy) {
-	newest, kept := p.accepted.Deployments[key.Deployment], p.kept[key.Deployment]
+func (rs *rollbacks) updateKept(key cluster.ServiceKey, converged signing.Hash, replicas []*cluster.Replica, unnamed []*volumeCopy) {
+	newest, kept := rs.accepted.Deployments[key.Deployment], rs.kept[key.Deployment]
 	at, found := slices.BinarySearchFunc(kept, key.Service, func(k cluster.KeptService, name string) int { return strings.Compare(k.Service, name) })
 	entry, base := cluster.KeptService{Service: key.Service}, newest.Find(converged)
 	if found {
@@ -82,10 +99,10 @@ func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replic
 	}
 	var healthy, starting *cluster.Replica
 	for _, r := range replicas {
-		spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash)
+		spec, _ := rs.accepted.Spec(r.Deployment, r.Service, r.SpecHash)
 		switch {
 		case spec == nil:
-		case p.hasServed(r, spec):
+		case hasServed(r, spec, rs.in.Now):
 			healthy = laterReplica(healthy, r)
 		case active(r) && !r.Stop && r.Phase != cluster.Unhealthy && !cannotStart(r):
 			starting = laterReplica(starting, r)
@@ -97,38 +114,38 @@ func (p *pass) updateKept(key cluster.ServiceKey, converged signing.Hash, replic
 	if source := revisionOfReplica(newest, starting); advances(source) {
 		entry.Starting = source.Revision
 		if !starting.HealthyAt.IsZero() {
-			p.out.wakeAt(starting.HealthyAt.Add(source.Desired.Service(key.Service).Update.Monitor))
+			rs.out.wakeAt(starting.HealthyAt.Add(source.Desired.Service(key.Service).Update.Monitor))
 		}
 	}
 	switch {
 	case found:
 		kept[at] = entry
 	case !entry.Revision().IsZero():
-		p.kept[key.Deployment] = slices.Insert(kept, at, entry)
+		rs.kept[key.Deployment] = slices.Insert(kept, at, entry)
 	}
 }
 
 // applyKept sets the Kept lists of the pass's deployment statuses to the lists that findKept has just
-// computed. It does not modify p.recorded.
-func (p *pass) applyKept() {
-	p.in.Deployments = slices.Clip(p.recorded) // copied before the first change
+// computed. It does not modify rs.recorded.
+func (rs *rollbacks) applyKept() {
+	rs.in.Deployments = slices.Clip(rs.recorded) // copied before the first change
 	copied := false
-	known := make(map[string]bool, len(p.kept))
-	for i := range p.in.Deployments {
-		d := &p.in.Deployments[i]
-		if kept, open := p.kept[d.Name]; open {
+	known := make(map[string]bool, len(rs.kept))
+	for i := range rs.in.Deployments {
+		d := &rs.in.Deployments[i]
+		if kept, open := rs.kept[d.Name]; open {
 			known[d.Name] = true
 			if !slices.Equal(d.Kept, kept) {
 				if !copied {
-					p.in.Deployments, copied = slices.Clone(p.recorded), true
+					rs.in.Deployments, copied = slices.Clone(rs.recorded), true
 				}
-				p.in.Deployments[i].Kept = kept
+				rs.in.Deployments[i].Kept = kept
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.kept)) {
-		if !known[name] && len(p.kept[name]) > 0 {
-			p.in.Deployments = append(p.in.Deployments, cluster.DeploymentStatus{Name: name, Kept: p.kept[name]})
+	for _, name := range slices.Sorted(maps.Keys(rs.kept)) {
+		if !known[name] && len(rs.kept[name]) > 0 {
+			rs.in.Deployments = append(rs.in.Deployments, cluster.DeploymentStatus{Name: name, Kept: rs.kept[name]})
 		}
 	}
 }
@@ -136,43 +153,42 @@ func (p *pass) applyKept() {
 // recordKept adds each deployment status whose Kept list has changed to the plan, unless the plan
 // already writes that status. If the change alters which services a past rollback exempts,
 // recordKept records the rollback event again.
-func (p *pass) recordKept() {
+func (rs *rollbacks) recordKept() {
 	var changed []cluster.DeploymentStatus
 	before := map[string]cluster.DeploymentStatus{}
-	for i, d := range p.in.Deployments {
-		if i < len(p.recorded) { // applyKept keeps the order
-			if slices.Equal(d.Kept, p.recorded[i].Kept) {
+	for i, d := range rs.in.Deployments {
+		if i < len(rs.recorded) { // applyKept keeps the order
+			if slices.Equal(d.Kept, rs.recorded[i].Kept) {
 				continue
 			}
-			before[d.Name] = p.recorded[i]
+			before[d.Name] = rs.recorded[i]
 		}
-		if !p.writesStatus(d.Name) {
+		if !rs.out.writesStatus(d.Name) {
 			changed = append(changed, d)
 		}
 	}
 	slices.SortFunc(changed, func(a, b cluster.DeploymentStatus) int { return strings.Compare(a.Name, b.Name) })
 	for _, d := range changed {
-		p.out.plan.Deployments = append(p.out.plan.Deployments, d)
-		p.expectStatus(d.Name, &d)
-		a, was := p.accepted.Deployments[d.Name], before[d.Name]
+		rs.out.status(d)
+		a, was := rs.accepted.Deployments[d.Name], before[d.Name]
 		if !a.RolledBack(d) || !a.RolledBack(was) {
 			continue
 		}
 		if change := keptChange(a.RollbackTarget(was), a.RollbackTarget(d)); change != "" {
-			p.recordRollbackEvent(a, d, change)
+			rs.recordRollbackEvent(a, d, change)
 		}
 	}
 }
 
 // writesStatus reports whether the plan already writes the status of a deployment.
-func (p *pass) writesStatus(name string) bool {
-	return slices.ContainsFunc(p.out.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
+func (b *builder) writesStatus(name string) bool {
+	return slices.ContainsFunc(b.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
 }
 
 // hasServed reports whether a replica has been healthy at some point. A replica without a
 // healthcheck must have stayed up for update_config.monitor, because even a database that rejects
 // its files runs for a moment.
-func (p *pass) hasServed(r *cluster.Replica, spec *desired.Service) bool {
+func hasServed(r *cluster.Replica, spec *desired.Service, now time.Time) bool {
 	var up time.Duration
 	switch {
 	case r.HealthyAt.IsZero():
@@ -182,7 +198,7 @@ func (p *pass) hasServed(r *cluster.Replica, spec *desired.Service) bool {
 	case r.Phase.Final():
 		up = healthyFor(r)
 	default:
-		up = p.now.Sub(r.HealthyAt)
+		up = now.Sub(r.HealthyAt)
 	}
 	return up >= spec.Update.Monitor
 }
@@ -289,15 +305,15 @@ func anyPair(as, bs []verified.VolumeUse, match func(a, b verified.VolumeUse) bo
 // can happen in two ways:
 //   - s is exempt from rollbacks, and the previous spec would undo its change of image or volume;
 //   - s would use a different copy of a volume than another service that is exempt from rollbacks.
-func (p *pass) previousEndangersData(s *service) bool {
+func (rs *rollbacks) previousEndangersData(s *service) bool {
 	before := s.accepted.Previous
-	return slices.ContainsFunc(p.kept[s.key.Deployment], func(k cluster.KeptService) bool {
-		source := p.accepted.Deployments[s.key.Deployment].Find(k.Revision())
+	return slices.ContainsFunc(rs.kept[s.key.Deployment], func(k cluster.KeptService) bool {
+		source := rs.accepted.Deployments[s.key.Deployment].Find(k.Revision())
 		switch {
 		case source == nil:
 			return k.Service == s.key.Service || hasVolume(s.previous)
 		case k.Service == s.key.Service:
-			return changesData(before, source, k.Service, p.volumes.unnamed[s.key])
+			return changesData(before, source, k.Service, rs.volumes.unnamed[s.key])
 		}
 		return anyPair(verified.VolumesOf(before.Desired, s.previous), verified.VolumesOf(source.Desired, source.Desired.Service(k.Service)),
 			func(a, b verified.VolumeUse) bool { return a.Name == b.Name && a.DockerName != b.DockerName })

@@ -42,7 +42,7 @@ func (p *pass) assignBranches() {
 	if !p.hasLineage() || !slices.ContainsFunc(p.in.Volumes, lacksBranch) {
 		return
 	}
-	for _, d := range p.allCopies() {
+	for _, d := range p.volumes.allCopies() {
 		if !lacksBranch(d.Volume) {
 			continue
 		}
@@ -83,7 +83,7 @@ func (p *pass) recordWrites(d *volumeCopy, r *cluster.Replica) {
 // recordPath records the path at which s mounts a named volume, if s was the last service to use
 // the copy.
 func (p *pass) recordPath(s *service, d *volumeCopy, u volumeUse) {
-	if p.owns(s, d) {
+	if s.owns(d) {
 		l := d.Lineage
 		l.Path = u.Path
 		p.setLineage(d, l)
@@ -97,7 +97,7 @@ func (p *pass) adopt(d *volumeCopy) {
 	if d.State != cluster.VolumePresent || !d.Found() {
 		return
 	}
-	for _, o := range p.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.volumeCopies(d.DockerName) {
 		if o != d && o.PinsService() && (o.used || !o.Found()) {
 			d.Generation = o.Generation
 		}
@@ -107,7 +107,7 @@ func (p *pass) adopt(d *volumeCopy) {
 // confirmLive ensures that cluster.LiveCopy selects a volume copy that a replica still uses, by
 // advancing that copy's time of last use. Otherwise, after scaling down, the removed slot's copy
 // would be the most recently used copy, and backups would be taken from it.
-func (p *pass) confirmLive(copies []*volumeCopy) {
+func confirmLive(copies []*volumeCopy) {
 	if len(copies) < 2 {
 		return
 	}
@@ -128,11 +128,11 @@ func (p *pass) confirmLive(copies []*volumeCopy) {
 // cluster, it supersedes only other reported copies. It never supersedes a copy that this cluster
 // has used.
 func (p *pass) supersedeOlder() {
-	for _, d := range p.allCopies() {
+	for _, d := range p.volumes.allCopies() {
 		if d.Generation == 0 || d.State != cluster.VolumePresent || !d.PinsService() {
 			continue
 		}
-		for _, o := range p.volumeCopies(d.DockerName) {
+		for _, o := range p.volumes.volumeCopies(d.DockerName) {
 			older := o.Generation < d.Generation && (o.State == cluster.VolumePresent || o.State == cluster.VolumePlanned)
 			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
 				continue
@@ -158,16 +158,16 @@ func (p *pass) revive(d *volumeCopy) {
 
 // redundant reports whether every write of a copy is known to exist elsewhere.
 func (p *pass) redundant(d *volumeCopy) bool {
-	return d.Redundant(p.recordsOf(d.DockerName), func(name string) bool {
-		n := p.node(name)
+	return d.Redundant(p.volumes.recordsOf(d.DockerName), func(name string) bool {
+		n := p.nodes.named(name)
 		return n != nil && !n.removed && !n.down()
 	})
 }
 
 // recordsOf returns the records of a volume's copies, as the pass has changed them so far.
-func (p *pass) recordsOf(engine string) []cluster.Volume {
+func (vp *volumePass) recordsOf(engine string) []cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range p.volumeCopies(engine) {
+	for _, d := range vp.volumeCopies(engine) {
 		copies = append(copies, d.Volume)
 	}
 	return copies

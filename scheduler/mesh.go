@@ -12,6 +12,11 @@ import (
 // meshPass is the state of address allocation during a pass. Networks are identified by their index
 // in the sorted list of names, so that counting thousands of replicas needs no string comparisons.
 type meshPass struct {
+	in       *Input
+	nodes    *nodeSet
+	services *serviceSet
+	out      *builder
+
 	*networkIndex
 	slices []sliceAt // parallel to Input.Slices
 	// expected is the expected maximum number of containers per node, by network. It is computed
@@ -44,13 +49,12 @@ type netUse struct {
 // preallocatedNetworks is the number of netUse entries that are preallocated per node.
 const preallocatedNetworks = 12
 
-// indexMesh numbers the networks, and records each node's address blocks and slices (its subnets
+// index numbers the networks, and records each node's address blocks and slices (its subnets
 // for individual networks).
-func (p *pass) indexMesh() {
-	m := &p.mesh
-	m.networkIndex = &p.in.workspace.networks
-	m.update(p.in.View, len(p.services))
-	for _, s := range p.services {
+func (m *meshPass) index() {
+	m.networkIndex = &m.in.workspace.networks
+	m.update(m.in.View, len(m.services.all))
+	for _, s := range m.services.all {
 		if s.accepted == nil {
 			continue
 		}
@@ -59,22 +63,22 @@ func (p *pass) indexMesh() {
 			s.previousNetworks = m.numbersOf(s.accepted.Previous.Desired, s.previous)
 		}
 	}
-	if len(p.in.Slices) > 0 {
-		all := make([]netUse, preallocatedNetworks*len(p.nodes))
-		for i := range p.nodes {
-			p.nodes[i].nets, all = all[:0:preallocatedNetworks], all[preallocatedNetworks:]
+	if len(m.in.Slices) > 0 {
+		all := make([]netUse, preallocatedNetworks*len(m.nodes.all))
+		for i := range m.nodes.all {
+			m.nodes.all[i].nets, all = all[:0:preallocatedNetworks], all[preallocatedNetworks:]
 		}
 	}
-	for i := range p.in.Mesh {
-		if n := p.node(p.in.Mesh[i].Node); n != nil {
-			n.meshNode = &p.in.Mesh[i]
+	for i := range m.in.Mesh {
+		if n := m.nodes.named(m.in.Mesh[i].Node); n != nil {
+			n.meshNode = &m.in.Mesh[i]
 			n.freeSlices = cluster.SlicesPerBlock*len(n.meshNode.Blocks) - min(1, len(n.meshNode.Blocks))
 		}
 	}
-	m.slices = make([]sliceAt, len(p.in.Slices))
-	for i := range p.in.Slices {
-		s := &p.in.Slices[i]
-		n := p.node(s.Node)
+	m.slices = make([]sliceAt, len(m.in.Slices))
+	for i := range m.in.Slices {
+		s := &m.in.Slices[i]
+		n := m.nodes.named(s.Node)
 		m.slices[i] = sliceAt{node: n, network: -1}
 		if n == nil {
 			continue
@@ -152,19 +156,19 @@ func (n *node) slicesHaveRoom(q *request) bool {
 	return true
 }
 
-// initMesh allocates the first address block of each node in the mesh, and slices (subnets) for
+// allocateMissing allocates the first address block of each node in the mesh, and slices (subnets) for
 // running replicas that predate the mesh. Down nodes are skipped until they return. NotReady nodes
 // are included, because a node cannot isolate networks without a block and may be NotReady for that
 // reason.
-func (p *pass) initMesh() {
-	for i := range p.nodes {
-		n := &p.nodes[i]
+func (m *meshPass) allocateMissing() {
+	for i := range m.nodes.all {
+		n := &m.nodes.all[i]
 		if n.meshNode == nil || n.removed || n.down() {
 			continue
 		}
 		var err error
 		if !n.inMesh() {
-			err = p.allocateBlock(n)
+			err = m.allocateBlock(n)
 		}
 		if !slices.ContainsFunc(n.nets, func(u netUse) bool { return u.need > u.capacity }) {
 			continue
@@ -175,33 +179,33 @@ func (p *pass) initMesh() {
 				continue
 			}
 			if err == nil {
-				err = p.allocateSlices(n, []int32{u.network}, 0)
+				err = m.allocateSlices(n, []int32{u.network}, 0)
 			}
 			if err != nil {
-				p.recordUnserved(u.network, err)
+				m.recordUnserved(u.network, err)
 			}
 		}
 	}
 }
 
 // recordUnserved records that a network has no addresses on a node where its replicas run.
-func (p *pass) recordUnserved(network int32, err error) {
-	if p.mesh.unserved == nil {
-		p.mesh.unserved = map[int32]string{}
+func (m *meshPass) recordUnserved(network int32, err error) {
+	if m.unserved == nil {
+		m.unserved = map[int32]string{}
 	}
-	if p.mesh.unserved[network] == "" {
-		p.mesh.unserved[network] = err.Error()
+	if m.unserved[network] == "" {
+		m.unserved[network] = err.Error()
 	}
 }
 
 // missingAddresses returns why one of the networks of s lacks addresses for running replicas, or
 // "".
-func (p *pass) missingAddresses(s *service) string {
-	if len(p.mesh.unserved) == 0 {
+func (m *meshPass) missingAddresses(s *service) string {
+	if len(m.unserved) == 0 {
 		return ""
 	}
 	for _, network := range s.networks {
-		if why := p.mesh.unserved[network]; why != "" {
+		if why := m.unserved[network]; why != "" {
 			return why
 		}
 	}
@@ -209,47 +213,47 @@ func (p *pass) missingAddresses(s *service) string {
 }
 
 // addresses returns the allocator for blocks and slices.
-func (p *pass) addresses() *cluster.AddressPlan {
-	if p.mesh.plan == nil {
-		p.mesh.plan = cluster.NewAddressPlan(p.in.Pool, p.in.Mesh, p.in.Slices)
+func (m *meshPass) addresses() *cluster.AddressPlan {
+	if m.plan == nil {
+		m.plan = cluster.NewAddressPlan(m.in.Pool, m.in.Mesh, m.in.Slices)
 	}
-	return p.mesh.plan
+	return m.plan
 }
 
 // allocateBlock allocates another address block to n.
-func (p *pass) allocateBlock(n *node) error {
-	block, err := p.addresses().Block(n.name)
+func (m *meshPass) allocateBlock(n *node) error {
+	block, err := m.addresses().Block(n.name)
 	if err != nil {
-		p.markExhausted(n, err)
+		m.markExhausted(n, err)
 		return err
 	}
-	p.addBlock(n, cluster.NodeBlock{Node: n.name, Prefix: block})
+	m.addBlock(n, cluster.NodeBlock{Node: n.name, Prefix: block})
 	return nil
 }
 
-func (p *pass) addBlock(n *node, block cluster.NodeBlock) {
+func (m *meshPass) addBlock(n *node, block cluster.NodeBlock) {
 	if !n.inMesh() {
 		n.freeSlices-- // the node's own address
 	}
 	n.getsBlock = true
 	n.freeSlices += cluster.SlicesPerBlock
-	p.out.plan.Blocks = append(p.out.plan.Blocks, block)
-	p.out.dependOnMesh(n)
+	m.out.plan.Blocks = append(m.out.plan.Blocks, block)
+	m.out.dependOnMesh(n)
 }
 
 // allocateSlices allocates the slices (subnets) that the given networks need on n. The slices must
 // hold the node's existing replicas and a number of new replicas, given by the last parameter.
 // allocateSlices allocates for all networks or for none. On failure it marks n as exhausted for the
 // rest of the pass.
-func (p *pass) allocateSlices(n *node, networks []int32, more int) error {
+func (m *meshPass) allocateSlices(n *node, networks []int32, more int) error {
 	var made []cluster.Slice
 	var blocks []cluster.NodeBlock
 	for _, network := range networks {
 		need, room := int(n.netUsage(network).need)+more, int(n.netUsage(network).capacity)
 		for room < need {
-			s, block, err := p.addresses().Slice(p.mesh.names[network], n.name, max(p.expectedContainers(network), need)-room)
+			s, block, err := m.addresses().Slice(m.names[network], n.name, max(m.expectedContainers(network), need)-room)
 			if err != nil {
-				p.markExhausted(n, err)
+				m.markExhausted(n, err)
 				return err
 			}
 			made, room = append(made, s), room+s.Capacity()
@@ -259,35 +263,35 @@ func (p *pass) allocateSlices(n *node, networks []int32, more int) error {
 		}
 	}
 	for _, block := range blocks {
-		p.addBlock(n, block)
+		m.addBlock(n, block)
 	}
 	for _, s := range made {
-		n.netUsage(p.mesh.numbers[s.Network]).capacity += int32(s.Capacity())
+		n.netUsage(m.numbers[s.Network]).capacity += int32(s.Capacity())
 		n.freeSlices -= 1 << (cluster.MinSliceBits - s.Prefix.Bits())
-		p.out.plan.Slices = appendDoubling(p.out.plan.Slices, s)
-		p.out.dependOnMesh(n)
+		m.out.plan.Slices = appendDoubling(m.out.plan.Slices, s)
+		m.out.dependOnMesh(n)
 	}
 	return nil
 }
 
 // markExhausted records that no more addresses can be allocated to n, and why.
-func (p *pass) markExhausted(n *node, err error) {
+func (m *meshPass) markExhausted(n *node, err error) {
 	n.exhausted = true
-	if p.mesh.firstError == "" {
-		p.mesh.firstError = err.Error()
+	if m.firstError == "" {
+		m.firstError = err.Error()
 	}
 }
 
 // place chooses a node as pick does, and allocates the replica's addresses there. If allocation
 // fails, it tries the next best node.
-func (p *pass) place(q *request, prefer string) int {
+func (pl *placer) place(q *request, prefer string) int {
 	for {
-		i := p.pick(q, prefer)
+		i := pl.pick(q, prefer)
 		if i < 0 || len(q.networks) == 0 {
 			return i
 		}
-		if p.allocateSlices(&p.nodes[i], q.networks, 1) == nil {
-			p.out.dependOnMesh(&p.nodes[i])
+		if pl.mesh.allocateSlices(&pl.nodes.all[i], q.networks, 1) == nil {
+			pl.out.dependOnMesh(&pl.nodes.all[i])
 			return i
 		}
 	}
@@ -295,15 +299,14 @@ func (p *pass) place(q *request, prefer string) int {
 
 // expectedContainers returns the expected maximum number of containers of a network on one node,
 // based on the specs of the attached services.
-func (p *pass) expectedContainers(network int32) int {
-	m := &p.mesh
+func (m *meshPass) expectedContainers(network int32) int {
 	if m.expected == nil {
 		m.expected = make([]int, len(m.names))
-		for _, s := range p.services {
+		for _, s := range m.services.all {
 			if len(s.networks) == 0 {
 				continue
 			}
-			share := p.expectedPerNode(s)
+			share := m.expectedPerNode(s)
 			for _, n := range s.networks {
 				m.expected[n] += share
 			}
@@ -314,15 +317,15 @@ func (p *pass) expectedContainers(network int32) int {
 
 // expectedPerNode returns the expected maximum number of replicas of s on one node under its
 // placement strategy. That includes the extra replicas of a start-first update.
-func (p *pass) expectedPerNode(s *service) int {
+func (m *meshPass) expectedPerNode(s *service) int {
 	limit := verified.LimitOf(s.spec)
 	if limit.Global {
 		return limit.Slot
 	}
 	share := limit.Replicas
 	if s.spec.Placement.Strategy != desired.Pack {
-		nodes := len(p.nodes)
-		if admitted := p.eligibleNodes(s.spec); admitted != nil {
+		nodes := len(m.nodes.all)
+		if admitted := m.nodes.eligibleNodes(s.spec); admitted != nil {
 			nodes = 0
 			for _, fits := range admitted {
 				if fits {
@@ -338,59 +341,59 @@ func (p *pass) expectedPerNode(s *service) int {
 	return share
 }
 
-// growMesh allocates another address block to each node whose blocks have room for only a few more
+// grow allocates another address block to each node whose blocks have room for only a few more
 // slices (subnets).
-func (p *pass) growMesh() {
-	for i := range p.nodes {
-		n := &p.nodes[i]
+func (m *meshPass) grow() {
+	for i := range m.nodes.all {
+		n := &m.nodes.all[i]
 		if !n.inMesh() || n.removed || n.down() || n.freeSlices > cluster.FewSlices {
 			continue
 		}
-		if p.allocateBlock(n) != nil {
+		if m.allocateBlock(n) != nil {
 			return // the pool is exhausted
 		}
 	}
 }
 
-// releaseMesh releases unused slices (subnets). A slice is unused if no accepted revision declares
+// release releases unused slices (subnets). A slice is unused if no accepted revision declares
 // its network, or if no replica record on its node uses that network. A record stays until its
 // replica is replaced, so a restart or a stop-first update keeps the slice. No slice is released
 // from a node that is not Ready, or that may still run the container of a lost replica.
-func (p *pass) releaseMesh() {
-	if len(p.in.Slices) == 0 {
+func (m *meshPass) release() {
+	if len(m.in.Slices) == 0 {
 		return
 	}
-	p.markUsedNetworks()
-	for i := range p.in.Slices {
-		s, at := &p.in.Slices[i], p.mesh.slices[i]
+	m.markUsedNetworks()
+	for i := range m.in.Slices {
+		s, at := &m.in.Slices[i], m.slices[i]
 		n := at.node
 		if n == nil || n.meshNode == nil || n.state != cluster.NodeReady || n.meshNode.UncleanSince != 0 || n.unknownNetworks {
 			continue
 		}
-		if at.network >= 0 && n.netUsage(at.network).referenced || p.sliceInUse(s) {
+		if at.network >= 0 && n.netUsage(at.network).referenced || m.sliceInUse(s) {
 			continue
 		}
-		p.out.plan.DropSlices = append(p.out.plan.DropSlices, cluster.SliceKey{Network: s.Network, Node: s.Node, Serial: s.Serial})
-		p.out.dependOnMesh(n)
+		m.out.plan.DropSlices = append(m.out.plan.DropSlices, cluster.SliceKey{Network: s.Network, Node: s.Node, Serial: s.Serial})
+		m.out.dependOnMesh(n)
 	}
-	slices.SortFunc(p.out.plan.DropSlices, func(a, b cluster.SliceKey) int {
+	slices.SortFunc(m.out.plan.DropSlices, func(a, b cluster.SliceKey) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Network, b.Network), cmp.Compare(a.Serial, b.Serial))
 	})
 }
 
 // markUsedNetworks marks the networks that replica records on each node will still use after this
 // plan.
-func (p *pass) markUsedNetworks() {
-	removed := make(map[string]bool, len(p.out.plan.Remove))
-	for _, id := range p.out.plan.Remove {
+func (m *meshPass) markUsedNetworks() {
+	removed := make(map[string]bool, len(m.out.plan.Remove))
+	for _, id := range m.out.plan.Remove {
 		removed[id] = true
 	}
-	for _, s := range p.services {
+	for _, s := range m.services.all {
 		if s.spec != nil && !s.needsWork {
 			continue // a steady service has only active replicas, which attach has marked
 		}
 		for _, r := range s.replicas {
-			n := p.node(r.Node)
+			n := m.nodes.named(r.Node)
 			if n == nil || removed[r.ID] {
 				continue
 			}
@@ -403,8 +406,8 @@ func (p *pass) markUsedNetworks() {
 			n.unknownNetworks = n.unknownNetworks || spec == nil && active(r) && r.Addresses == ""
 		}
 	}
-	for _, r := range p.out.plan.Create {
-		s, n := p.byKey[cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service}], p.node(r.Node)
+	for _, r := range m.out.plan.Create {
+		s, n := m.services.find(r.Deployment, r.Service), m.nodes.named(r.Node)
 		for _, network := range s.networksFor(s.specOf(&r)) {
 			n.netUsage(network).referenced = true
 		}
@@ -413,16 +416,16 @@ func (p *pass) markUsedNetworks() {
 
 // sliceInUse reports whether an active replica has reported an address in the slice's subnet. The
 // state machine refuses to drop a slice that is in use.
-func (p *pass) sliceInUse(s *cluster.Slice) bool {
-	if p.mesh.holders == nil {
-		p.mesh.holders = map[string][]*cluster.Replica{}
-		for i := range p.in.Replicas {
-			if r := &p.in.Replicas[i]; !r.Phase.Final() && r.Addresses != "" {
-				p.mesh.holders[r.Node] = append(p.mesh.holders[r.Node], r)
+func (m *meshPass) sliceInUse(s *cluster.Slice) bool {
+	if m.holders == nil {
+		m.holders = map[string][]*cluster.Replica{}
+		for i := range m.in.Replicas {
+			if r := &m.in.Replicas[i]; !r.Phase.Final() && r.Addresses != "" {
+				m.holders[r.Node] = append(m.holders[r.Node], r)
 			}
 		}
 	}
-	return slices.ContainsFunc(p.mesh.holders[s.Node], func(r *cluster.Replica) bool {
+	return slices.ContainsFunc(m.holders[s.Node], func(r *cluster.Replica) bool {
 		return s.Prefix.Contains(r.Addresses.In(s.Network))
 	})
 }

@@ -22,6 +22,15 @@ type migration struct {
 	uses []string // the services that it depends on, or whose data it migrates
 }
 
+// migrations tracks the unfinished runs of one-shot services, and the replicas that wait for them.
+type migrations struct {
+	accepted *verified.View // includes the revisions that were rolled back
+	nodes    *nodeSet
+	services *serviceSet
+
+	running map[string][]migration // by deployment
+}
+
 // isGate reports whether a service of d is a migration gate.
 func isGate(d *desired.Deployment, spec *desired.Service) bool {
 	return spec != nil && spec.Job && !spec.Triggered() && slices.ContainsFunc(d.Services, func(s desired.Service) bool {
@@ -32,8 +41,8 @@ func isGate(d *desired.Deployment, spec *desired.Service) bool {
 // revisionOfRun returns the revision for which r runs, or nil if r is a triggered run or its
 // deployment was removed. A run that predates every revision in the view is attributed to the
 // newest revision.
-func (p *pass) revisionOfRun(r *cluster.Replica) *verified.Accepted {
-	newest := p.accepted.Deployments[r.Deployment]
+func (ms *migrations) revisionOfRun(r *cluster.Replica) *verified.Accepted {
+	newest := ms.accepted.Deployments[r.Deployment]
 	a := cmp.Or(revisionOfReplica(newest, r), newest)
 	if a == nil || a.Desired == nil || !r.Due.IsZero() {
 		return nil
@@ -42,15 +51,15 @@ func (p *pass) revisionOfRun(r *cluster.Replica) *verified.Accepted {
 }
 
 // runsGate reports whether r is the run of a migration gate.
-func (p *pass) runsGate(r *cluster.Replica) bool {
-	a := p.revisionOfRun(r)
+func (ms *migrations) runsGate(r *cluster.Replica) bool {
+	a := ms.revisionOfRun(r)
 	return a != nil && isGate(a.Desired, a.Desired.Service(r.Service))
 }
 
-// indexMigrations finds the unfinished runs of one-shot services. A run is included as soon as it is
+// index finds the unfinished runs of one-shot services. A run is included as soon as it is
 // assigned to a node, because its container may start before the node's report reaches the log.
-func (p *pass) indexMigrations() {
-	for _, s := range p.services {
+func (ms *migrations) index() {
+	for _, s := range ms.services.all {
 		if s.spec != nil && !s.spec.Job && !s.rec.Completes && (s.previous == nil || !s.previous.Job) {
 			continue
 		}
@@ -58,18 +67,18 @@ func (p *pass) indexMigrations() {
 			if !active(r) || r.Stop || cannotStart(r) {
 				continue
 			}
-			a := p.revisionOfRun(r)
+			a := ms.revisionOfRun(r)
 			if a == nil || !s.isOneShot(a.Desired, a.Desired.Service(r.Service)) {
 				continue
 			}
-			m := migration{run: r, gate: p.runsGate(r), uses: dependenciesOf(a.Desired, r.Service)}
+			m := migration{run: r, gate: ms.runsGate(r), uses: dependenciesOf(a.Desired, r.Service)}
 			if m.gate {
 				m.uses = append(m.uses, dataServicesOf(a.Desired, r.Service)...)
 			}
-			if p.migrations == nil {
-				p.migrations = map[string][]migration{}
+			if ms.running == nil {
+				ms.running = map[string][]migration{}
 			}
-			p.migrations[r.Deployment] = append(p.migrations[r.Deployment], m)
+			ms.running[r.Deployment] = append(ms.running[r.Deployment], m)
 		}
 	}
 }
@@ -116,12 +125,12 @@ func dataServicesOf(d *desired.Deployment, gate string) []string {
 // migrationWait returns why r must keep running for a migration, or "". A replica must keep running
 // if it is an unfinished migration. So must a healthy replica of a service that an unfinished
 // migration uses.
-func (p *pass) migrationWait(r *cluster.Replica) string {
-	for _, m := range p.migrations[r.Deployment] {
+func (ms *migrations) migrationWait(r *cluster.Replica) string {
+	for _, m := range ms.running[r.Deployment] {
 		if m.run == r {
 			return waitingForRun(r, m.gate)
 		}
-		if spec, _ := p.accepted.Spec(r.Deployment, r.Service, r.SpecHash); slices.Contains(m.uses, r.Service) && r.Serving(spec) && p.isReady(m.run.Node) {
+		if spec, _ := ms.accepted.Spec(r.Deployment, r.Service, r.SpecHash); slices.Contains(m.uses, r.Service) && r.Serving(spec) && ms.nodes.isReady(m.run.Node) {
 			return waitingForRun(m.run, m.gate)
 		}
 	}
@@ -130,8 +139,8 @@ func (p *pass) migrationWait(r *cluster.Replica) string {
 
 // keepsForMigration reports whether r must keep running for a migration. If so, it adds the reason
 // to s.
-func (p *pass) keepsForMigration(s *service, r *cluster.Replica) bool {
-	why := p.migrationWait(r)
+func (ms *migrations) keepsForMigration(s *service, r *cluster.Replica) bool {
+	why := ms.migrationWait(r)
 	s.addReason(reasonGate, otherReason(why))
 	return why != ""
 }
@@ -139,10 +148,10 @@ func (p *pass) keepsForMigration(s *service, r *cluster.Replica) bool {
 // earlierRunWait returns a reason for the one-shot service s to wait for a run of an earlier
 // revision, or else "". That is a run of another spec of s in any slot, or a run of a service that
 // was removed or renamed.
-func (p *pass) earlierRunWait(s *service) string {
-	for _, m := range p.migrations[s.key.Deployment] {
+func (ms *migrations) earlierRunWait(s *service) string {
+	for _, m := range ms.running[s.key.Deployment] {
 		d := s.accepted.Desired
-		outdated := m.run.Service == s.key.Service && m.run.SpecHash != s.spec.SpecHash && p.isReady(m.run.Node)
+		outdated := m.run.Service == s.key.Service && m.run.SpecHash != s.spec.SpecHash && ms.nodes.isReady(m.run.Node)
 		if (outdated || d.Service(m.run.Service) == nil) && s.isOneShot(d, s.spec) {
 			return waitingForRun(m.run, m.gate)
 		}
@@ -165,24 +174,24 @@ func waitingForRun(run *cluster.Replica, gate bool) string {
 
 // isUnconvergedRun reports whether r is a migration that started for a revision newer than the last
 // converged revision. A rollback does not undo that migration.
-func (p *pass) isUnconvergedRun(r *cluster.Replica) bool {
-	if _, open := p.kept[r.Deployment]; !open || r.StartedAt.IsZero() || !p.runsGate(r) {
+func (rs *rollbacks) isUnconvergedRun(r *cluster.Replica) bool {
+	if _, open := rs.kept[r.Deployment]; !open || r.StartedAt.IsZero() || !rs.migrations.runsGate(r) {
 		return false
 	}
-	newest := p.accepted.Deployments[r.Deployment]
-	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == r.Deployment })
+	newest := rs.accepted.Deployments[r.Deployment]
+	i := slices.IndexFunc(rs.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == r.Deployment })
 	own := newest.Find(r.Revision)
 	if i < 0 || own == nil {
 		return false
 	}
-	converged := newest.Find(p.in.Deployments[i].Converged)
+	converged := newest.Find(rs.in.Deployments[i].Converged)
 	return converged != nil && isLater(own, converged)
 }
 
 // retainsRun reports whether the record of a finished run must stay visible in jaco status jobs.
 // For each revision, the last run of a migration gate stays until the deployment converges.
-func (p *pass) retainsRun(s *service, r *cluster.Replica) bool {
-	return r.Phase.Final() && p.isUnconvergedRun(r) && !slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool {
+func (rs *rollbacks) retainsRun(s *service, r *cluster.Replica) bool {
+	return r.Phase.Final() && rs.isUnconvergedRun(r) && !slices.ContainsFunc(s.replicas, func(o *cluster.Replica) bool {
 		return o.Slot == r.Slot && o.Revision == r.Revision && o.Serial > r.Serial && !o.StartedAt.IsZero()
 	})
 }

@@ -37,7 +37,7 @@ func (p *pass) indexGates() {
 	if p.in.Format < cluster.FormatRelease3 {
 		return
 	}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if s.spec == nil || !isGate(s.accepted.Desired, s.spec) {
 			continue
 		}
@@ -65,7 +65,7 @@ func (p *pass) gateData(s *service) (data []cluster.DataBranch, replaced bool) {
 				continue
 			}
 			now := cluster.DataBranch{DockerName: u.DockerName}
-			live := cluster.LiveCopy(p.recordsOf(u.DockerName), u.DockerName)
+			live := cluster.LiveCopy(p.volumes.recordsOf(u.DockerName), u.DockerName)
 			if live != nil && spec.Mode != desired.Global && (spec.Replicas <= 1 || u.Shared) { // otherwise each replica has its own copy
 				now.Branch = live.Branch
 			}
@@ -104,32 +104,32 @@ func (s *service) recordRerun(serial uint64) {
 }
 
 // newDataWait returns why a migration gate whose data was replaced cannot run again yet, or "".
-func (p *pass) newDataWait(s *service) string {
+func (ds *dependencies) newDataWait(s *service) string {
 	if !s.gate.replaced {
 		return ""
 	}
-	for _, on := range p.dataServices(s) {
-		if p.countUp(on, true) < len(on.slots) {
+	for _, on := range ds.services.dataServices(s) {
+		if on.countUp(true, ds.nodes) < len(on.slots) {
 			return fmt.Sprintf("the migration must run again because its data was replaced; waiting for service %s to be healthy", on.key.Service)
 		}
 	}
 	return ""
 }
 
-func (p *pass) dataServices(gate *service) []*service {
+func (ss *serviceSet) dataServices(gate *service) []*service {
 	var services []*service
 	for _, name := range dataServicesOf(gate.accepted.Desired, gate.key.Service) {
-		services = append(services, p.byKey[cluster.ServiceKey{Deployment: gate.key.Deployment, Service: name}])
+		services = append(services, ss.find(gate.key.Deployment, name))
 	}
 	return services
 }
 
 // rerunWait returns a reason for s to wait if a migration gate that s has passed before must run
 // again, or else "". Only new replicas wait; running replicas are never stopped for a rerun.
-func (p *pass) rerunWait(s *service) string {
+func (ds *dependencies) rerunWait(s *service) string {
 	for _, d := range s.spec.DependsOn {
-		on := p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: d.Service}]
-		if d.Required && d.Condition == desired.Completed && on != nil && p.rerunsSoon(on) {
+		on := ds.services.find(s.key.Deployment, d.Service)
+		if d.Required && d.Condition == desired.Completed && on != nil && ds.rerunsSoon(on) {
 			return fmt.Sprintf("waiting for the migration %s to run again on the replaced data", d.Service)
 		}
 	}
@@ -139,12 +139,12 @@ func (p *pass) rerunWait(s *service) string {
 // rerunsSoon reports whether a migration gate is running again on replaced data, or is about to.
 // The result is false once the rerun has failed. It is also false while old replicas still serve
 // the old data.
-func (p *pass) rerunsSoon(gate *service) bool {
+func (ds *dependencies) rerunsSoon(gate *service) bool {
 	state := gate.rec.Rollout.State
 	if !gate.gate.replaced {
 		return gate.rec.RerunFrom > 0 && state == cluster.RolloutProgressing
 	}
-	return state != cluster.RolloutPaused && len(gate.slots) > 0 && !slices.ContainsFunc(p.dataServices(gate), func(on *service) bool {
-		return slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.old != nil && p.isServing(on, sl.old) })
+	return state != cluster.RolloutPaused && len(gate.slots) > 0 && !slices.ContainsFunc(ds.services.dataServices(gate), func(on *service) bool {
+		return slices.ContainsFunc(on.slots, func(sl slot) bool { return sl.old != nil && ds.nodes.isServing(on, sl.old) })
 	})
 }

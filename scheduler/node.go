@@ -53,7 +53,7 @@ func (p *pass) statusOf(n *node) nodeStatus {
 		return nodePaused
 	case n.state == cluster.NodeReady:
 		return nodeActive
-	case n.state == cluster.NodeDown && !p.inMassLossPause():
+	case n.state == cluster.NodeDown && !p.in.inMassLossPause():
 		return nodeGone
 	}
 	return nodeUnresponsive
@@ -61,22 +61,22 @@ func (p *pass) statusOf(n *node) nodeStatus {
 
 // inMassLossPause reports whether a mass-loss pause is in effect (see Input.MassLossUntil). The
 // pause does not apply to removed nodes, because their removal was deliberate.
-func (p *pass) inMassLossPause() bool { return p.now.Before(p.in.MassLossUntil) }
+func (in *Input) inMassLossPause() bool { return in.Now.Before(in.MassLossUntil) }
 
 // pauseReason returns the reason that services show during a mass-loss pause.
 func (p *pass) pauseReason() string {
 	members := 0
-	for i := range p.nodes {
-		if !p.nodes[i].removed {
+	for i := range p.nodes.all {
+		if !p.nodes.all[i].removed {
 			members++
 		}
 	}
 	are := "nodes are"
-	if p.down == 1 {
+	if p.nodes.down == 1 {
 		are = "nodes is"
 	}
 	return fmt.Sprintf("%d of %d %s down, which may be a network fault; waiting until %s before moving replicas",
-		p.down, members, are, timeOfDay(p.in.MassLossUntil))
+		p.nodes.down, members, are, timeOfDay(p.in.MassLossUntil))
 }
 
 // down reports whether n is Down and expected to return. It is false for a removed node.
@@ -133,24 +133,24 @@ func stateName(order int) string {
 }
 
 // isDown reports whether the named node is Down and not removed.
-func (p *pass) isDown(name string) bool {
-	n := p.node(name)
+func (ns *nodeSet) isDown(name string) bool {
+	n := ns.named(name)
 	return n != nil && n.down()
 }
 
 // isReady reports whether the named node is Ready, and so will carry out the plan.
-func (p *pass) isReady(name string) bool {
-	n := p.node(name)
+func (ns *nodeSet) isReady(name string) bool {
+	n := ns.named(name)
 	return n != nil && n.state == cluster.NodeReady
 }
 
 // isServing reports whether r is healthy and its node is reachable. A replica on a node that is
 // Suspect, Down or shut down may be dead, and traffic already avoids it.
-func (p *pass) isServing(s *service, r *cluster.Replica) bool {
+func (ns *nodeSet) isServing(s *service, r *cluster.Replica) bool {
 	if !s.healthy(r) {
 		return false
 	}
-	n := p.node(r.Node)
+	n := ns.named(r.Node)
 	return n != nil && n.record.TakesTraffic()
 }
 
@@ -165,20 +165,20 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	}
 	had := s.usesOf(s.likelySpecOf(r))
 	for _, u := range s.usesOf(s.spec) {
-		d := p.copyOn(u.DockerName, r.Node)
-		if d != nil && p.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
+		d := p.volumes.copyOn(u.DockerName, r.Node)
+		if d != nil && p.volumes.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *volumeCopy) bool {
-		return d.Slot == r.Slot && d.Node == r.Node && p.holdsData(d) && !d.CoveredBy(s.spec)
+		return d.Slot == r.Slot && d.Node == r.Node && p.volumes.holdsData(d) && !d.CoveredBy(s.spec)
 	})
 }
 
 // holdsData reports whether the volume copy d may contain data. If the log format has no volume
 // records, any replica that was assigned to the node may have written to the copy.
-func (p *pass) holdsData(d *volumeCopy) bool {
-	return d.PinsService() || !p.volumes.hasRecords && d.GivenUp.IsZero()
+func (vp *volumePass) holdsData(d *volumeCopy) bool {
+	return d.PinsService() || !vp.hasRecords && d.GivenUp.IsZero()
 }
 
 // dataRecordOf returns the replica whose record must not be deleted, because only that record shows
@@ -209,9 +209,6 @@ func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
 func (p *pass) markLost(r *cluster.Replica, n *node) *cluster.Replica {
 	c := *r
 	c.Phase, c.FinishedAt, c.Reason, c.ReasonCode = cluster.Lost, p.now, lossReason(r.Node, n), cluster.ReplicaOther
-	if p.lost == nil {
-		p.lost = map[*cluster.Replica]bool{}
-	}
 	p.lost[&c] = true
 	return &c
 }
@@ -230,15 +227,15 @@ func lossReason(name string, n *node) string {
 func (p *pass) lose(s *service) {
 	for _, r := range s.replicas {
 		if p.lost[r] {
-			p.out.lose(s, r, p.node(r.Node))
+			p.out.lose(s, r, p.nodes.named(r.Node))
 		}
 	}
 }
 
 // addWaitReasons adds reasons to s if it waits for Down nodes or for its data.
 func (p *pass) addWaitReasons(s *service) {
-	if s.onDisruptedNode && p.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		return active(r) && p.isDown(r.Node) && !p.pinned(s, r)
+	if s.onDisruptedNode && p.in.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
+		return active(r) && p.nodes.isDown(r.Node) && !p.pinned(s, r)
 	}) {
 		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.pauseReason()})
 	}

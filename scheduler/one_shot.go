@@ -29,8 +29,8 @@ func mayBeOneShot(d *desired.Deployment, spec *desired.Service) bool {
 
 // recordCompletion updates Completes in the record of s from the newest replica that has ended. A
 // manual stop clears the field, so a service that has become a server blocks only one update.
-func (p *pass) recordCompletion(s *service) {
-	if s.spec.Job || p.in.Format < cluster.FormatRelease3 {
+func (s *service) recordCompletion(in *Input) {
+	if s.spec.Job || in.Format < cluster.FormatRelease3 {
 		return
 	}
 	var last *cluster.Replica

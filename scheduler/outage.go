@@ -12,16 +12,16 @@ import (
 const daemonRestartTimeout = 20 * time.Second
 
 // hasOutage reports whether the replicas of the named node cannot be assumed to run.
-func (p *pass) hasOutage(name string) bool {
-	n := p.node(name)
+func (ns *nodeSet) hasOutage(name string) bool {
+	n := ns.named(name)
 	return n != nil && !n.removed && n.record.Outage() != ""
 }
 
 // outageReason describes a slot whose replica is on a node with an outage, or returns "".
-func (p *pass) outageReason(s *service) string {
+func (s *service) outageReason(nodes *nodeSet) string {
 	for _, r := range s.replicas {
-		if r.Phase.Live() && !r.Stop && p.hasOutage(r.Node) {
-			return fmt.Sprintf("slot %d is not known to be running, because %s", r.Slot, p.node(r.Node).record.Outage())
+		if r.Phase.Live() && !r.Stop && nodes.hasOutage(r.Node) {
+			return fmt.Sprintf("slot %d is not known to be running, because %s", r.Slot, nodes.named(r.Node).record.Outage())
 		}
 	}
 	return ""
@@ -29,13 +29,13 @@ func (p *pass) outageReason(s *service) string {
 
 // silenceReason describes a slot whose replica may have stopped unnoticed, because its node has
 // stopped reporting. It returns "" if there is no such slot.
-func (p *pass) silenceReason(s *service) string {
+func (s *service) silenceReason(nodes *nodeSet, now time.Time) string {
 	for _, r := range s.replicas {
-		switch n := p.node(r.Node); {
+		switch n := nodes.named(r.Node); {
 		case n == nil || !r.Phase.Live() || r.Stop:
 		case n.state == cluster.NodeSuspect:
 			return fmt.Sprintf("slot %d gets no traffic, because node %s is %s", r.Slot, n.name, n.state)
-		case n.record.Cause == cluster.NodeStopping && p.now.Sub(n.since) > daemonRestartTimeout:
+		case n.record.Cause == cluster.NodeStopping && now.Sub(n.since) > daemonRestartTimeout:
 			return fmt.Sprintf("slot %d is not known to be running, because jacod on node %s is stopped", r.Slot, n.name)
 		}
 	}

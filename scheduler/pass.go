@@ -12,46 +12,48 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// pass is the working state of one call of Compute: the indexed input and the plan so far.
+// pass is the working state of one call of Compute: the indexed input, the plan so far, and the parts
+// that make one kind of decision each. The fields of a part show all that it can reach. A part calls
+// back into the pass only through slotWriter, rolloutStepper and dependencies.slotFailure.
 type pass struct {
-	in       *Input                     // the input, with rollbacks applied to View and Kept updated in Deployments
-	accepted *verified.View             // the original Input.View, including held revisions
-	recorded []cluster.DeploymentStatus // the original Input.Deployments
+	in       *Input         // the input, with rollbacks applied to View and Kept updated in Deployments
+	accepted *verified.View // the original Input.View, including held revisions
 	now      time.Time
-	nodes    []node // sorted by name
-	nodeAt   map[string]int
-	services []*service // sorted by key
-	byKey    map[cluster.ServiceKey]*service
-	// eligible caches the results of eligibleNodes.
-	eligible map[string][]bool
-	// topologies caches the results of pass.topology.
-	topologies   map[string]*topology
-	imageNodes   map[string][]bool // cache of nodesWithImage, built on first use
-	counted      *service          // the service for which node.serviceReplicas is set
-	countedNodes []int             // indexes of the nodes whose serviceReplicas is not 0
+	out      *builder
+
+	nodes    *nodeSet
+	services *serviceSet
+	volumes  *volumePass
+	paths    *hostPaths
 	// lost holds the replicas that this plan marks as lost. They are modified copies of the input,
 	// so the rest of the pass sees them as final.
-	lost            map[*cluster.Replica]bool
-	down            int  // number of nodes that are Down and not removed
-	hasReservations bool // some node has had a reservation in this pass
-	mesh            meshPass
-	volumes         volumePass
-	paths           hostPaths
-	// blamed maps each service that caused a rollback to the hash of its failed spec.
-	blamed map[cluster.ServiceKey]string
+	lost map[*cluster.Replica]bool
 	// backupHolds are the deployments whose newest revision waits for a backup.
 	backupHolds map[string]*verified.BackupHold
-	// kept lists, by deployment, the services that are exempt from a rollback. It has an entry for
-	// each deployment whose newest revision has a predecessor and has not converged.
-	kept map[string][]cluster.KeptService
-	// migrations are the unfinished runs of one-shot services, by deployment.
-	migrations map[string][]migration
-	// usersByOwner maps a service to the other services that use its network namespace.
-	usersByOwner map[cluster.ServiceKey][]*service
-	// actions holds the requests for restarts, retries and commands that have not expired.
-	actions []*cluster.TagRequest
-	least   *int // cache of leastLoad; nil until first used
-	out     builder
+
+	mesh         *meshPass
+	images       *imageChecker
+	placer       *placer
+	migrations   *migrations
+	rollbacks    *rollbacks
+	dependencies *dependencies
+	actions      *actions
+	jobs         *jobRunner
+	deadlocks    *deadlockResolver
+	rebalancer   *rebalancer
+}
+
+// nodeSet holds the nodes of a pass, and accounts for their resources.
+type nodeSet struct {
+	all  []node         // sorted by name
+	at   map[string]int // the index in all, by name
+	down int            // number of nodes that are Down and not removed
+
+	eligible        map[string][]bool    // cache of eligibleNodes
+	topologies      map[string]*topology // cache of topology
+	counted         *service             // the service for which node.serviceReplicas is set
+	countedNodes    []int                // indexes of the nodes whose serviceReplicas is not 0
+	hasReservations bool                 // some node has had a reservation in this pass
 }
 
 // node is a cluster member with its resource usage. The usage includes all active replicas, even
@@ -95,6 +97,27 @@ type portUse struct {
 	owner string // replica ID
 }
 
+// serviceSet holds the services of a pass, and resolves the references between them.
+type serviceSet struct {
+	in    *Input
+	all   []*service // sorted by key
+	byKey map[cluster.ServiceKey]*service
+	// usersByOwner maps a service to the other services that use its network namespace.
+	usersByOwner map[cluster.ServiceKey][]*service
+}
+
+// find returns the named service of a deployment, or nil.
+func (ss *serviceSet) find(deployment, name string) *service {
+	return ss.byKey[cluster.ServiceKey{Deployment: deployment, Service: name}]
+}
+
+// of returns the services of a deployment.
+func (ss *serviceSet) of(deployment string) []*service {
+	first := sort.Search(len(ss.all), func(i int) bool { return ss.all[i].key.Deployment >= deployment })
+	end := sort.Search(len(ss.all), func(i int) bool { return ss.all[i].key.Deployment > deployment })
+	return ss.all[first:end]
+}
+
 // service combines a service's spec, record and replicas with the pass's decisions about it.
 type service struct {
 	key      cluster.ServiceKey
@@ -122,6 +145,7 @@ type service struct {
 	paths            *pathUser          // nil if the service mounts no host path that may hold data
 	placed           string             // the node of the last replica that this plan has created
 	converged        bool               // the accepted revision has converged
+	checksPorts      bool               // a replica is stable only once its routed ports have been checked
 	// noFallback is set if starting the previous spec again would endanger data.
 	noFallback bool
 	// refused is set if the spec would switch the service to other data unintentionally. The pass
@@ -146,57 +170,71 @@ type service struct {
 	reasons  [reasonKinds]reason
 }
 
+// connectParts returns a pass whose parts are connected, but have not indexed the input yet.
+func connectParts(in *Input) *pass {
+	out := newBuilder(in)
+	nodes := &nodeSet{at: make(map[string]int, len(in.Nodes)), eligible: map[string][]bool{}, topologies: map[string]*topology{}}
+	services := &serviceSet{in: in, all: make([]*service, 0, len(in.Services)), byKey: in.workspace.byKey}
+	p := &pass{
+		in: in, accepted: in.View, now: in.Now, out: out, nodes: nodes, services: services,
+		volumes: new(volumePass), paths: new(hostPaths), lost: map[*cluster.Replica]bool{},
+	}
+	p.mesh = &meshPass{in: in, nodes: nodes, services: services, out: out}
+	p.images = &imageChecker{in: in, nodes: nodes, out: out}
+	p.placer = &placer{now: in.Now, nodes: nodes, services: services, volumes: p.volumes, paths: p.paths, images: p.images, mesh: p.mesh, out: out}
+	p.migrations = &migrations{accepted: in.View, nodes: nodes, services: services}
+	p.rollbacks = &rollbacks{
+		in: in, accepted: in.View, recorded: in.Deployments, services: services, volumes: p.volumes, migrations: p.migrations, out: out,
+	}
+	p.dependencies = &dependencies{in: in, nodes: nodes, services: services, migrations: p.migrations, out: out, slotFailure: p.slotFailure}
+	p.actions = &actions{in: in, accepted: in.View, nodes: nodes, services: services, images: p.images, rollbacks: p.rollbacks, out: out}
+	p.jobs = &jobRunner{in: in, nodes: nodes, lost: p.lost, mesh: p.mesh, migrations: p.migrations, dependencies: p.dependencies, out: out, slots: p}
+	p.deadlocks = &deadlockResolver{nodes: nodes, services: services, placer: p.placer, images: p.images, dependencies: p.dependencies, rollouts: p}
+	p.rebalancer = &rebalancer{in: in, nodes: nodes, services: services, volumes: p.volumes, placer: p.placer, out: out}
+	return p
+}
+
+// newPass indexes the input.
 func newPass(in Input) *pass {
 	if in.workspace == nil {
 		in.workspace = new(workspace)
 	}
 	indexed := in.workspace.reset(in.Services)
-	p := &pass{
-		in:         &in,
-		accepted:   in.View,
-		recorded:   in.Deployments,
-		now:        in.Now,
-		nodeAt:     make(map[string]int, len(in.Nodes)),
-		byKey:      in.workspace.byKey,
-		services:   make([]*service, 0, len(in.Services)),
-		eligible:   map[string][]bool{},
-		topologies: map[string]*topology{},
-		out:        newBuilder(in.MaxCreates, in.Format),
-	}
-	p.findKept()
-	p.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
+	p := connectParts(&in)
+	p.rollbacks.findKept()
+	p.rollbacks.blamed, p.backupHolds = blamedServices(in), activeHolds(in)
 	in.View = in.View.InForce(in.Deployments).WithoutHeld(p.backupHolds)
 	p.indexNodes()
-	p.indexActions()
+	p.actions.index()
 	p.indexServices(indexed)
 	p.freezeHeld()
 	p.freezeQuarantined()
-	p.indexNetworkUsers()
-	p.indexHostPaths()
+	p.services.indexNetworkUsers()
+	p.paths.index(p.in, p.accepted, p.nodes.all, p.services)
 	p.indexVolumes()
-	p.indexMesh()
+	p.mesh.index()
 	p.indexReplicas()
-	p.indexMigrations()
-	p.indexSupersededRuns()
+	p.migrations.index()
+	p.rollbacks.indexSupersededRuns()
 	p.indexGates()
-	p.indexRequestedRestarts()
-	p.indexRestartDependencies()
-	for _, s := range p.services {
-		s.sharesNetwork = len(p.networkUsers(s)) > 0
-		s.noFallback = s.previous != nil && p.previousEndangersData(s)
+	p.actions.indexRequestedRestarts()
+	p.dependencies.indexRestartDependencies()
+	for _, s := range p.services.all {
+		s.sharesNetwork = len(p.services.networkUsers(s)) > 0
+		s.noFallback = s.previous != nil && p.rollbacks.previousEndangersData(s)
 	}
 	return p
 }
 
 func (p *pass) indexNodes() {
-	p.nodes = make([]node, 0, len(p.in.Nodes))
+	p.nodes.all = make([]node, 0, len(p.in.Nodes))
 	for i := range p.in.Nodes {
 		n := &p.in.Nodes[i]
 		settings := p.in.View.Cluster.Nodes[n.Name]
 		if settings.Availability == desired.NodeRemoved && !p.in.View.Removes(n.Name, p.in.Nodes) {
 			settings.Availability = desired.NodeActive
 		}
-		p.nodes = append(p.nodes, node{
+		p.nodes.all = append(p.nodes.all, node{
 			name:         n.Name,
 			record:       n,
 			state:        n.State,
@@ -210,16 +248,16 @@ func (p *pass) indexNodes() {
 			pressure:     p.in.Pressure[n.Name],
 		})
 	}
-	slices.SortFunc(p.nodes, func(a, b node) int { return strings.Compare(a.name, b.name) })
-	for i := range p.nodes {
-		n := &p.nodes[i]
-		p.nodeAt[n.name] = i
+	slices.SortFunc(p.nodes.all, func(a, b node) int { return strings.Compare(a.name, b.name) })
+	for i := range p.nodes.all {
+		n := &p.nodes.all[i]
+		p.nodes.at[n.name] = i
 		n.status = p.statusOf(n)
 		if n.down() {
-			p.down++
+			p.nodes.down++
 		}
 	}
-	if p.down > 0 && p.inMassLossPause() {
+	if p.nodes.down > 0 && p.in.inMassLossPause() {
 		p.out.wakeAt(p.in.MassLossUntil)
 	}
 }
@@ -228,7 +266,7 @@ func (p *pass) indexNodes() {
 // service that appears in only one of these sources is still handled.
 // The parameter indexed is the result of workspace.reset.
 func (p *pass) indexServices(indexed bool) {
-	p.indexSpecs(p.indexRecords(indexed))
+	p.services.indexSpecs(p.services.indexRecords(indexed))
 	converged := make(map[*verified.Accepted]bool, len(p.in.Deployments))
 	for i := range p.in.Deployments {
 		d := &p.in.Deployments[i]
@@ -236,14 +274,15 @@ func (p *pass) indexServices(indexed bool) {
 			converged[a] = true
 		}
 	}
-	p.indexCommandRequests()
-	p.assignReplicas()
-	slices.SortFunc(p.services, func(a, b *service) int { return compareKeys(a.key, b.key) })
-	for _, s := range p.services {
+	p.actions.indexCommandRequests()
+	p.services.assignReplicas()
+	slices.SortFunc(p.services.all, func(a, b *service) int { return compareKeys(a.key, b.key) })
+	for _, s := range p.services.all {
 		s.converged = s.spec != nil && converged[s.accepted]
+		s.checksPorts = !s.converged && p.in.Format >= cluster.FormatRelease3
 		sortReplicas(s.replicas)
 		if s.runsCommands() {
-			p.indexCommandSpecs(s)
+			p.services.indexCommandSpecs(s)
 		} else if s.accepted != nil {
 			s.previous = previousSpec(s.accepted, s.key.Service, s.spec)
 		}
@@ -252,20 +291,20 @@ func (p *pass) indexServices(indexed bool) {
 
 // indexRecords adds a service for each record. Records and specs are usually in the same order, which
 // yields most specs without a lookup. It returns the number of specs that it found.
-func (p *pass) indexRecords(indexed bool) (found int) {
+func (ss *serviceSet) indexRecords(indexed bool) (found int) {
 	var a *verified.Accepted
 	var specs []desired.Service // the specs of a that follow the last match
-	for i := range p.in.Services {
-		rec := &p.in.Services[i]
-		if i == 0 || rec.Deployment != p.in.Services[i-1].Deployment {
-			if a, specs = p.in.View.Deployments[rec.Deployment], nil; a != nil && a.Desired != nil {
+	for i := range ss.in.Services {
+		rec := &ss.in.Services[i]
+		if i == 0 || rec.Deployment != ss.in.Services[i-1].Deployment {
+			if a, specs = ss.in.View.Deployments[rec.Deployment], nil; a != nil && a.Desired != nil {
 				specs = a.Desired.Services
 			}
 		}
-		s := p.addService(cluster.ServiceKey{Deployment: rec.Deployment, Service: rec.Name}, a)
+		s := ss.add(cluster.ServiceKey{Deployment: rec.Deployment, Service: rec.Name}, a)
 		s.stored, s.rec = rec, *rec
 		if !indexed {
-			p.byKey[s.key] = s
+			ss.byKey[s.key] = s
 		}
 		if len(specs) > 0 && specs[0].Name == rec.Name {
 			s.spec, specs = &specs[0], specs[1:]
@@ -276,9 +315,9 @@ func (p *pass) indexRecords(indexed bool) (found int) {
 }
 
 // indexSpecs assigns the view's specs to their services, unless indexRecords has found them all.
-func (p *pass) indexSpecs(found int) {
+func (ss *serviceSet) indexSpecs(found int) {
 	total := 0
-	for _, a := range p.in.View.Deployments {
+	for _, a := range ss.in.View.Deployments {
 		if a.Desired != nil {
 			total += len(a.Desired.Services)
 		}
@@ -286,51 +325,51 @@ func (p *pass) indexSpecs(found int) {
 	if found == total {
 		return
 	}
-	for name, a := range p.in.View.Deployments {
+	for name, a := range ss.in.View.Deployments {
 		if a.Desired == nil {
 			continue
 		}
 		for i := range a.Desired.Services {
 			spec := &a.Desired.Services[i]
-			p.service(cluster.ServiceKey{Deployment: name, Service: spec.Name}).spec = spec
+			ss.ensure(cluster.ServiceKey{Deployment: name, Service: spec.Name}).spec = spec
 		}
 	}
 }
 
 // assignReplicas assigns the replicas to their services. All lists share one backing array, because
 // there may be ten thousand replicas.
-func (p *pass) assignReplicas() {
-	of := make([]*service, len(p.in.Replicas))
-	for i := range p.in.Replicas {
-		r := &p.in.Replicas[i]
-		of[i] = p.service(cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service})
+func (ss *serviceSet) assignReplicas() {
+	of := make([]*service, len(ss.in.Replicas))
+	for i := range ss.in.Replicas {
+		r := &ss.in.Replicas[i]
+		of[i] = ss.ensure(cluster.ServiceKey{Deployment: r.Deployment, Service: r.Service})
 		of[i].count++
 	}
-	all := make([]*cluster.Replica, len(p.in.Replicas))
-	for _, s := range p.services {
+	all := make([]*cluster.Replica, len(ss.in.Replicas))
+	for _, s := range ss.all {
 		s.replicas, all = all[:0:s.count], all[s.count:]
 	}
 	for i, s := range of {
-		s.replicas = append(s.replicas, &p.in.Replicas[i])
+		s.replicas = append(s.replicas, &ss.in.Replicas[i])
 	}
 }
 
-// service returns the service with the given key, creating it if necessary.
-func (p *pass) service(key cluster.ServiceKey) *service {
-	if s := p.byKey[key]; s != nil {
+// ensure returns the service with the given key, creating it if necessary.
+func (ss *serviceSet) ensure(key cluster.ServiceKey) *service {
+	if s := ss.byKey[key]; s != nil {
 		return s
 	}
-	s := p.addService(key, p.in.View.Deployments[key.Deployment])
-	p.byKey[key] = s
+	s := ss.add(key, ss.in.View.Deployments[key.Deployment])
+	ss.byKey[key] = s
 	return s
 }
 
-// addService appends a service of revision a to p.services, but does not add it to p.byKey.
-func (p *pass) addService(key cluster.ServiceKey, a *verified.Accepted) *service {
-	s := p.in.workspace.newService()
+// add appends a service of revision a to ss.all, but does not add it to ss.byKey.
+func (ss *serviceSet) add(key cluster.ServiceKey, a *verified.Accepted) *service {
+	s := ss.in.workspace.newService()
 	s.key, s.accepted, s.untouchable = key, a, a != nil && a.Desired == nil
 	s.rec.Deployment, s.rec.Name = key.Deployment, key.Service
-	p.services = append(p.services, s)
+	ss.all = append(ss.all, s)
 	return s
 }
 
@@ -349,7 +388,7 @@ func previousSpec(a *verified.Accepted, name string, spec *desired.Service) *des
 }
 
 func (p *pass) indexReplicas() {
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		for i, r := range s.replicas {
 			if !r.Phase.Final() {
 				p.indexReplica(s, i)
@@ -369,7 +408,7 @@ func (p *pass) indexReplicas() {
 // is gone, it marks the replica as lost instead.
 func (p *pass) indexReplica(s *service, i int) {
 	r := s.replicas[i]
-	n := p.node(r.Node)
+	n := p.nodes.named(r.Node)
 	if p.isLost(s, r, n) {
 		s.replicas[i] = p.markLost(r, n)
 		return
@@ -388,14 +427,14 @@ func (p *pass) indexReplica(s *service, i int) {
 	n.occupy(spec, r.ID)
 	n.attach(s.networksFor(spec))
 	if r.Stop {
-		p.markEnding(s, r)
+		p.nodes.markEnding(s, r)
 	}
 }
 
-// node returns the named node, or nil.
-func (p *pass) node(name string) *node {
-	if i, ok := p.nodeAt[name]; ok {
-		return &p.nodes[i]
+// named returns the node with that name, or nil.
+func (ns *nodeSet) named(name string) *node {
+	if i, ok := ns.at[name]; ok {
+		return &ns.all[i]
 	}
 	return nil
 }
@@ -438,26 +477,26 @@ func (n *node) occupy(spec *desired.Service, id string) {
 // countReplicas sets node.serviceReplicas to the number of replicas of s on each node. The
 // placement filters and the ranking read that field. countReplicas is called on demand, because few
 // services place a replica in any one pass.
-func (p *pass) countReplicas(s *service) {
-	if p.counted == s {
+func (ns *nodeSet) countReplicas(s *service) {
+	if ns.counted == s {
 		return
 	}
-	for _, i := range p.countedNodes {
-		p.nodes[i].serviceReplicas = 0
+	for _, i := range ns.countedNodes {
+		ns.all[i].serviceReplicas = 0
 	}
-	p.counted, p.countedNodes = s, p.countedNodes[:0]
+	ns.counted, ns.countedNodes = s, ns.countedNodes[:0]
 	for _, r := range s.replicas {
-		if i, ok := p.nodeAt[r.Node]; ok && !r.Phase.Final() {
-			p.countOn(i)
+		if i, ok := ns.at[r.Node]; ok && !r.Phase.Final() {
+			ns.countOn(i)
 		}
 	}
 	for _, i := range s.booked { // resolveDeadlocks can return to a service that has already placed replicas
-		p.countOn(i)
+		ns.countOn(i)
 	}
 }
 
 // countOn counts one more replica of the service being placed on the i-th node.
-func (p *pass) countOn(i int) {
-	p.nodes[i].serviceReplicas++
-	p.countedNodes = append(p.countedNodes, i)
+func (ns *nodeSet) countOn(i int) {
+	ns.all[i].serviceReplicas++
+	ns.countedNodes = append(ns.countedNodes, i)
 }

@@ -3,10 +3,25 @@ package scheduler
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/desired"
 )
+
+// placer chooses the nodes for replicas, and explains why no node fits.
+type placer struct {
+	now      time.Time
+	nodes    *nodeSet
+	services *serviceSet
+	volumes  *volumePass
+	paths    *hostPaths
+	images   *imageChecker
+	mesh     *meshPass
+	out      *builder
+
+	imageNodes map[string][]bool // cache of nodesWithImage, built on first use
+}
 
 // request is a placement request for one spec of a service. It is reused for all replicas of that
 // spec in a pass.
@@ -32,14 +47,23 @@ type request struct {
 }
 
 // request returns the placement request of s for spec, creating it if necessary.
-func (p *pass) request(s *service, spec *desired.Service) *request {
+func (ns *nodeSet) request(s *service, spec *desired.Service) *request {
 	for _, q := range s.requests {
 		if q.spec == spec {
 			return q
 		}
 	}
-	q := &request{service: s, spec: spec, networks: s.networksFor(spec), eligible: p.eligibleNodes(spec)}
+	q := &request{service: s, spec: spec, networks: s.networksFor(spec), eligible: ns.eligibleNodes(spec)}
 	s.requests = append(s.requests, q)
+	return q
+}
+
+// probe prepares the request of s for checking where a replica of its current spec would fit. The
+// parameters set the request's fields of the same names.
+func (ns *nodeSet) probe(s *service, pin string, sl *slot, leaving *cluster.Replica) *request {
+	q := ns.request(s, s.spec)
+	q.pin, q.slot, q.leaving, q.stopsFirst = pin, sl, leaving, false
+	ns.countReplicas(s)
 	return q
 }
 
@@ -54,19 +78,19 @@ func (q *request) admits(i int) bool { return q.eligible == nil || q.eligible[i]
 
 // eligibleNodes reports, by node index, whether the constraints and hosts of spec allow the node. It
 // returns nil if spec has neither. Services with the same rules share the cached result.
-func (p *pass) eligibleNodes(spec *desired.Service) []bool {
+func (ns *nodeSet) eligibleNodes(spec *desired.Service) []bool {
 	if len(spec.Placement.Constraints) == 0 && spec.Placement.Strategy != desired.Hosts {
 		return nil
 	}
 	key := placementKey(spec.Placement)
-	if known, ok := p.eligible[key]; ok {
+	if known, ok := ns.eligible[key]; ok {
 		return known
 	}
-	admitted := make([]bool, len(p.nodes))
-	for i := range p.nodes {
-		admitted[i] = fixedRefusal(spec, &p.nodes[i]).kind == fits
+	admitted := make([]bool, len(ns.all))
+	for i := range ns.all {
+		admitted[i] = fixedRefusal(spec, &ns.all[i]).kind == fits
 	}
-	p.eligible[key] = admitted
+	ns.eligible[key] = admitted
 	return admitted
 }
 
@@ -87,19 +111,19 @@ func placementKey(pl desired.Placement) string {
 }
 
 // isEligible reports whether the constraints and hosts of s allow the i-th node.
-func (p *pass) isEligible(s *service, i int) bool {
-	q := p.request(s, s.spec)
+func (ns *nodeSet) isEligible(s *service, i int) bool {
+	q := ns.request(s, s.spec)
 	return q.eligible == nil || q.eligible[i]
 }
 
 // pick returns the index of the node for one more replica, or -1. It chooses the preferred node if
 // the replica fits there, so that slots stay where they are.
-func (p *pass) pick(q *request, prefer string) int {
-	p.countReplicas(q.service)
+func (pl *placer) pick(q *request, prefer string) int {
+	pl.nodes.countReplicas(q.service)
 	if q.pin != "" {
 		prefer = q.pin
 	}
-	if i, ok := p.nodeAt[prefer]; ok && (p.filterNode(q, i).kind == fits || q.restartsOn(&p.nodes[i]) && p.mayStay(q, i)) {
+	if i, ok := pl.nodes.at[prefer]; ok && (pl.filterNode(q, i).kind == fits || q.restartsOn(&pl.nodes.all[i]) && pl.mayStay(q, i)) {
 		return i
 	}
 	if q.pin != "" {
@@ -108,23 +132,23 @@ func (p *pass) pick(q *request, prefer string) int {
 	if q.ranking == nil {
 		// Constraints and resources rule out many nodes cheaply. The loop below runs the other
 		// filters only on the best-ranked nodes.
-		q.ranking = p.rank(q, func(i int) bool { return q.admits(i) && capacityRefusal(q, &p.nodes[i]).kind == fits })
+		q.ranking = pl.rank(q, func(i int) bool { return q.admits(i) && capacityRefusal(q, &pl.nodes.all[i]).kind == fits })
 	}
 	for i := q.ranking.best(); i >= 0; i = q.ranking.best() {
-		if p.filterNode(q, i).kind == fits {
+		if pl.filterNode(q, i).kind == fits {
 			return i
 		}
 		q.ranking.drop(i) // a rejected node stays rejected for the rest of the pass
 	}
-	return p.fallbackNode(q)
+	return pl.fallbackNode(q)
 }
 
 // book reserves resources on the i-th node for a new replica of spec, and updates the rankings of
 // s.
-func (p *pass) book(s *service, spec *desired.Service, i int, id string) {
-	p.nodes[i].occupy(spec, id)
-	p.nodes[i].attach(s.networksFor(spec))
-	p.countOn(i)
+func (ns *nodeSet) book(s *service, spec *desired.Service, i int, id string) {
+	ns.all[i].occupy(spec, id)
+	ns.all[i].attach(s.networksFor(spec))
+	ns.countOn(i)
 	s.booked = append(s.booked, i)
 	for _, q := range s.requests {
 		if q.ranking != nil {

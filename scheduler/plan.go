@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
 // Action is the kind of a Decision.
@@ -92,7 +93,7 @@ func (r Result) String() string {
 type builder struct {
 	plan      cluster.ApplyPlan
 	expect    map[expectKey]uint64
-	wake      time.Time
+	now, wake time.Time
 	events    []cluster.Event
 	decisions []Decision
 	limit     int
@@ -105,8 +106,8 @@ type expectKey struct {
 	key  string
 }
 
-func newBuilder(limit int, format uint32) builder {
-	return builder{expect: map[expectKey]uint64{}, limit: limit, format: format}
+func newBuilder(in *Input) *builder {
+	return &builder{expect: map[expectKey]uint64{}, now: in.Now, limit: in.MaxCreates, format: in.Format}
 }
 
 // full reports whether the plan has reached its limit of new replicas. If so, it sets Result.More.
@@ -123,6 +124,14 @@ func (b *builder) wakeAt(t time.Time) {
 	if b.wake.IsZero() || t.Before(b.wake) {
 		b.wake = t
 	}
+}
+
+// waitUntil reports whether t is in the future. If so, it requests another pass no later than t.
+func (b *builder) waitUntil(t time.Time) bool {
+	if b.now.Before(t) {
+		b.wakeAt(t)
+	}
+	return b.now.Before(t)
 }
 
 func (b *builder) addDecision(d Decision) { b.decisions = appendDoubling(b.decisions, d) }
@@ -168,6 +177,17 @@ func (b *builder) dependOnMesh(n *node) {
 func (b *builder) volume(v *cluster.Volume) {
 	b.plan.Volumes = append(b.plan.Volumes, *v)
 	b.expect[expectKey{cluster.ExpectVolume, cluster.VolumeKey(v.Node, v.DockerName)}] = v.ModifyIndex
+}
+
+// status adds a deployment's status to the plan. The stored status must be unchanged since it was read.
+func (b *builder) status(d cluster.DeploymentStatus) {
+	b.plan.Deployments = append(b.plan.Deployments, d)
+	b.expect[expectKey{cluster.ExpectDeployment, d.Name}] = d.ModifyIndex
+}
+
+// event adds an event about a revision of a deployment.
+func (b *builder) event(kind cluster.EventType, a *verified.Accepted, message string) {
+	b.events = append(b.events, cluster.Event{Type: kind, Deployment: a.Name, Revision: a.Revision, Message: message})
 }
 
 func (b *builder) create(r cluster.Replica, n *node, why string) {
@@ -261,7 +281,7 @@ func degradation(name string, was, is cluster.Service) string {
 	switch {
 	case is.Rollout.State == cluster.RolloutPaused && was.Rollout.State != cluster.RolloutPaused:
 		return "the rollout of " + name + " is paused: " + is.Rollout.Reason
-	case isFault(is.Code()) && !isFault(was.Code()):
+	case IsFault(is.Code()) && !IsFault(was.Code()):
 		return name + " is degraded: " + is.Reason
 	}
 	return ""

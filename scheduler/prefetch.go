@@ -43,8 +43,8 @@ func (s *service) changesNode(sl *slot) bool {
 
 // prefetch asks the target node to prefetch the image for the slot's next replica. It returns why
 // the old replica must keep running meanwhile, or "" if it may stop.
-func (p *pass) prefetch(s *service, sl *slot, to string) string {
-	if beat, heard := p.imageReports()[to]; p.in.Images == nil || heard && beat == nil {
+func (ic *imageChecker) prefetch(s *service, sl *slot, to string) string {
+	if beat, heard := ic.reports()[to]; ic.in.Images == nil || heard && beat == nil {
 		return ""
 	}
 	for i := range s.slots {
@@ -55,16 +55,16 @@ func (p *pass) prefetch(s *service, sl *slot, to string) string {
 	if s.prefetchNode(sl) != to {
 		ro := &s.rec.Rollout
 		ro.SetMove(cluster.SlotMove{State: cluster.Prepares, Slot: sl.number, From: sl.old.Node, To: to, Why: "the new node pulls the image first"})
-		ro.StepAt = p.now
+		ro.StepAt = ic.in.Now
 	}
-	why, _ := p.prefetchWait(s, to)
+	why, _ := ic.prefetchWait(s, to)
 	return why
 }
 
 // prefetchWait returns a reason to wait if the target node has not finished prefetching the image,
 // or else "". The result trouble is true if the pull has failed, as opposed to being in progress.
-func (p *pass) prefetchWait(s *service, to string) (why string, trouble bool) {
-	image, beat := s.spec.Container.Image, p.imageReports()[to]
+func (ic *imageChecker) prefetchWait(s *service, to string) (why string, trouble bool) {
+	image, beat := s.spec.Container.Image, ic.reports()[to]
 	if beat == nil {
 		beat = new(liveness.PrefetchStatus)
 	}
@@ -75,17 +75,17 @@ func (p *pass) prefetchWait(s *service, to string) (why string, trouble bool) {
 	case missing && text != "":
 		return pullFailedText(to, image, text), true
 	case !missing && beat.Claim >= s.accepted.Claim:
-		since := p.now.Sub(s.rec.Rollout.StepAt)
+		since := ic.in.Now.Sub(s.rec.Rollout.StepAt)
 		if since < 0 || since >= prefetchAckTimeout { // a negative value means that a clock was ahead
 			return "", false
 		}
-		p.out.wakeAt(p.now.Add(prefetchAckTimeout - since))
+		ic.out.wakeAt(ic.in.Now.Add(prefetchAckTimeout - since))
 	}
 	return pullingText(to, image), false
 }
 
-// imageReports returns Input.Images, and records that the plan depends on its entries.
-func (p *pass) imageReports() map[string]*liveness.PrefetchStatus {
-	p.in.workspace.readImages = true
-	return p.in.Images
+// reports returns Input.Images, and records that the plan depends on its entries.
+func (ic *imageChecker) reports() map[string]*liveness.PrefetchStatus {
+	ic.in.workspace.readImages = true
+	return ic.in.Images
 }

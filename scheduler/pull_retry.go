@@ -27,7 +27,7 @@ func (p *pass) failedCredentials(s *service) string {
 			if cmp.Or(sl.current, sl.last).Code() != cluster.ReplicaPullFailed {
 				return ""
 			}
-		case p.imageFailure(s, sl) == "":
+		case p.images.imageFailure(s, sl) == "":
 			continue
 		}
 		credentials = p.accepted.PullCredentials(s.spec.Container.Image)
@@ -37,18 +37,14 @@ func (p *pass) failedCredentials(s *service) string {
 
 // retryPulls ends the rollback of each revision whose pull failed with registry credentials that
 // have changed since. The revision rolls out from the next plan on.
-func (p *pass) retryPulls() {
-	for i, status := range p.in.Deployments {
-		if !p.accepted.RetriesPull(status) || p.writesStatus(status.Name) || !p.readyForRetry(status.Name, 0) {
+func (as *actions) retryPulls() {
+	for _, status := range as.in.Deployments {
+		if !as.accepted.RetriesPull(status) || as.out.writesStatus(status.Name) || !as.readyForRetry(status.Name, 0) {
 			continue
 		}
-		a := p.accepted.Deployments[status.Name]
-		p.out.plan.Deployments = append(p.out.plan.Deployments, a.Retried(status))
-		p.expectStatus(a.Name, &p.in.Deployments[i])
-		p.out.events = append(p.out.events, cluster.Event{
-			Type: cluster.EventRetried, Deployment: a.Name, Revision: a.Revision,
-			Message: fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed", a.Revision.Short(), a.Name, status.FailedService),
-		})
+		a := as.accepted.Deployments[status.Name]
+		as.out.status(a.Retried(status))
+		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed", a.Revision.Short(), a.Name, status.FailedService))
 	}
 }
 
@@ -59,23 +55,20 @@ func (p *pass) retryPulls() {
 //
 // The rollouts that the failure paused must also be over. A service that the revision added keeps
 // its paused rollout during the rollback, so readyForRetry resets that rollout.
-func (p *pass) readyForRetry(deployment string, requested uint64) bool {
+func (as *actions) readyForRetry(deployment string, requested uint64) bool {
 	ready := true
-	for _, s := range p.services {
-		if s.key.Deployment != deployment {
-			continue
-		}
-		failed := p.blamed[s.key]
+	for _, s := range as.services.of(deployment) {
+		failed := as.rollbacks.blamed[s.key]
 		if s.stored != nil && s.stored.Rollout.State == cluster.RolloutPaused && s.stored.Rollout.SpecHash == failed && (s.spec == nil || s.spec.SpecHash != failed) {
 			ready = false
-			if s.spec == nil && !slices.Contains(p.out.plan.DropService, s.key) {
+			if s.spec == nil && !slices.Contains(as.out.plan.DropService, s.key) {
 				s.rec.Rollout = cluster.Rollout{}
-				p.out.record(s)
+				as.out.record(s)
 			}
 		}
 		for _, r := range s.replicas {
-			beat, heard := p.imageReports()[r.Node]
-			if p.in.Images != nil && active(r) && p.isReady(r.Node) && (!heard || beat != nil && (beat.Claim < p.accepted.Claim || beat.Retry < requested)) {
+			beat, heard := as.images.reports()[r.Node]
+			if as.in.Images != nil && active(r) && as.nodes.isReady(r.Node) && (!heard || beat != nil && (beat.Claim < as.accepted.Claim || beat.Retry < requested)) {
 				ready = false
 			}
 		}
@@ -84,18 +77,18 @@ func (p *pass) readyForRetry(deployment string, requested uint64) bool {
 }
 
 // retryAdvice describes how to retry a revision that was rolled back.
-func (p *pass) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) string {
+func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	folder := "deployments/" + d.Name
 	if a.Environment != "" {
 		folder = "deployments/" + a.Folder + "/" + desired.EnvironmentPath(a.Environment, "")
 	}
 	commit := fmt.Sprintf("push a commit that changes a file in %s (an empty commit has no effect)", folder)
-	byTag := p.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
+	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case byTag && d.PullCredentials != "":
-		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
+		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case byTag:
-		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(p.accepted, a, p.in.Requests)
+		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case d.PullCredentials == "" || a.Outdated != nil:
 		return "to fix or retry it, " + commit
 	case a.CanRetry(d):

@@ -136,8 +136,8 @@ func touchedDeployments(in Input, plan *cluster.ApplyPlan) []string {
 func (q *quarantine) report(in Input) Result {
 	p := newPass(in)
 	for _, name := range slices.Sorted(maps.Keys(q.errors)) {
-		out := newBuilder(0, in.Format)
-		for _, s := range p.services {
+		out := newBuilder(p.in)
+		for _, s := range p.services.all {
 			if s.key.Deployment == name && s.spec != nil {
 				s.setReason(reasonf(cluster.ServicePlanRefused, "the cluster state refuses the scheduler's plan for this deployment (%v), "+
 					"so its replicas are not changed or restarted; "+
@@ -154,7 +154,7 @@ func (q *quarantine) report(in Input) Result {
 
 // freezeQuarantined makes the services of quarantined deployments untouchable.
 func (p *pass) freezeQuarantined() {
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if p.in.frozen[s.key.Deployment] {
 			s.spec, s.previous, s.untouchable = nil, nil, true
 		}

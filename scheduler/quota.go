@@ -10,20 +10,21 @@ import (
 // limit that its spec sets. Agents refuse replicas beyond verified.LimitOf and treat them as
 // misbehaviour of the leader, so a plan must never exceed that limit.
 type quota struct {
-	limit verified.Limit
-	total int
-	on    []int // replicas by node index; only for a global service
+	limit  verified.Limit
+	total  int
+	on     []int          // replicas by node index; only for a global service
+	nodeAt map[string]int // the index of each node
 	// pairs is the number of slots that have both an old and a current replica. surge is the
 	// maximum for pairs. A higher number would use up the quota that empty slots need.
 	pairs, surge int
 }
 
 // newQuota counts the active replicas of s that are not being stopped.
-func (p *pass) newQuota(s *service) quota {
-	q := quota{limit: verified.LimitOf(s.spec)}
+func (s *service) newQuota(nodes *nodeSet) quota {
+	q := quota{limit: verified.LimitOf(s.spec), nodeAt: nodes.at}
 	q.surge = q.limit.Replicas - len(s.slots)
 	if q.limit.Global {
-		q.on = make([]int, len(p.nodes))
+		q.on = make([]int, len(nodes.all))
 		q.surge = len(s.slots)
 	}
 	if q.limit.Slot < 2 || s.order() == desired.StopFirst {
@@ -36,7 +37,7 @@ func (p *pass) newQuota(s *service) quota {
 	}
 	for _, r := range s.replicas {
 		if !r.Stop && active(r) {
-			p.charge(&q, r.Node, 1)
+			q.charge(r.Node, 1)
 		}
 	}
 	return q
@@ -46,28 +47,28 @@ func (p *pass) newQuota(s *service) quota {
 func (sl *slot) paired() bool { return sl.old != nil && sl.current != nil }
 
 // charge adds n replicas on a node to the quota.
-func (p *pass) charge(q *quota, node string, n int) {
+func (q *quota) charge(node string, n int) {
 	q.total += n
-	if i, ok := p.nodeAt[node]; ok && q.on != nil {
+	if i, ok := q.nodeAt[node]; ok && q.on != nil {
 		q.on[i] += n
 	}
 }
 
 // release subtracts from the quota a replica that this plan stops or marks as lost. It also records
 // that the replica's resources will soon be free.
-func (p *pass) release(s *service, r *cluster.Replica) {
-	p.markEnding(s, r)
+func (ns *nodeSet) release(s *service, r *cluster.Replica) {
+	ns.markEnding(s, r)
 	if s.spec != nil && !r.Stop && active(r) {
-		p.charge(&s.quota, r.Node, -1)
+		s.quota.charge(r.Node, -1)
 	}
 }
 
 // withinQuota reports whether the quota allows the slot another replica. If not, it adds a reason
 // to s.
-func (p *pass) withinQuota(s *service, sl *slot) bool {
+func (s *service) withinQuota(sl *slot) bool {
 	q := &s.quota
 	have, where := q.total, ""
-	if i, ok := p.nodeAt[sl.pin]; ok && q.on != nil {
+	if i, ok := q.nodeAt[sl.pin]; ok && q.on != nil {
 		have, where = q.on[i], " on node "+sl.pin
 	}
 	switch {

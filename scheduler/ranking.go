@@ -26,18 +26,18 @@ type group struct {
 }
 
 // rank returns a ranking of the nodes for which candidate returns true.
-func (p *pass) rank(q *request, candidate func(i int) bool) *ranking {
-	t := p.topology(q.spec.Placement)
+func (pl *placer) rank(q *request, candidate func(i int) bool) *ranking {
+	t := pl.nodes.topology(q.spec.Placement)
 	r := &ranking{
-		topology: t, nodes: p.nodes, pack: q.spec.Placement.Strategy == desired.Pack,
-		groups: make([]group, len(t.sizes)), at: make([]int, len(t.parent)), failed: p.failedNodes(q.service), image: p.nodesWithImage(q.spec.Container.Image),
+		topology: t, nodes: pl.nodes.all, pack: q.spec.Placement.Strategy == desired.Pack,
+		groups: make([]group, len(t.sizes)), at: make([]int, len(t.parent)), failed: q.service.failedNodes(pl.nodes, pl.now), image: pl.nodesWithImage(q.spec.Container.Image),
 	}
 	room := make([]int, len(t.parent))
 	for g, size := range t.sizes {
 		r.groups[g], room = group{ranking: r, members: room[:0:size]}, room[size:]
 	}
-	for i := range p.nodes {
-		r.groups[t.parent[i]].replicas += p.nodes[i].serviceReplicas
+	for i := range pl.nodes.all {
+		r.groups[t.parent[i]].replicas += pl.nodes.all[i].serviceReplicas
 		r.at[i] = -1
 		if candidate(i) {
 			r.join(i)

@@ -75,8 +75,8 @@ func (s *service) recordedReason() reason { return reason{code: s.rec.Code(), te
 // setReason stores a reason in the service's record.
 func (s *service) setReason(r reason) { s.rec.ReasonCode, s.rec.Reason = r.code, r.text }
 
-// isFault reports whether a reason is a fault, as opposed to a wait that is part of normal progress.
-func isFault(code cluster.ServiceReason) bool {
+// IsFault reports whether a reason is a fault, as opposed to a wait that is part of normal progress.
+func IsFault(code cluster.ServiceReason) bool {
 	switch code {
 	case cluster.ServiceNoNode, cluster.ServiceNoAddress, cluster.ServiceGaveUp, cluster.ServicePlanRefused, cluster.ServiceVolumeStuck, cluster.ServicePortClosed,
 		cluster.ServiceCrashLoop:

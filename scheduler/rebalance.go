@@ -32,6 +32,18 @@ const (
 	failedMoveBackoff = 24 * time.Hour
 )
 
+// rebalancer chooses and begins rebalancing moves.
+type rebalancer struct {
+	in       *Input
+	nodes    *nodeSet
+	services *serviceSet
+	volumes  *volumePass
+	placer   *placer
+	out      *builder
+
+	least *int // cache of leastLoad; nil until first used
+}
+
 // relocation is a candidate move of one replica.
 type relocation struct {
 	service     *service
@@ -42,37 +54,36 @@ type relocation struct {
 }
 
 // rebalance starts one move if the cluster is idle and a move would help.
-func (p *pass) rebalance() {
-	if p.in.Preview || p.in.View.Cluster.NoRebalance || p.out.more || !p.out.empty() || !p.atRest() {
+func (rb *rebalancer) rebalance() {
+	if rb.in.Preview || rb.in.View.Cluster.NoRebalance || rb.out.more || !rb.out.empty() || !rb.atRest() {
 		return
 	}
-	p.discountRuns()
-	if !p.anyPressure() && !slices.ContainsFunc(p.services, p.uneven) {
+	rb.discountRuns()
+	if !rb.anyPressure() && !slices.ContainsFunc(rb.services.all, rb.uneven) {
 		return
 	}
-	if at := p.nextMoveTime(); p.now.Before(at) {
-		p.out.wakeAt(at)
+	if rb.out.waitUntil(rb.nextMoveTime()) {
 		return
 	}
-	m := p.pressureMove()
+	m := rb.pressureMove()
 	if m == nil {
-		m = p.spreadMove()
+		m = rb.spreadMove()
 	}
 	if m != nil {
-		p.beginMove(m)
+		rb.beginMove(m)
 	}
 }
 
 // atRest reports whether all nodes are Ready, no rollout is in progress and no replica is stopping.
-func (p *pass) atRest() bool {
-	for i := range p.nodes {
-		if n := &p.nodes[i]; !n.removed && n.state != cluster.NodeReady {
+func (rb *rebalancer) atRest() bool {
+	for i := range rb.nodes.all {
+		if n := &rb.nodes.all[i]; !n.removed && n.state != cluster.NodeReady {
 			return false
 		}
 	}
-	for _, s := range p.services {
+	for _, s := range rb.services.all {
 		ends := s.spec == nil && !s.untouchable
-		if s.spec != nil && p.rolloutActive(s) || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && (ends || r.Stop) }) {
+		if s.spec != nil && rb.rolloutActive(s) || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && (ends || r.Stop) }) {
 			return false
 		}
 	}
@@ -81,27 +92,27 @@ func (p *pass) atRest() bool {
 
 // rolloutActive reports whether a rollout of s is making progress. A rollout that waits for a node
 // or for data does not count, because it could block rebalancing indefinitely.
-func (p *pass) rolloutActive(s *service) bool {
+func (rb *rebalancer) rolloutActive(s *service) bool {
 	ro := &s.rec.Rollout
-	if ro.State != cluster.RolloutProgressing || isFault(s.rec.Code()) {
+	if ro.State != cluster.RolloutProgressing || IsFault(s.rec.Code()) {
 		return false
 	}
 	m := ro.Move()
 	return m != nil && m.State != cluster.Prepares || slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		ok, _ := p.isStable(s, r)
+		ok, _ := s.isStable(r, rb.in.Now)
 		return active(r) && (r.SpecHash != s.spec.SpecHash || !ok)
 	})
 }
 
 // discountRuns subtracts the runs of triggered jobs from the nodes' replica counts, because they
 // are short-lived.
-func (p *pass) discountRuns() {
-	for _, s := range p.services {
+func (rb *rebalancer) discountRuns() {
+	for _, s := range rb.services.all {
 		if !s.triggered() {
 			continue
 		}
 		for _, r := range s.replicas {
-			if n := p.node(r.Node); n != nil && active(r) {
+			if n := rb.nodes.named(r.Node); n != nil && active(r) {
 				n.replicas--
 			}
 		}
@@ -110,19 +121,19 @@ func (p *pass) discountRuns() {
 
 // nextMoveTime returns the earliest time for the next move. It ignores future timestamps, which
 // come from a wrong clock.
-func (p *pass) nextMoveTime() time.Time {
+func (rb *rebalancer) nextMoveTime() time.Time {
 	var from time.Time
 	after := func(t time.Time, pause time.Duration) {
-		if !t.After(p.now) && t.Add(pause).After(from) {
+		if !t.After(rb.in.Now) && t.Add(pause).After(from) {
 			from = t.Add(pause)
 		}
 	}
-	for i := range p.nodes {
-		if !p.nodes[i].removed {
-			after(p.nodes[i].since, nodeReadyDelay)
+	for i := range rb.nodes.all {
+		if !rb.nodes.all[i].removed {
+			after(rb.nodes.all[i].since, nodeReadyDelay)
 		}
 	}
-	for _, s := range p.services {
+	for _, s := range rb.services.all {
 		ro := &s.rec.Rollout
 		after(ro.StartedAt, rebalanceDelay)
 		switch m := ro.Move(); {
@@ -139,9 +150,9 @@ func (p *pass) nextMoveTime() time.Time {
 // canRebalance reports whether the replicas of s may be rebalanced. The service must be steady,
 // have no data on its nodes, and stay available during the move. The move must not restart other
 // services.
-func (p *pass) canRebalance(s *service) bool {
+func (rb *rebalancer) canRebalance(s *service) bool {
 	if s.spec == nil || s.needsWork || s.spec.NoRebalance || s.restartsOthers || s.spec.Mode == desired.Global || s.spec.Placement.Strategy == desired.Pack ||
-		runsOnce(s.spec) || s.triggered() || s.unnamed || p.volumes.unnamed[s.key] != nil ||
+		runsOnce(s.spec) || s.triggered() || s.unnamed || rb.volumes.unnamed[s.key] != nil ||
 		s.order() == desired.StopFirst && len(s.replicas) < 2 {
 		return false
 	}
@@ -153,7 +164,7 @@ func (p *pass) canRebalance(s *service) bool {
 	switch m := s.rec.Rollout.Move(); {
 	case m == nil:
 	case m.State != cluster.Moved:
-		return !p.now.Before(s.rec.Rollout.StepAt.Add(failedMoveBackoff))
+		return !rb.in.Now.Before(s.rec.Rollout.StepAt.Add(failedMoveBackoff))
 	default:
 		return !m.ForPressure
 	}
@@ -162,29 +173,29 @@ func (p *pass) canRebalance(s *service) bool {
 
 // uneven reports whether moving a replica of s might improve the spread. It is a cheap check that
 // does not run the placement filters.
-func (p *pass) uneven(s *service) bool {
-	if len(s.replicas) == 0 || !p.canRebalance(s) {
+func (rb *rebalancer) uneven(s *service) bool {
+	if len(s.replicas) == 0 || !rb.canRebalance(s) {
 		return false
 	}
-	t := p.topology(s.spec.Placement)
+	t := rb.nodes.topology(s.spec.Placement)
 	count := make([]int, len(t.sizes))
-	p.countReplicas(s)
+	rb.nodes.countReplicas(s)
 	for _, r := range s.replicas {
-		i := p.nodeAt[r.Node]
-		if n := &p.nodes[i]; n.serviceReplicas > 1 || n.replicas > p.leastLoad()+1 {
+		i := rb.nodes.at[r.Node]
+		if n := &rb.nodes.all[i]; n.serviceReplicas > 1 || n.replicas > rb.leastLoad()+1 {
 			return true
 		}
-		for g := t.parent[i]; g >= 0; g = t.parent[len(p.nodes)+g] {
+		for g := t.parent[i]; g >= 0; g = t.parent[len(rb.nodes.all)+g] {
 			count[g]++
 		}
 	}
 	most := make([]int, len(t.sizes)) // by group: the highest count among its subgroups
 	for g := 1; g < len(count); g++ {
-		whole := t.parent[len(p.nodes)+g]
+		whole := t.parent[len(rb.nodes.all)+g]
 		most[whole] = max(most[whole], count[g])
 	}
 	for g := 1; g < len(count); g++ {
-		if most[t.parent[len(p.nodes)+g]] > count[g]+1 {
+		if most[t.parent[len(rb.nodes.all)+g]] > count[g]+1 {
 			return true
 		}
 	}
@@ -192,31 +203,31 @@ func (p *pass) uneven(s *service) bool {
 }
 
 // leastLoad returns the lowest replica count among the nodes that accept replicas.
-func (p *pass) leastLoad() int {
-	if p.least == nil {
+func (rb *rebalancer) leastLoad() int {
+	if rb.least == nil {
 		least := math.MaxInt - 1
-		for i := range p.nodes {
-			if n := &p.nodes[i]; n.status == nodeActive {
+		for i := range rb.nodes.all {
+			if n := &rb.nodes.all[i]; n.status == nodeActive {
 				least = min(least, n.replicas)
 			}
 		}
-		p.least = &least
+		rb.least = &least
 	}
-	return *p.least
+	return *rb.least
 }
 
 // spreadMove returns a move that improves the spread, or nil. It prefers the source node with the
 // most replicas.
-func (p *pass) spreadMove() *relocation {
+func (rb *rebalancer) spreadMove() *relocation {
 	var best *relocation
-	for _, s := range p.services {
-		if !p.uneven(s) {
+	for _, s := range rb.services.all {
+		if !rb.uneven(s) {
 			continue
 		}
-		r := p.rankMoves(s, func(n *node) bool { return n.pressure.Short == "" })
+		r := rb.rankMoves(s, func(n *node) bool { return n.pressure.Short == "" })
 		for _, replica := range s.replicas {
-			from := p.nodeAt[replica.Node]
-			if p.nodes[from].status != nodeActive || best != nil && p.nodes[from].replicas <= p.nodes[best.from].replicas {
+			from := rb.nodes.at[replica.Node]
+			if rb.nodes.all[from].status != nodeActive || best != nil && rb.nodes.all[from].replicas <= rb.nodes.all[best.from].replicas {
 				continue
 			}
 			r.shift(from, -1)
@@ -248,29 +259,27 @@ func (r *ranking) gain(from, to int) string {
 }
 
 // rankMoves ranks the possible target nodes for moving a replica of s.
-func (p *pass) rankMoves(s *service, suits func(*node) bool) *ranking {
-	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst = "", nil, nil, false
-	p.countReplicas(s)
-	return p.rank(q, func(i int) bool {
-		n := &p.nodes[i]
-		return p.filterNode(q, i).kind == fits && suits(n) && n.hasAddresses(q)
+func (rb *rebalancer) rankMoves(s *service, suits func(*node) bool) *ranking {
+	q := rb.nodes.probe(s, "", nil, nil)
+	return rb.placer.rank(q, func(i int) bool {
+		n := &rb.nodes.all[i]
+		return rb.placer.filterNode(q, i).kind == fits && suits(n) && n.hasAddresses(q)
 	})
 }
 
 // beginMove records a move in the service's rollout. Later plans replace the replica as they would
 // for a new spec.
-func (p *pass) beginMove(m *relocation) {
-	s, to := m.service, &p.nodes[m.to]
+func (rb *rebalancer) beginMove(m *relocation) {
+	s, to := m.service, &rb.nodes.all[m.to]
 	move := cluster.SlotMove{State: cluster.Moving, Slot: m.replica.Slot, From: m.replica.Node, To: to.name, Why: m.why, ForPressure: m.forPressure}
 	s.rec.Rollout = cluster.Rollout{
-		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: p.rolloutStartTime(),
+		State: cluster.RolloutProgressing, Revision: s.accepted.Revision, SpecHash: s.spec.SpecHash, StartedAt: rb.in.rolloutStartTime(),
 	}
 	s.rec.Rollout.SetMove(move)
-	p.out.record(s)
-	p.out.dependOn(m.replica)
-	p.out.dependOnNode(to.name, to)
-	p.out.events = append(p.out.events, cluster.Event{
+	rb.out.record(s)
+	rb.out.dependOn(m.replica)
+	rb.out.dependOnNode(to.name, to)
+	rb.out.events = append(rb.out.events, cluster.Event{
 		Type: cluster.EventMoved, Deployment: s.key.Deployment, Service: s.key.Service, Node: to.name, Revision: s.accepted.Revision,
 		Message: "rebalancing " + s.key.Deployment + "/" + s.key.Service + ": " + move.String(),
 	})

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 )
@@ -17,7 +18,7 @@ const moveDeadline = progressDeadline
 
 // readMove loads the move in progress from the rollout record. A commit that changes the spec ends
 // the move.
-func (p *pass) readMove(s *service) {
+func (s *service) readMove() {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutProgressing && ro.SpecHash == s.spec.SpecHash {
 		if s.move = ro.Move(); s.move != nil && s.move.State == cluster.Prepares {
 			s.move = nil // an ordinary rollout that prefetches an image (prefetch.go)
@@ -65,44 +66,41 @@ func (p *pass) moveFailure(s *service, sl *slot) string {
 	case r != nil && r.Phase == cluster.Unhealthy:
 		return "the new replica is unhealthy" + causeSuffix(r)
 	case r != nil:
-		if ok, _ := p.isStable(s, r); ok {
+		if ok, _ := s.isStable(r, p.now); ok {
 			return ""
 		}
 	case ended:
 		return "the new replica failed" + causeSuffix(last)
 	case sl.old == nil:
 		return "" // the old replica has already been stopped
-	case !p.canMoveTo(s, sl, to):
+	case !p.placer.canMoveTo(s, sl, to):
 		return "the target node can no longer run the replica"
 	}
 	timeout := moveDeadline
 	if sl.current != nil {
 		timeout += sl.current.StartPeriod
 	}
-	at := p.deadline(ro.StartedAt, timeout+s.spec.Update.Monitor)
-	if p.now.Before(at) {
-		p.out.wakeAt(at)
+	at := p.in.deadline(ro.StartedAt, timeout+s.spec.Update.Monitor)
+	if p.out.waitUntil(at) {
 		return ""
 	}
 	why := ""
 	if sl.current != nil {
 		why = causeSuffix(sl.current)
-	} else if text := p.targetImageWait(s, s.move.To); text != "" {
+	} else if text := p.images.targetImageWait(s, s.move.To); text != "" {
 		why = ": " + text
 	}
 	return fmt.Sprintf("the new replica did not become healthy within %s%s", timeout, why)
 }
 
 // canMoveTo reports whether the named node can take the replacement for the slot's old replica.
-func (p *pass) canMoveTo(s *service, sl *slot, name string) bool {
-	i, known := p.nodeAt[name]
+func (pl *placer) canMoveTo(s *service, sl *slot, name string) bool {
+	i, known := pl.nodes.at[name]
 	if !known {
 		return false
 	}
-	q := p.request(s, s.spec)
-	q.pin, q.slot, q.leaving, q.stopsFirst = "", sl, sl.old, false
-	p.countReplicas(s)
-	return p.filterNode(q, i).kind == fits && p.nodes[i].hasAddresses(q)
+	q := pl.nodes.probe(s, "", sl, sl.old)
+	return pl.filterNode(q, i).kind == fits && pl.nodes.all[i].hasAddresses(q)
 }
 
 // abandonMove abandons a failed rebalancing move and keeps the old replica. If the old replica has
@@ -121,7 +119,7 @@ func (p *pass) abandonMove(s *service, sl *slot, why string) {
 	case m.State == cluster.Moving:
 		m = cluster.SlotMove{State: cluster.MovingBack, Slot: m.Slot, From: m.To, To: m.From, Why: why}
 		ro.SetMove(m)
-		ro.StartedAt, s.move = p.rolloutStartTime(), &m
+		ro.StartedAt, s.move = p.in.rolloutStartTime(), &m
 		sl.current, sl.old = nil, sl.current
 		return
 	default:
@@ -133,7 +131,7 @@ func (p *pass) abandonMove(s *service, sl *slot, why string) {
 
 // finishMove records the result of a rebalancing move at the end of a rollout. If there was no
 // move, or the replica did not end up on the target node, it clears the rollout's reason.
-func (p *pass) finishMove(s *service) {
+func (s *service) finishMove(now time.Time) {
 	i := slices.IndexFunc(s.slots, func(sl slot) bool { return s.isMoving(&sl) && sl.current != nil && sl.current.Node == s.move.To })
 	if i < 0 {
 		s.rec.Rollout.SetReason("")
@@ -143,6 +141,6 @@ func (p *pass) finishMove(s *service) {
 	if m.State = cluster.Moved; s.move.State == cluster.MovingBack {
 		m.State = cluster.MovedBack
 	}
-	s.rec.Rollout.StepAt = p.now
+	s.rec.Rollout.StepAt = now
 	s.rec.Rollout.SetMove(m)
 }

@@ -8,9 +8,9 @@ import (
 )
 
 // anyPressure reports whether any node is under CPU or memory pressure.
-func (p *pass) anyPressure() bool {
-	for i := range p.nodes {
-		if p.nodes[i].pressure.Short != "" {
+func (rb *rebalancer) anyPressure() bool {
+	for i := range rb.nodes.all {
+		if rb.nodes.all[i].pressure.Short != "" {
 			return true
 		}
 	}
@@ -19,17 +19,17 @@ func (p *pass) anyPressure() bool {
 
 // pressureMove returns a move that relieves a node under pressure, or nil. It chooses the replica
 // that reserves the most of the scarce resource.
-func (p *pass) pressureMove() *relocation {
+func (rb *rebalancer) pressureMove() *relocation {
 	var best *relocation
 	most := int64(-1)
-	for _, s := range p.services {
-		if !p.canRebalance(s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return p.node(r.Node).pressure.Short != "" }) {
+	for _, s := range rb.services.all {
+		if !rb.canRebalance(s) || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return rb.nodes.named(r.Node).pressure.Short != "" }) {
 			continue
 		}
-		r := p.rankMoves(s, func(n *node) bool { return n.pressure.Calm })
+		r := rb.rankMoves(s, func(n *node) bool { return n.pressure.Calm })
 		for _, replica := range s.replicas {
-			from := p.nodeAt[replica.Node]
-			n := &p.nodes[from]
+			from := rb.nodes.at[replica.Node]
+			n := &rb.nodes.all[from]
 			reserved := s.spec.Container.Resources.CPUReservation
 			if n.pressure.Short == liveness.ShortOfMemory {
 				reserved = s.spec.Container.Resources.MemoryReservation

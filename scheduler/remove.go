@@ -9,9 +9,9 @@ import (
 // retire stops a service that was removed, and drops the service's record once its last replica has
 // ended. A running migration finishes first.
 func (p *pass) retire(s *service) {
-	witness := p.rollbackCause(s)
+	witness := p.rollbacks.rollbackCause(s)
 	replicas := slices.DeleteFunc(slices.Clone(s.replicas), func(r *cluster.Replica) bool {
-		return r == witness || p.retainsRun(s, r) || p.migrationWait(r) != ""
+		return r == witness || p.rollbacks.retainsRun(s, r) || p.migrations.migrationWait(r) != ""
 	})
 	if p.endReplicas(s, replicas, "the service was removed") > 0 || s.stored == nil || len(replicas) < len(s.replicas) {
 		return
@@ -43,16 +43,16 @@ func (p *pass) removeSurplus(s *service) {
 func (p *pass) endReplicas(s *service, replicas []*cluster.Replica, why string) int {
 	left := 0
 	for _, r := range replicas {
-		n := p.node(r.Node)
+		n := p.nodes.named(r.Node)
 		switch {
 		case r.Phase.Final():
 			p.out.remove(s, r, why)
 			continue
 		case n != nil && n.status == nodeGone && p.pendingFenceOf(s, r, n) == nil: // an unwanted replica does not wait for its volume's node
-			p.release(s, r)
+			p.nodes.release(s, r)
 			p.out.lose(s, r, n)
 		case !r.Stop:
-			p.release(s, r)
+			p.nodes.release(s, r)
 			p.leaveVolumes(s, r)
 			p.out.stop(s, r, why)
 		}
@@ -64,8 +64,8 @@ func (p *pass) endReplicas(s *service, replicas []*cluster.Replica, why string) 
 // rollbackCause returns the newest replica of the spec that caused a rollback. It returns nil
 // unless that replica has ended. The replica's record is kept, because its log shows why the
 // revision failed.
-func (p *pass) rollbackCause(s *service) *cluster.Replica {
-	spec, blamed := p.blamed[s.key]
+func (rs *rollbacks) rollbackCause(s *service) *cluster.Replica {
+	spec, blamed := rs.blamed[s.key]
 	if !blamed {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (p *pass) rollbackCause(s *service) *cluster.Replica {
 //   - the records that dataRecordOf, dependencyProof and rollbackCause return;
 //   - runs of a job that may become valid again, or that a rollback has not undone.
 func (p *pass) pruneRecords(s *service) {
-	opener, witness := s.dependencyProof(), p.rollbackCause(s)
+	opener, witness := s.dependencyProof(), p.rollbacks.rollbackCause(s)
 	for i := range s.slots {
 		sl := &s.slots[i]
 		created := sl.touched && sl.stopping == 0
@@ -100,7 +100,7 @@ func (p *pass) pruneRecords(s *service) {
 			if !r.Phase.Final() || p.lost[r] || r == sl.dataRecord || r == opener || r == witness || r == sl.last && !replaced {
 				continue
 			}
-			if !s.gate.replaced && !p.neededForRollback(s, r) && !p.retainsRun(s, r) {
+			if !s.gate.replaced && !s.neededForRollback(r, p.in) && !p.rollbacks.retainsRun(s, r) {
 				p.out.remove(s, r, "replaced")
 			}
 		}

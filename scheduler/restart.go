@@ -35,7 +35,7 @@ type startDecision struct {
 // fillSlots creates a replica in every empty slot, subject to dependencies, the restart policy and
 // back-off.
 func (p *pass) fillSlots(s *service) {
-	gate := p.unreadyDependency(s)
+	gate := p.dependencies.unreadyDependency(s)
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.current != nil || sl.old != nil || sl.waits {
@@ -55,7 +55,7 @@ func (p *pass) fillSlots(s *service) {
 		if spec != s.spec && p.skipsFallback(s) || slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
 			continue
 		}
-		v := p.decideRestart(s, spec, sl.last)
+		v := s.decideRestart(spec, sl.last)
 		switch {
 		case v.never:
 			if !sl.last.Succeeded() {
@@ -75,8 +75,8 @@ func (p *pass) fillSlots(s *service) {
 // awaitStop adds a reason to s if the slot waits for a replica to stop on a node that is not Ready.
 func (p *pass) awaitStop(s *service, sl *slot) {
 	for _, r := range sl.replicas {
-		if active(r) && !p.isReady(r.Node) {
-			p.addUnresponsiveReason(s, sl, r)
+		if active(r) && !p.nodes.isReady(r.Node) {
+			s.addUnresponsiveReason(sl, r, p.nodes)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 		return spec
 	case s.dependencyProof() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
 	case runsOnce(s.spec), s.rec.Completes:
-	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.dependencyPaused(s)):
+	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.services.dependencyPaused(s)):
 		return s.rollbackSpec()
 	}
 	return nil
@@ -116,7 +116,7 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 //     ended.
 //   - Otherwise the back-off starts when the replica became healthy, and is zero the first time. A
 //     replica that keeps crashing soon after it starts therefore waits longer each time.
-func (p *pass) decideRestart(s *service, spec *desired.Service, last *cluster.Replica) startDecision {
+func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) startDecision {
 	ro := &s.rec.Rollout
 	switch {
 	case last == nil:
@@ -194,10 +194,10 @@ func wasStable(r *cluster.Replica, spec *desired.Service) bool {
 
 // create places a new replica of spec in the slot, and reports whether it succeeded.
 func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecision) bool {
-	if p.out.full() || !p.withinQuota(s, sl) {
+	if p.out.full() || !s.withinQuota(sl) {
 		return false
 	}
-	q := p.request(s, spec)
+	q := p.nodes.request(s, spec)
 	if !p.refreshDataPin(s, sl, spec) {
 		return false
 	}
@@ -207,11 +207,11 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		p.handleUnplaced(s, q)
 		return false
 	}
-	p.dropReservations(sl)
-	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
+	p.nodes.dropReservations(sl)
+	if s.rec.Rollout.State == cluster.RolloutProgressing && s.triedInRollout(sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
 		s.rec.Rollout.Failures++
 	}
-	n := &p.nodes[i]
+	n := &p.nodes.all[i]
 	r := cluster.Replica{
 		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
 		Deployment: s.key.Deployment,
@@ -224,7 +224,7 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		Attempt:    v.attempt,
 		Phase:      cluster.Assigned,
 		Due:        v.due,
-		Request:    cmp.Or(v.request, p.rolloutRequest(s, sl, spec)),
+		Request:    cmp.Or(v.request, p.actions.rolloutRequest(s, sl, spec)),
 	}
 	if v.isRestart && p.in.Format >= cluster.FormatRelease3 {
 		r.Restarts = cluster.RestartsAfter(sl.last)
@@ -237,11 +237,11 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 	}
 	p.occupyVolumes(s, sl, spec, n.name)
 	p.paths.occupy(s, sl.number, spec, n.name)
-	p.book(s, spec, i, r.ID)
-	p.charge(&s.quota, r.Node, 1)
+	p.nodes.book(s, spec, i, r.ID)
+	s.quota.charge(r.Node, 1)
 	if sl.old != nil {
 		s.quota.pairs++
-		p.markEnding(s, sl.old)
+		p.nodes.markEnding(s, sl.old)
 	}
 	p.out.create(r, n, v.why)
 	p.out.dependOnService(s)

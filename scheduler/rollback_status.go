@@ -11,12 +11,12 @@ import (
 )
 
 // heldReasons returns the status text of each deployment whose newest revision was rolled back.
-func (p *pass) heldReasons() map[string]string {
+func (rs *rollbacks) heldReasons() map[string]string {
 	reasons := map[string]string{}
-	for _, d := range p.in.Deployments {
-		if a := p.accepted.Deployments[d.Name]; a.RolledBack(d) {
+	for _, d := range rs.in.Deployments {
+		if a := rs.accepted.Deployments[d.Name]; a.RolledBack(d) {
 			reasons[d.Name] = fmt.Sprintf("revision %s was rolled back to %s: %s; %s",
-				a.Revision.Short(), a.LastConverged(d).Revision.Short(), p.describeRollback(a, d), p.retryAdvice(a, d))
+				a.Revision.Short(), a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d), rs.retryAdvice(a, d))
 		}
 	}
 	return reasons
@@ -25,17 +25,17 @@ func (p *pass) heldReasons() map[string]string {
 // recordRollbackEvent records an event for the rollback of the given revision. The parameter change
 // is empty for the first event. When the event is repeated, it describes the difference from the
 // previous event.
-func (p *pass) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentStatus, change string) {
-	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), p.describeRollback(a, d))
+func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentStatus, change string) {
+	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d))
 	if change != "" {
 		message += "; " + change
 	}
-	p.out.events = append(p.out.events, cluster.Event{Type: cluster.EventRolledBack, Deployment: a.Name, Revision: a.Revision, Message: message})
+	rs.out.event(cluster.EventRolledBack, a, message)
 }
 
 // describeRollback describes why the given revision failed, and then lists the changes that the
 // rollback does not undo.
-func (p *pass) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) string {
+func (rs *rollbacks) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus) string {
 	parts := []string{d.Failure}
 	kept := a.RollbackTarget(d).Kept
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
@@ -48,13 +48,10 @@ func (p *pass) describeRollback(a *verified.Accepted, d cluster.DeploymentStatus
 		}
 		parts = append(parts, fmt.Sprintf("%s is not rolled back and stays at %s: %s", name, kept[name].Short(), why))
 	}
-	for _, s := range p.services {
-		if s.key.Deployment != a.Name {
-			continue
-		}
+	for _, s := range rs.services.of(a.Name) {
 		var last *cluster.Replica
 		for _, r := range s.replicas {
-			if p.isUnconvergedRun(r) {
+			if rs.isUnconvergedRun(r) {
 				last = laterReplica(last, r)
 			}
 		}

@@ -35,7 +35,7 @@ func (p *pass) rollOut(s *service) {
 	if s.rec.Rollout.State != cluster.RolloutProgressing {
 		return
 	}
-	if why := cmp.Or(p.unreadyDependency(s), s.restart.wait); why != "" {
+	if why := cmp.Or(p.dependencies.unreadyDependency(s), s.restart.wait); why != "" {
 		s.addReason(reasonGate, otherReason(why))
 		return
 	}
@@ -57,7 +57,7 @@ func (p *pass) beginRollout(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		moves = moves || sl.old != nil && !sl.waits
-		begins = begins || len(sl.replicas) == 0 || p.gaveUp(s, sl)
+		begins = begins || len(sl.replicas) == 0 || s.gaveUp(sl)
 	}
 	state := cluster.RolloutNone
 	switch {
@@ -73,13 +73,13 @@ func (p *pass) beginRollout(s *service) {
 	default:
 		return
 	}
-	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.rolloutStartTime()}
+	*ro = cluster.Rollout{State: state, Revision: revision, SpecHash: hash, StartedAt: p.in.rolloutStartTime()}
 }
 
 // gaveUp reports whether the slot's last replica failed and the restart policy forbids another
 // attempt.
-func (p *pass) gaveUp(s *service, sl *slot) bool {
-	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && p.decideRestart(s, s.spec, sl.last).never
+func (s *service) gaveUp(sl *slot) bool {
+	return sl.last != nil && sl.current == nil && sl.old == nil && sl.stopping == 0 && !s.completed(sl) && s.decideRestart(s.spec, sl.last).never
 }
 
 // stopReplaced stops each old replica whose replacement is stable, and any extra replica in a slot.
@@ -93,15 +93,15 @@ func (p *pass) stopReplaced(s *service) {
 			continue
 		}
 		if sl.current == nil {
-			if s.completed(sl) && !p.keepsForMigration(s, sl.old) {
+			if s.completed(sl) && !p.migrations.keepsForMigration(s, sl.old) {
 				p.stopReplica(s, sl, sl.old, fmt.Sprintf("#%d has completed the job", sl.last.Serial))
 			}
 			continue
 		}
-		ok, at := p.isStable(s, sl.current)
+		ok, at := s.isStable(sl.current, p.now)
 		switch {
-		case ok && !p.isReady(sl.current.Node): // the replacement may have died unnoticed
-			p.addUnresponsiveReason(s, sl, sl.current)
+		case ok && !p.nodes.isReady(sl.current.Node): // the replacement may have died unnoticed
+			s.addUnresponsiveReason(sl, sl.current, p.nodes)
 		case ok:
 			p.dependOnServing(sl.current)
 			p.stopReplica(s, sl, sl.old, fmt.Sprintf("replaced by #%d", sl.current.Serial))
@@ -116,7 +116,7 @@ func (p *pass) stopReplica(s *service, sl *slot, r *cluster.Replica, why string)
 	if sl.paired() && (r == sl.old || r == sl.current) {
 		s.quota.pairs--
 	}
-	p.release(s, r)
+	p.nodes.release(s, r)
 	p.leaveVolumes(s, r)
 	p.out.stop(s, r, why)
 	sl.stopping++
@@ -132,18 +132,18 @@ func (p *pass) stopReplica(s *service, sl *slot, r *cluster.Replica, why string)
 // retriesBesideOld reports whether the slot's replacement has ended and should be retried while the
 // old replica keeps running. It is false for stop-first updates, in which the slot waits for its
 // turn like any other slot.
-func (p *pass) retriesBesideOld(s *service, sl *slot) bool {
-	return s.order() == desired.StartFirst && p.triedInRollout(s, sl.last)
+func (s *service) retriesBesideOld(sl *slot) bool {
+	return s.order() == desired.StartFirst && s.triedInRollout(sl.last)
 }
 
 // retryReplacements restarts failed replacements while their old replicas keep running.
 func (p *pass) retryReplacements(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || !p.retriesBesideOld(s, sl) {
+		if sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || !s.retriesBesideOld(sl) {
 			continue
 		}
-		v := p.decideRestart(s, s.spec, sl.last)
+		v := s.decideRestart(s.spec, sl.last)
 		switch {
 		case v.never:
 		case p.now.Before(v.at):
@@ -159,7 +159,7 @@ func (p *pass) makeRoom(s *service, sl *slot) {
 	old := sl.old
 	p.dependOnAllServing(s)
 	p.stopReplica(s, sl, old, "stops before its replacement starts")
-	p.reserveFor(s, sl, old)
+	p.nodes.reserveFor(s, sl, old)
 }
 
 // replaceNextBatch starts replacing more slots, up to the update parallelism. Slots with an
@@ -171,7 +171,7 @@ func (p *pass) replaceNextBatch(s *service) {
 	}
 	now := p.progress(s)
 	queue := p.updateQueue(s)
-	if len(queue) == 0 || !p.delayOver(s) || p.shrinking(s) {
+	if len(queue) == 0 || !p.delayOver(s) || s.shrinking(p.nodes) {
 		return
 	}
 	for _, sl := range queue {
@@ -186,7 +186,7 @@ func (p *pass) replaceNextBatch(s *service) {
 				continue
 			}
 		}
-		serving := p.isServing(s, sl.old)
+		serving := p.nodes.isServing(s, sl.old)
 		if serving && now.serving-1 < now.slots-parallel || !p.mayStopFirst(s, sl) {
 			continue
 		}
@@ -202,12 +202,12 @@ func (p *pass) replaceNextBatch(s *service) {
 // still stopping on Ready nodes. Until then, no other slot is stopped for an update, because a
 // later pass could not distinguish that slot from the surplus slots. Global services are exempt,
 // because their slots are identified by node.
-func (p *pass) shrinking(s *service) bool {
+func (s *service) shrinking(nodes *nodeSet) bool {
 	if s.spec.Mode == desired.Global || s.order() != desired.StopFirst {
 		return false
 	}
 	return slices.ContainsFunc(s.surplus, func(sl slot) bool {
-		return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && p.isReady(r.Node) })
+		return slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && nodes.isReady(r.Node) })
 	})
 }
 
@@ -232,17 +232,17 @@ func (p *pass) progress(s *service) progress {
 		settled := false
 		if r := sl.current; r != nil {
 			var at time.Time
-			if settled, at = p.isStable(s, r); !settled && !at.IsZero() {
+			if settled, at = s.isStable(r, p.now); !settled && !at.IsZero() {
 				p.out.wakeAt(at)
 			}
-			if !settled && !p.isReady(r.Node) || settled && !p.isServing(s, r) {
-				p.addUnresponsiveReason(s, sl, r)
+			if !settled && !p.nodes.isReady(r.Node) || settled && !p.nodes.isServing(s, r) {
+				s.addUnresponsiveReason(sl, r, p.nodes)
 			}
 		}
-		if settled && p.isServing(s, sl.current) || sl.old != nil && p.isServing(s, sl.old) {
+		if settled && p.nodes.isServing(s, sl.current) || sl.old != nil && p.nodes.isServing(s, sl.old) {
 			n.serving++
 		}
-		waits := sl.old != nil && sl.current == nil && !p.retriesBesideOld(s, sl)
+		waits := sl.old != nil && sl.current == nil && !s.retriesBesideOld(sl)
 		replaced := settled && sl.old == nil
 		if !replaced && !waits && !s.completed(sl) && p.slotFailure(s, sl) == "" {
 			n.inFlight++
@@ -252,8 +252,8 @@ func (p *pass) progress(s *service) progress {
 }
 
 // addUnresponsiveReason adds the reason that a slot is waiting for the node of r to respond.
-func (p *pass) addUnresponsiveReason(s *service, sl *slot, r *cluster.Replica) {
-	if n := p.node(r.Node); n != nil {
+func (s *service) addUnresponsiveReason(sl *slot, r *cluster.Replica, nodes *nodeSet) {
+	if n := nodes.named(r.Node); n != nil {
 		s.addReason(reasonUnresponsive, reasonf(cluster.ServiceOther, "slot %d is waiting for node %s, which is %s", sl.number, n.name, n.stateText()))
 	}
 }
@@ -264,10 +264,10 @@ func (p *pass) updateQueue(s *service) []*slot {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		switch {
-		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || p.retriesBesideOld(s, sl):
-		case !p.isReady(sl.old.Node):
-			p.addUnresponsiveReason(s, sl, sl.old)
-		case p.keepsForMigration(s, sl.old):
+		case sl.old == nil || sl.current != nil || sl.stopping > 0 || sl.waits || s.retriesBesideOld(sl):
+		case !p.nodes.isReady(sl.old.Node):
+			s.addUnresponsiveReason(sl, sl.old, p.nodes)
+		case p.migrations.keepsForMigration(s, sl.old):
 		default:
 			queue = append(queue, sl)
 		}
@@ -289,7 +289,7 @@ func (p *pass) delayOver(s *service) bool {
 	if s.spec.Update.Delay <= 0 {
 		return true
 	}
-	last := p.lastStep(s)
+	last := s.lastStep(p.now)
 	at := last.Add(s.spec.Update.Delay)
 	if last.IsZero() || !p.now.Before(at) {
 		return true
@@ -299,14 +299,14 @@ func (p *pass) delayOver(s *service) bool {
 }
 
 // lastStep returns the latest time at which a replica of this rollout became stable, or zero.
-func (p *pass) lastStep(s *service) time.Time {
+func (s *service) lastStep(now time.Time) time.Time {
 	var last time.Time
 	for i := range s.slots {
 		r := s.slots[i].current
 		if r == nil || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			continue
 		}
-		if ok, _ := p.isStable(s, r); !ok {
+		if ok, _ := s.isStable(r, now); !ok {
 			continue
 		}
 		if at := stableAt(s, r); at.After(last) {
@@ -336,23 +336,23 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 	if !p.refreshDataPin(s, sl, s.spec) {
 		return false
 	}
-	q := p.request(s, s.spec)
+	q := p.nodes.request(s, s.spec)
 	q.pin, q.slot, q.leaving, q.stopsFirst = sl.pin, sl, sl.old, true
 	next := cmp.Or(s.prefetchNode(sl), sl.old.Node)
 	if s.isMoving(sl) {
 		next = s.move.To
 	}
-	if i := p.pick(q, next); i >= 0 {
+	if i := p.placer.pick(q, next); i >= 0 {
 		var why string
 		switch {
 		case s.isMoving(sl):
-			why = p.targetImageWait(s, s.move.To)
-		case p.nodes[i].name == sl.old.Node && p.nodes[i].record.Cause == cluster.NodeDiskFull:
+			why = p.images.targetImageWait(s, s.move.To)
+		case p.nodes.all[i].name == sl.old.Node && p.nodes.all[i].record.Cause == cluster.NodeDiskFull:
 			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full or broken (see jaco status nodes): repair it, or move the service's data", sl.number, sl.old.Node)
-		case p.nodes[i].name == sl.old.Node:
-			why, _ = p.imageWait(s, sl.old)
+		case p.nodes.all[i].name == sl.old.Node:
+			why, _ = p.images.imageWait(s, sl.old)
 		default:
-			why = p.prefetch(s, sl, p.nodes[i].name)
+			why = p.images.prefetch(s, sl, p.nodes.all[i].name)
 		}
 		s.addReason(reasonGate, otherReason(why))
 		return why == ""
@@ -366,7 +366,7 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 func (p *pass) dependOnAllServing(s *service) {
 	for i := range s.slots {
 		for _, r := range []*cluster.Replica{s.slots[i].current, s.slots[i].old} {
-			if r != nil && p.isServing(s, r) {
+			if r != nil && p.nodes.isServing(s, r) {
 				p.dependOnServing(r)
 			}
 		}
@@ -376,7 +376,7 @@ func (p *pass) dependOnAllServing(s *service) {
 // dependOnServing makes the plan conditional on r and its node being unchanged.
 func (p *pass) dependOnServing(r *cluster.Replica) {
 	p.out.dependOn(r)
-	p.out.dependOnNode(r.Node, p.node(r.Node))
+	p.out.dependOnNode(r.Node, p.nodes.named(r.Node))
 }
 
 // finishRollout ends a rollout once no old replica is left and every slot is done. A slot is done
@@ -402,7 +402,7 @@ func (p *pass) finishRollout(s *service) {
 		case sl.current == nil:
 			return
 		}
-		ok, at := p.isStable(s, sl.current)
+		ok, at := s.isStable(sl.current, p.now)
 		if !ok {
 			if !at.IsZero() {
 				p.out.wakeAt(at)
@@ -413,6 +413,6 @@ func (p *pass) finishRollout(s *service) {
 	}
 	if away == 0 || passed > 0 {
 		ro.State = cluster.RolloutDone
-		p.finishMove(s)
+		s.finishMove(p.now)
 	}
 }

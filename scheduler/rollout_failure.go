@@ -21,16 +21,16 @@ const failureMemory = 5 * time.Minute
 // failedNodes reports, by node index, whether a replica of s failed on the node recently. It
 // returns nil if no replica did. Only replicas that still have a record are considered, and
 // replicas that were lost or stopped manually are ignored.
-func (p *pass) failedNodes(s *service) []bool {
+func (s *service) failedNodes(nodes *nodeSet, now time.Time) []bool {
 	var failed []bool
 	for _, r := range s.replicas {
-		i, known := p.nodeAt[r.Node]
+		i, known := nodes.at[r.Node]
 		if !known || r.Phase != cluster.Failed && r.Phase != cluster.Rejected || r.Stop || r.Drift || r.Succeeded() ||
-			p.now.Sub(r.FinishedAt) >= failureMemory {
+			now.Sub(r.FinishedAt) >= failureMemory {
 			continue
 		}
 		if failed == nil {
-			failed = make([]bool, len(p.nodes))
+			failed = make([]bool, len(nodes.all))
 		}
 		failed[i] = true
 	}
@@ -68,7 +68,7 @@ func (p *pass) pauseIfFailing(s *service) {
 		if r != nil && r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			continue
 		}
-		if why := cmp.Or(p.slotFailure(s, &s.slots[i]), p.imageFailure(s, &s.slots[i])); why != "" {
+		if why := cmp.Or(p.slotFailure(s, &s.slots[i]), p.images.imageFailure(s, &s.slots[i])); why != "" {
 			failed++
 			if first == "" {
 				first = why
@@ -94,18 +94,17 @@ func (p *pass) pauseIfFailing(s *service) {
 func (p *pass) rollBack(s *service, why string) {
 	a := p.accepted.Deployments[s.key.Deployment].Find(s.accepted.Revision)
 	i := slices.IndexFunc(p.in.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == a.Name })
-	if p.in.Format < cluster.FormatRelease2 || i < 0 || p.writesStatus(a.Name) {
+	if p.in.Format < cluster.FormatRelease2 || i < 0 || p.out.writesStatus(a.Name) {
 		return
 	}
 	status := p.in.Deployments[i]
-	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatRelease3 && len(p.kept[a.Name]) > 0 {
+	if a.Revision == status.Converged || !a.CanRollBack(status) || p.in.Format < cluster.FormatRelease3 && len(p.rollbacks.kept[a.Name]) > 0 {
 		return
 	}
 	status.RolledBack, status.FailedService, status.Failure = a.Revision, s.key.Service, s.key.Service+": "+why
 	status.PullCredentials = p.failedCredentials(s)
-	p.out.plan.Deployments = append(p.out.plan.Deployments, status.ForFormat(p.in.Format))
-	p.expectStatus(a.Name, &p.in.Deployments[i])
-	p.recordRollbackEvent(a, status, "")
+	p.out.status(status.ForFormat(p.in.Format))
+	p.rollbacks.recordRollbackEvent(a, status, "")
 }
 
 // blamedServices returns the services whose failure caused a rollback, each with the hash of the
@@ -137,16 +136,16 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 		if r.Phase == cluster.Unhealthy {
 			return fmt.Sprintf("slot %d on node %s is unhealthy%s", sl.number, r.Node, causeSuffix(r))
 		}
-		if ok, _ := p.isStable(s, r); !ok && s.toleratesFailures() && r.Attempt >= maxStarts && !r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+		if ok, _ := s.isStable(r, p.now); !ok && s.toleratesFailures() && r.Attempt >= maxStarts && !r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			return fmt.Sprintf("slot %d on node %s failed to start %d times", sl.number, r.Node, r.Attempt)
 		}
 		return cmp.Or(p.rolloutPortFailure(s, r), p.startTimeoutFailure(s, sl))
 	}
 	r := sl.last
-	if !p.triedInRollout(s, r) || r.RejectedForTime() || s.completed(sl) {
+	if !s.triedInRollout(r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
-	if !p.decideRestart(s, s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
+	if !s.decideRestart(s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	goal := "become healthy"
@@ -165,7 +164,7 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 // attempt would prolong the outage.
 func (p *pass) restoreFailed(s *service, r *cluster.Replica) bool {
 	return s.previous != nil && r.Phase == cluster.Failed && r.StartedAt.IsZero() && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool {
-		d := p.copyOn(u.DockerName, r.Node)
+		d := p.volumes.copyOn(u.DockerName, r.Node)
 		return u.Restores() && d != nil && d.State == cluster.VolumePlanned && d.Restored.IsZero()
 	})
 }
@@ -180,11 +179,10 @@ const progressDeadline = 15 * time.Minute
 // in progress.
 func (p *pass) startTimeoutFailure(s *service, sl *slot) string {
 	r := sl.current
-	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.isReady(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.nodes.isReady(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 		return ""
 	}
-	if at := p.deadline(r.CreatedAt, progressDeadline); p.now.Before(at) {
-		p.out.wakeAt(at)
+	if p.out.waitUntil(p.in.deadline(r.CreatedAt, progressDeadline)) {
 		return ""
 	}
 	return fmt.Sprintf("slot %d on node %s did not start within %s%s", sl.number, r.Node, progressDeadline, causeSuffix(r))
@@ -207,7 +205,7 @@ func causeSuffix(r *cluster.Replica) string {
 // triedInRollout reports whether r was an attempt of this rollout that has ended on its own: r has
 // the current spec, was created by this rollout, and was not stopped. A lost replica is not an
 // attempt, because its loss is no evidence against the spec.
-func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
+func (s *service) triedInRollout(r *cluster.Replica) bool {
 	return r != nil && !r.Stop && r.Phase.Final() && r.Phase != cluster.Lost && r.SpecHash == s.spec.SpecHash &&
 		!r.CreatedAt.Before(s.rec.Rollout.StartedAt)
 }
@@ -219,10 +217,10 @@ func (p *pass) triedInRollout(s *service, r *cluster.Replica) bool {
 func (p *pass) stopUnstableReplacements(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
-		if sl.current == nil || sl.waits || s.spec.Job && p.migrationWait(sl.current) != "" {
+		if sl.current == nil || sl.waits || s.spec.Job && p.migrations.migrationWait(sl.current) != "" {
 			continue
 		}
-		if ok, _ := p.isStable(s, sl.current); ok {
+		if ok, _ := s.isStable(sl.current, p.now); ok {
 			continue
 		}
 		if sl.old != nil || (sl.current.Phase == cluster.Unhealthy || p.rolloutPortFailure(s, sl.current) != "") && s.rollbackSpec() != nil {

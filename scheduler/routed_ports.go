@@ -26,8 +26,8 @@ func (s *service) closedPort(r *cluster.Replica) uint16 { return s.accepted.Clos
 
 // uncheckedPort returns a routed port on which the node of r has not reported yet, or 0. Only a
 // revision that has not converged waits for these reports.
-func (p *pass) uncheckedPort(s *service, r *cluster.Replica) uint16 {
-	if s.converged || p.in.Format < cluster.FormatRelease3 {
+func (s *service) uncheckedPort(r *cluster.Replica) uint16 {
+	if !s.checksPorts {
 		return 0
 	}
 	for _, port := range s.accepted.RoutedPorts(s.key.Service) {
@@ -39,16 +39,16 @@ func (p *pass) uncheckedPort(s *service, r *cluster.Replica) uint16 {
 }
 
 // portsOpen reports whether no routed port of r is closed or awaits its first check.
-func (p *pass) portsOpen(s *service, r *cluster.Replica) bool {
-	return s.closedPort(r) == 0 && p.uncheckedPort(s, r) == 0
+func (s *service) portsOpen(r *cluster.Replica) bool {
+	return s.closedPort(r) == 0 && s.uncheckedPort(r) == 0
 }
 
 // portWait describes the routed port for which a running replica is waiting, or returns "".
-func (p *pass) portWait(s *service, r *cluster.Replica) string {
+func (s *service) portWait(r *cluster.Replica) string {
 	if port := s.closedPort(r); port != 0 {
 		return fmt.Sprintf("slot %d on node %s: %s", r.Slot, r.Node, r.Ports.Describe(port))
 	}
-	if port := p.uncheckedPort(s, r); port != 0 {
+	if port := s.uncheckedPort(r); port != 0 {
 		return fmt.Sprintf("slot %d on node %s: routed port %d has not been checked yet", r.Slot, r.Node, port)
 	}
 	return ""
@@ -56,10 +56,10 @@ func (p *pass) portWait(s *service, r *cluster.Replica) string {
 
 // portWaitSuffix describes the first routed port for which s is waiting, as a suffix that starts with
 // "; ". It returns "" if there is none.
-func (p *pass) portWaitSuffix(s *service) string {
+func (s *service) portWaitSuffix() string {
 	for i := range s.slots {
-		if r := s.slots[i].current; r != nil && r.Phase.Live() && !p.portsOpen(s, r) {
-			return "; " + p.portWait(s, r)
+		if r := s.slots[i].current; r != nil && r.Phase.Live() && !s.portsOpen(r) {
+			return "; " + s.portWait(r)
 		}
 	}
 	return ""
@@ -69,16 +69,16 @@ func (p *pass) portWaitSuffix(s *service) string {
 // "". The time starts once r and all services that share its network namespace are otherwise healthy.
 func (p *pass) portFailure(s *service, r *cluster.Replica) string {
 	port := s.closedPort(r)
-	if port == 0 || !r.Serving(s.specOf(r)) || !p.isReady(r.Node) {
+	if port == 0 || !r.Serving(s.specOf(r)) || !p.nodes.isReady(r.Node) {
 		return ""
 	}
 	// A node that has just become Ready may not have reported the ports that opened in the meantime.
-	since, timeout := latest(latest(r.PortsAt, r.HealthyAt), p.node(r.Node).since), portTimeout
+	since, timeout := latest(latest(r.PortsAt, r.HealthyAt), p.nodes.named(r.Node).since), portTimeout
 	if r.Ports.Open != "" || r.Ports.Loopback != "" || r.Ports.Other != "" {
 		timeout = wrongPortTimeout
 	}
 	timeout = max(timeout, startAllowance(s.spec), r.StartPeriod)
-	for _, user := range p.networkUsers(s) {
+	for _, user := range p.services.networkUsers(s) {
 		if user.triggered() || user.spec.Job || user.spec.Mode != desired.Global && user.spec.Replicas == 0 {
 			continue
 		}
@@ -90,11 +90,10 @@ func (p *pass) portFailure(s *service, r *cluster.Replica) string {
 		}
 		since, timeout = latest(since, user.replicas[i].HealthyAt), max(timeout, startAllowance(user.spec), user.replicas[i].StartPeriod)
 	}
-	if at := p.deadline(since, timeout); p.now.Before(at) {
-		p.out.wakeAt(at)
+	if p.out.waitUntil(p.in.deadline(since, timeout)) {
 		return ""
 	}
-	return p.portWait(s, r)
+	return s.portWait(r)
 }
 
 // rolloutPortFailure is like portFailure, but returns "" for the owner of a shared network namespace.
@@ -127,7 +126,7 @@ func (p *pass) checkPorts(s *service) {
 			p.rollBack(s, why)
 		}
 		if port := s.closedPort(r); why == "" && s.converged && port != 0 && r.Ports.Dropped.Has(port) {
-			why = p.portWait(s, r)
+			why = s.portWait(r)
 		}
 		if why != "" {
 			s.addReason(reasonPort, reason{code: cluster.ServicePortClosed, text: why})

@@ -14,7 +14,7 @@ import (
 // dependent replica too, and the scheduler replaces that replica.
 
 // networkOwner returns the service whose network namespace s uses, or nil if s has its own.
-func (p *pass) networkOwner(s *service) *service {
+func (ss *serviceSet) networkOwner(s *service) *service {
 	if s.spec == nil {
 		return nil
 	}
@@ -22,20 +22,20 @@ func (p *pass) networkOwner(s *service) *service {
 	if name == "" {
 		return nil
 	}
-	return p.byKey[cluster.ServiceKey{Deployment: s.key.Deployment, Service: name}]
+	return ss.find(s.key.Deployment, name)
 }
 
 // networkUsers returns the services that use the network namespace of s.
-func (p *pass) networkUsers(s *service) []*service { return p.usersByOwner[s.key] }
+func (ss *serviceSet) networkUsers(s *service) []*service { return ss.usersByOwner[s.key] }
 
 // indexNetworkUsers builds the index of services by the owner of their network namespace.
-func (p *pass) indexNetworkUsers() {
-	for _, s := range p.services {
-		if on := p.networkOwner(s); on != nil {
-			if p.usersByOwner == nil {
-				p.usersByOwner = map[cluster.ServiceKey][]*service{}
+func (ss *serviceSet) indexNetworkUsers() {
+	for _, s := range ss.all {
+		if on := ss.networkOwner(s); on != nil {
+			if ss.usersByOwner == nil {
+				ss.usersByOwner = map[cluster.ServiceKey][]*service{}
 			}
-			p.usersByOwner[on.key] = append(p.usersByOwner[on.key], s)
+			ss.usersByOwner[on.key] = append(ss.usersByOwner[on.key], s)
 		}
 	}
 }
@@ -47,11 +47,11 @@ func (p *pass) pinSharedNetwork(s *service) {
 		return
 	}
 	for i := range s.slots {
-		if on := p.networkOwner(s); on != nil {
+		if on := p.services.networkOwner(s); on != nil {
 			p.pinToOwner(s, &s.slots[i], on)
 		}
-		for _, joiner := range p.networkUsers(s) {
-			if d := p.dataOf(joiner); d != nil && s.slots[i].pin == "" {
+		for _, joiner := range p.services.networkUsers(s) {
+			if d := p.volumes.dataOf(joiner); d != nil && s.slots[i].pin == "" {
 				s.slots[i].pin = d.Node
 			}
 		}
@@ -92,13 +92,13 @@ func (s *service) runsOn() string {
 
 // schedulingOrder returns the services in scheduling order, in which the owner of a network
 // namespace precedes the services that use it.
-func (p *pass) schedulingOrder() []*service {
-	if len(p.usersByOwner) == 0 {
-		return p.services
+func (ss *serviceSet) schedulingOrder() []*service {
+	if len(ss.usersByOwner) == 0 {
+		return ss.all
 	}
-	order := slices.Clone(p.services)
+	order := slices.Clone(ss.all)
 	slices.SortStableFunc(order, func(a, b *service) int {
-		switch joinsA, joinsB := p.networkOwner(a) != nil, p.networkOwner(b) != nil; {
+		switch joinsA, joinsB := ss.networkOwner(a) != nil, ss.networkOwner(b) != nil; {
 		case joinsA == joinsB:
 			return 0
 		case joinsA:
@@ -111,8 +111,8 @@ func (p *pass) schedulingOrder() []*service {
 
 // unblockNetworkUsers unblocks the slots that were waiting for the owner of their network
 // namespace, if this plan has just placed the owner.
-func (p *pass) unblockNetworkUsers(s *service) {
-	on := p.networkOwner(s)
+func (ss *serviceSet) unblockNetworkUsers(s *service) {
+	on := ss.networkOwner(s)
 	if on == nil || on.placed == "" {
 		return
 	}
@@ -126,10 +126,10 @@ func (p *pass) unblockNetworkUsers(s *service) {
 
 // dataOf returns the copy that determines the node of a single-replica service, or nil if the
 // service has no data.
-func (p *pass) dataOf(s *service) *volumeCopy {
-	sets := slices.Clone(p.volumes.unnamed[s.key])
+func (vp *volumePass) dataOf(s *service) *volumeCopy {
+	sets := slices.Clone(vp.unnamed[s.key])
 	for _, u := range s.usesOf(s.spec) {
-		sets = append(sets, p.volumes.copies[u.DockerName]...)
+		sets = append(sets, vp.copies[u.DockerName]...)
 	}
 	return newest(sets, (*volumeCopy).binds)
 }

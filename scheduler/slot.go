@@ -59,7 +59,7 @@ type slot struct {
 //   - A stale run is skipped.
 //   - A replica that has completed the current spec remains sl.last even if later replicas have
 //     ended, unless s is a triggered job.
-func (p *pass) classify(s *service, sl *slot) {
+func (s *service) classify(sl *slot, nodes *nodeSet) {
 	for _, r := range sl.replicas {
 		switch {
 		case r.Phase.Final():
@@ -68,10 +68,10 @@ func (p *pass) classify(s *service, sl *slot) {
 			}
 		case r.Stop:
 			sl.stopping++
-		case r.SpecHash == s.spec.SpecHash && !s.outdated(r) && !s.isMoveSource(sl, r) && !p.misplaced(s, sl, r):
-			sl.current = p.keepBetter(s, sl, sl.current, r)
+		case r.SpecHash == s.spec.SpecHash && !s.outdated(r) && !s.isMoveSource(sl, r) && !s.misplaced(sl, r, nodes):
+			sl.current = s.keepBetter(sl, sl.current, r, nodes)
 		default:
-			sl.old = p.keepBetter(s, sl, sl.old, r)
+			sl.old = s.keepBetter(sl, sl.old, r, nodes)
 		}
 	}
 }
@@ -79,11 +79,11 @@ func (p *pass) classify(s *service, sl *slot) {
 // keepBetter chooses between two replicas of a slot, and adds the rejected replica to sl.extra. It
 // returns the older replica (the parameter a), unless only the newer replica is serving. If the
 // older replica is nil, it returns the newer replica.
-func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.Replica {
+func (s *service) keepBetter(sl *slot, a, b *cluster.Replica, nodes *nodeSet) *cluster.Replica {
 	if a == nil {
 		return b
 	}
-	if !p.isServing(s, a) && p.isServing(s, b) {
+	if !nodes.isServing(s, a) && nodes.isServing(s, b) {
 		a, b = b, a
 	}
 	sl.extra = append(sl.extra, b)
@@ -93,20 +93,20 @@ func (p *pass) keepBetter(s *service, sl *slot, a, b *cluster.Replica) *cluster.
 // misplaced reports whether r must be replaced because it is on the wrong node. A replica with data
 // is misplaced only if its node is being removed, or if the slot's data is on another node.
 // Placement rules never move a replica off an unresponsive node.
-func (p *pass) misplaced(s *service, sl *slot, r *cluster.Replica) bool {
-	if sl.pin == "" && !s.onDisruptedNode && p.request(s, s.spec).eligible == nil {
+func (s *service) misplaced(sl *slot, r *cluster.Replica, nodes *nodeSet) bool {
+	if sl.pin == "" && !s.onDisruptedNode && nodes.request(s, s.spec).eligible == nil {
 		return false
 	}
-	i, known := p.nodeAt[r.Node]
+	i, known := nodes.at[r.Node]
 	switch {
 	case !known:
 		return false
-	case sl.home == nil && p.nodes[i].status.keepsReplicas() && (sl.path.path != "" || sl.path.wait.text != ""):
+	case sl.home == nil && nodes.all[i].status.keepsReplicas() && (sl.path.path != "" || sl.path.wait.text != ""):
 		return !sl.waits && sl.pin != r.Node
-	case !p.nodes[i].status.keepsReplicas() || hasVolume(s.spec) || sl.home != nil:
-		return p.nodes[i].status == nodeLeaving || sl.home != nil && sl.home.PinsService() && sl.home.Node != r.Node
+	case !nodes.all[i].status.keepsReplicas() || hasVolume(s.spec) || sl.home != nil:
+		return nodes.all[i].status == nodeLeaving || sl.home != nil && sl.home.PinsService() && sl.home.Node != r.Node
 	}
-	return sl.pin != "" && sl.pin != r.Node || !p.isEligible(s, i) || p.replacedByDrain(s, sl, r)
+	return sl.pin != "" && sl.pin != r.Node || !nodes.isEligible(s, i) || s.replacedByDrain(sl, r, nodes)
 }
 
 // hasVolume reports whether spec mounts a named volume.
@@ -119,22 +119,22 @@ func hasVolume(spec *desired.Service) bool {
 // chooseSlots divides the existing slots of s into wanted and surplus slots, and adds missing ones.
 // It then pins each wanted slot and classifies its replicas.
 func (p *pass) chooseSlots(s *service) {
-	p.readMove(s)
+	s.readMove()
 	groups := groupSlots(s.replicas, s.spec.Replicas)
 	switch {
 	case s.spec.Mode == desired.Global:
-		p.chooseGlobal(s, groups)
+		s.chooseGlobal(groups, p.nodes)
 	case p.volumes.hasRecords && s.ownsData():
 		p.chooseByData(s, groups)
 	default:
-		p.chooseReplicated(s, groups)
+		s.chooseReplicated(groups, p.nodes)
 	}
 	p.pinSlotsToData(s)
 	p.pinSharedNetwork(s)
 	for i := range s.slots {
 		p.paths.pin(s, &s.slots[i])
 		s.slots[i].dataRecord = p.dataRecordOf(s, &s.slots[i])
-		p.classify(s, &s.slots[i])
+		s.classify(&s.slots[i], p.nodes)
 	}
 }
 
@@ -169,23 +169,23 @@ func (s *service) rollbackSpec() *desired.Service {
 // and up. Nearly all services are steady nearly all the time, which keeps a pass over a large
 // cluster cheap.
 func (p *pass) steady(s *service) bool {
-	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
+	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.mesh.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||
 		s.rec.Rollout.State == cluster.RolloutProgressing || s.rec.Rollout.State == cluster.RolloutPaused ||
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {
 		return false
 	}
-	if !p.volumesInPlace(s) || !p.paths.inPlace(s) || p.networkOwner(s) != nil || len(p.networkUsers(s)) > 0 || !s.restartRecorded() {
+	if !p.volumes.volumesInPlace(s) || !p.paths.inPlace(s) || p.services.networkOwner(s) != nil || len(p.services.networkUsers(s)) > 0 || !s.restartRecorded() {
 		return false
 	}
-	admitted := p.eligibleNodes(s.spec)
+	admitted := p.nodes.eligibleNodes(s.spec)
 	for i, r := range s.replicas {
 		switch {
 		case r.Stop, r.SpecHash != s.spec.SpecHash, s.outdated(r), !s.healthy(r),
 			i > 0 && s.replicas[i-1].Slot == r.Slot:
 			return false
 		case admitted != nil:
-			if at, known := p.nodeAt[r.Node]; !known || !admitted[at] {
+			if at, known := p.nodes.at[r.Node]; !known || !admitted[at] {
 				return false
 			}
 		}
@@ -216,14 +216,14 @@ func groupSlots(replicas []*cluster.Replica, want int) []slot {
 // chooseReplicated selects the slots of a replicated service. When scaling down, it keeps the
 // healthiest slots and prefers lower numbers. When scaling up, it adds the lowest free numbers.
 // Slots are never renumbered.
-func (p *pass) chooseReplicated(s *service, groups []slot) {
+func (s *service) chooseReplicated(groups []slot, nodes *nodeSet) {
 	want := max(s.spec.Replicas, 0)
 	if len(groups) > want {
 		order := make([]int, len(groups))
 		for i := range order {
 			order[i] = i
 		}
-		slices.SortStableFunc(order, func(a, b int) int { return p.compareForScaleDown(s, &groups[a], &groups[b]) })
+		slices.SortStableFunc(order, func(a, b int) int { return s.compareForScaleDown(&groups[a], &groups[b], nodes) })
 		keep := make([]bool, len(groups))
 		for _, i := range order[:want] {
 			keep[i] = true
@@ -257,8 +257,8 @@ func (s *service) fillUp(kept []slot) {
 // compareForScaleDown orders slots for scaling down, which removes slots from the end of the order.
 // If the service has volumes and all replicas of both slots have ended, the slot that ended later
 // sorts first. The other slot is only a record left from an earlier scale-down.
-func (p *pass) compareForScaleDown(s *service, a, b *slot) int {
-	x, y := p.scaleDownRank(s, a), p.scaleDownRank(s, b)
+func (s *service) compareForScaleDown(a, b *slot, nodes *nodeSet) int {
+	x, y := s.scaleDownRank(a, nodes), s.scaleDownRank(b, nodes)
 	if x == onlyRecords && y == onlyRecords && hasVolume(s.spec) {
 		return endedAt(b).Compare(endedAt(a))
 	}
@@ -273,16 +273,16 @@ const onlyRecords = 3
 
 // scaleDownRank ranks a slot by its best replica; lower is better. A slot ranks last if its
 // replicas are stopping on a node that is not Ready, because those replicas may never end.
-func (p *pass) scaleDownRank(s *service, sl *slot) int {
+func (s *service) scaleDownRank(sl *slot, nodes *nodeSet) int {
 	worth := onlyRecords + 1
 	for _, r := range sl.replicas {
 		switch {
 		case r.Phase.Final():
 			worth = min(worth, onlyRecords)
-		case r.Stop && p.isReady(r.Node):
+		case r.Stop && nodes.isReady(r.Node):
 			worth = min(worth, 2)
 		case r.Stop:
-		case p.isServing(s, r):
+		case nodes.isServing(s, r):
 			return 0
 		default:
 			worth = min(worth, 1)
@@ -311,17 +311,17 @@ func freeNumbers(groups []slot) func() int {
 // keeps its slot, but no slot is added there. A Down node keeps its slot only if the service has a
 // volume, or is a job that has completed there. If a node has several slots, a slot with a running
 // replica is preferred.
-func (p *pass) chooseGlobal(s *service, groups []slot) {
-	taken := make(map[string]bool, len(p.nodes))
-	ending := p.endingGlobals(s, groups)
+func (s *service) chooseGlobal(groups []slot, nodes *nodeSet) {
+	taken := make(map[string]bool, len(nodes.all))
+	ending := s.endingGlobals(groups, nodes)
 	for _, running := range []bool{true, false} {
 		for _, g := range groups {
 			node, runs := slotNode(g.replicas)
 			if runs != running {
 				continue
 			}
-			i, known := p.nodeAt[node]
-			if !known || taken[node] || ending[g.number] || !p.keepsGlobal(s, i) && !p.remembersJob(s, i, g.replicas) {
+			i, known := nodes.at[node]
+			if !known || taken[node] || ending[g.number] || !s.keepsGlobal(i, nodes) && !s.remembersJob(i, g.replicas, nodes) {
 				s.surplus = append(s.surplus, g)
 				continue
 			}
@@ -330,9 +330,9 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 		}
 	}
 	numbers := freeNumbers(groups)
-	for i := range p.nodes {
-		n := &p.nodes[i]
-		if n.takesGlobal() && !taken[n.name] && p.isEligible(s, i) {
+	for i := range nodes.all {
+		n := &nodes.all[i]
+		if n.takesGlobal() && !taken[n.name] && nodes.isEligible(s, i) {
 			s.slots = append(s.slots, slot{number: numbers(), pin: n.name})
 		}
 	}
@@ -340,10 +340,10 @@ func (p *pass) chooseGlobal(s *service, groups []slot) {
 }
 
 // keepsGlobal reports whether the i-th node keeps its existing slot of the global service s.
-func (p *pass) keepsGlobal(s *service, i int) bool {
-	switch n := &p.nodes[i]; n.status {
+func (s *service) keepsGlobal(i int, nodes *nodeSet) bool {
+	switch n := &nodes.all[i]; n.status {
 	case nodeActive, nodePaused, nodeDraining:
-		return p.isEligible(s, i)
+		return nodes.isEligible(s, i)
 	case nodeUnresponsive:
 		return true
 	case nodeGone:
@@ -373,12 +373,12 @@ func (s *service) healthy(r *cluster.Replica) bool {
 
 // isStable reports whether r is healthy and has been for its monitoring period. If r is healthy,
 // the second result is the time at which that period ends.
-func (p *pass) isStable(s *service, r *cluster.Replica) (ok bool, at time.Time) {
-	if !s.healthy(r) || p.uncheckedPort(s, r) != 0 || s.spec.Job { // a job is never stable; it must complete
+func (s *service) isStable(r *cluster.Replica, now time.Time) (ok bool, at time.Time) {
+	if !s.healthy(r) || s.uncheckedPort(r) != 0 || s.spec.Job { // a job is never stable; it must complete
 		return false, time.Time{}
 	}
 	at = stableAt(s, r)
-	return !p.now.Before(at), at
+	return !now.Before(at), at
 }
 
 // stableAt returns the time at which a healthy replica of the current spec becomes stable.

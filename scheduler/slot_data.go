@@ -18,7 +18,7 @@ func (s *service) ownsData() bool {
 // records left.
 func (p *pass) chooseByData(s *service, groups []slot) {
 	want := max(s.spec.Replicas, 0)
-	last := p.lastData(s)
+	last := p.volumes.lastData(s)
 	for number := range want {
 		if number++; last[number] != nil && !slices.ContainsFunc(groups, func(g slot) bool { return g.number == number }) {
 			groups = append(groups, slot{number: number})
@@ -40,19 +40,19 @@ func (p *pass) chooseByData(s *service, groups []slot) {
 }
 
 // lastData returns the copy that each slot of s used last, by slot number.
-func (p *pass) lastData(s *service) map[int]*volumeCopy {
+func (vp *volumePass) lastData(s *service) map[int]*volumeCopy {
 	last := map[int]*volumeCopy{}
 	note := func(sets []*volumeCopy) {
 		for _, d := range sets {
-			if d.HasData && d.PinsService() && p.owns(s, d) && (last[d.Slot] == nil || d.UsedAt.After(last[d.Slot].UsedAt)) {
+			if d.HasData && d.PinsService() && s.owns(d) && (last[d.Slot] == nil || d.UsedAt.After(last[d.Slot].UsedAt)) {
 				last[d.Slot] = d
 			}
 		}
 	}
 	for _, u := range s.usesOf(s.spec) {
-		note(p.volumes.copies[u.DockerName])
+		note(vp.copies[u.DockerName])
 	}
-	note(p.volumes.unnamed[s.key])
+	note(vp.unnamed[s.key])
 	return last
 }
 
@@ -69,7 +69,7 @@ const (
 func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
 	begun, stopped, serves := d != nil, len(sl.replicas) > 0, false
 	for _, r := range sl.replicas {
-		n := p.node(r.Node)
+		n := p.nodes.named(r.Node)
 		begun = begun || !r.StartedAt.IsZero()
 		stopped = stopped && r.Stop
 		serves = serves || !r.Stop && n != nil && n.status != nodeGone

@@ -57,9 +57,9 @@ func (d *timestampCorrector) correct(replicas []cluster.Replica, now time.Time) 
 // rolloutStartTime returns the start time for a rollout that this plan begins. A rollout recognises
 // its own replicas by their creation times. The start time is therefore later than every existing
 // timestamp, but no later than the time that the log will assign to this plan.
-func (p *pass) rolloutStartTime() time.Time {
-	if p.now.After(p.in.Logged) {
-		return p.now
+func (in *Input) rolloutStartTime() time.Time {
+	if in.Now.After(in.Logged) {
+		return in.Now
 	}
-	return p.in.Logged.Add(time.Nanosecond)
+	return in.Logged.Add(time.Nanosecond)
 }

@@ -32,16 +32,16 @@ func spreadLabels(pl desired.Placement) []string {
 
 // topology returns the topology for a placement. Services with the same labels share the cached
 // result.
-func (p *pass) topology(pl desired.Placement) *topology {
+func (ns *nodeSet) topology(pl desired.Placement) *topology {
 	labels := spreadLabels(pl)
 	var key strings.Builder
 	for _, label := range labels {
 		key.WriteString(strconv.Quote(label))
 	}
-	t := p.topologies[key.String()]
+	t := ns.topologies[key.String()]
 	if t == nil {
-		t = newTopology(p.nodes, labels)
-		p.topologies[key.String()] = t
+		t = newTopology(ns.all, labels)
+		ns.topologies[key.String()] = t
 	}
 	return t
 }

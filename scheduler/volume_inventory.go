@@ -21,7 +21,7 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 	case slices.ContainsFunc(sl.replicas, active):
 		return ""
 	case d.State == cluster.VolumePlanned:
-		return p.inventoryWait(d.DockerName)
+		return p.volumes.inventoryWait(d.DockerName)
 	case !d.UsedAt.IsZero():
 		return ""
 	case p.volumes.unreportedReady != "":
@@ -29,7 +29,7 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica record shows which copy the slot used
 		return ""
 	}
-	for _, o := range p.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.volumeCopies(d.DockerName) {
 		if slices.Contains(slices.Collect(maps.Values(allotted)), o) {
 			continue
 		}
@@ -44,10 +44,10 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 
 // inventoryWait returns a reason to wait if a member has not reported its volumes yet and so might
 // have the volume. It returns "" if all members have reported.
-func (p *pass) inventoryWait(engine string) string {
-	if p.volumes.unreported == "" {
+func (vp *volumePass) inventoryWait(engine string) string {
+	if vp.unreported == "" {
 		return ""
 	}
 	return fmt.Sprintf("volume %s may be on node %s, which has not reported its volumes yet; start Docker on that node, or remove the node",
-		engine, p.volumes.unreported)
+		engine, vp.unreported)
 }

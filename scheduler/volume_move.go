@@ -42,8 +42,8 @@ type volumeMove struct {
 }
 
 // moveTargetOf returns the copy on another node into which a move is copying d, or nil.
-func (p *pass) moveTargetOf(d *volumeCopy) *volumeCopy {
-	for _, c := range p.volumeCopies(d.DockerName) {
+func (vp *volumePass) moveTargetOf(d *volumeCopy) *volumeCopy {
+	for _, c := range vp.volumeCopies(d.DockerName) {
 		if c.IsFollowing() && c.Source == d.Node {
 			return c
 		}
@@ -59,9 +59,9 @@ func (d *volumeCopy) inFinalPass() bool {
 
 // finalPassReason returns the reason for a slot to wait if a move is making its final copy pass
 // from any of the given copies. Otherwise it returns the zero reason.
-func (p *pass) finalPassReason(homes []*volumeCopy) reason {
+func (vp *volumePass) finalPassReason(homes []*volumeCopy) reason {
 	for _, d := range homes {
-		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
+		if c := vp.moveTargetOf(d); c != nil && c.inFinalPass() {
 			return movingReason(d.DockerName, c.Node, progressFinalPass)
 		}
 	}
@@ -88,7 +88,7 @@ func (p *pass) finishVolumeMoves() {
 	}
 	unfinished := map[uint64]bool{}
 	var following []*volumeCopy
-	for _, d := range p.allCopies() {
+	for _, d := range p.volumes.allCopies() {
 		if !d.IsFollowing() {
 			continue
 		}
@@ -99,12 +99,12 @@ func (p *pass) finishVolumeMoves() {
 		switch {
 		case !unfinished[d.Generation]:
 			d.State, d.HasData, d.UsedAt, d.changed = cluster.VolumePresent, true, p.now, true
-			if source := p.onNode(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
+			if source := p.volumes.onNode(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
 				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
 			}
 			p.inheritLineage(d, p.now)
 			d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation}
-		case !p.wantsCopy(d) || !p.hasSource(d):
+		case !p.wantsCopy(d) || !p.volumes.hasSource(d):
 			d.VolumeCopy, d.changed = cluster.VolumeCopy{Generation: d.Generation}, true
 		}
 	}
@@ -114,7 +114,7 @@ func (p *pass) finishVolumeMoves() {
 // inheritLineage records that the target copy of a move continues the write history of its source.
 // The parameter completed is the time at which the final copy pass ended, or zero before then.
 func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
-	if source := p.onNode(c.DockerName, c.Source); source != nil {
+	if source := p.volumes.onNode(c.DockerName, c.Source); source != nil {
 		p.setLineage(c, cluster.Lineage{
 			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.DockerName), AsOf: completed, Branch: source.Branch, Path: source.Path,
 		})
@@ -122,9 +122,9 @@ func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
 }
 
 // allCopies returns all copies of all volumes, including unnamed ones, sorted by node and name.
-func (p *pass) allCopies() []*volumeCopy {
+func (vp *volumePass) allCopies() []*volumeCopy {
 	var all []*volumeCopy
-	for _, sets := range p.volumes.copies {
+	for _, sets := range vp.copies {
 		all = append(all, sets...)
 	}
 	slices.SortFunc(all, compareCopyKeys)
@@ -132,15 +132,15 @@ func (p *pass) allCopies() []*volumeCopy {
 }
 
 // hasSource reports whether the source of the move target c is still a usable copy.
-func (p *pass) hasSource(c *volumeCopy) bool {
-	d := p.onNode(c.DockerName, c.Source)
+func (vp *volumePass) hasSource(c *volumeCopy) bool {
+	d := vp.onNode(c.DockerName, c.Source)
 	return d != nil && d.PinsService()
 }
 
 // wantsCopy reports whether x-jaco-node still names the node of the move target c.
 func (p *pass) wantsCopy(c *volumeCopy) bool {
-	for _, s := range p.services {
-		if s.spec == nil || c.Unnamed() && !p.owns(s, c) {
+	for _, s := range p.services.all {
+		if s.spec == nil || c.Unnamed() && !s.owns(c) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Node == c.Node && (c.Unnamed() || u.DockerName == c.DockerName) }) {
@@ -180,7 +180,9 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 		}
 		moves = slices.DeleteFunc(moves, func(o *volumeMove) bool {
 			shares := slices.ContainsFunc(o.sources, func(d *volumeCopy) bool { return slices.Contains(m.sources, d) })
-			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.networkOwner(other) == s || p.networkOwner(s) == other }) {
+			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool {
+				return p.services.networkOwner(other) == s || p.services.networkOwner(s) == other
+			}) {
 				return false
 			}
 			for _, d := range o.sources {
@@ -196,7 +198,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	for _, m := range moves {
 		slices.SortFunc(m.sources, compareCopyKeys)
 		for _, d := range m.sources {
-			m.targets = append(m.targets, p.onNode(d.DockerName, m.to))
+			m.targets = append(m.targets, p.volumes.onNode(d.DockerName, m.to))
 		}
 	}
 	return moves
@@ -211,7 +213,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 			continue
 		}
 		m.to = u.Node
-		if d := p.copyUsedBy(s, u.DockerName); d != nil && d.Node != u.Node && d.State == cluster.VolumePresent {
+		if d := p.volumes.copyUsedBy(s, u.DockerName); d != nil && d.Node != u.Node && d.State == cluster.VolumePresent {
 			m.sources = append(m.sources, d)
 		}
 	}
@@ -232,7 +234,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 }
 
 // copyUsedBy returns the copy of a volume that s uses, or nil if there is none.
-func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
+func (vp *volumePass) copyUsedBy(s *service, engine string) *volumeCopy {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
 			if d.DockerName == engine {
@@ -240,12 +242,12 @@ func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
 			}
 		}
 	}
-	return newest(p.volumes.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
+	return newest(vp.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
 }
 
 // onNode returns a node's copy of a volume, or nil.
-func (p *pass) onNode(engine, node string) *volumeCopy {
-	return copyOnNode(p.volumeCopies(engine), node)
+func (vp *volumePass) onNode(engine, node string) *volumeCopy {
+	return copyOnNode(vp.volumeCopies(engine), node)
 }
 
 // reportProgress adds a reason with the progress of the move to each of its services.
@@ -272,7 +274,7 @@ func movingReason(volume, node, progress string) reason {
 // volumeMoveBlocker returns the problem that prevents the move from starting, or "" if there is
 // none.
 func (p *pass) volumeMoveBlocker(m *volumeMove) string {
-	to := p.node(m.to)
+	to := p.nodes.named(m.to)
 	switch {
 	case p.in.Format < cluster.FormatRelease2:
 		return "not all nodes run a version of jacod that can copy volumes (see jaco status nodes)"
@@ -296,12 +298,12 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 		}
 	}
 	for _, s := range m.services {
-		companions := p.networkUsers(s)
-		if on := p.networkOwner(s); on != nil {
+		companions := p.services.networkUsers(s)
+		if on := p.services.networkOwner(s); on != nil {
 			companions = append(slices.Clone(companions), on)
 		}
 		for _, o := range companions {
-			if d := p.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
+			if d := p.volumes.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
 				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too", o.key.Service, d.DockerName, m.to)
 			}
 		}
@@ -327,7 +329,7 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 
 // otherWriter returns a running service that writes to d but is not part of the move, or nil.
 func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if slices.Contains(m.services, s) || s.runsCommands() || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
 		}
@@ -397,7 +399,7 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 	}
 	all := len(m.targets)
 	switch {
-	case last == all && p.isReady(m.to) && p.now.Before(since.Add(finalPassTimeout)):
+	case last == all && p.nodes.isReady(m.to) && p.now.Before(since.Add(finalPassTimeout)):
 		p.out.wakeAt(since.Add(finalPassTimeout))
 		m.reportProgress(progressFinalPass)
 	case last > 0:
@@ -406,8 +408,8 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 	case slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" }):
 		i := slices.IndexFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" })
 		m.reportStuck(m.targets[i].Problem + "; retrying")
-	case !p.isReady(m.to):
-		m.reportStuck("that node is " + p.node(m.to).stateText())
+	case !p.nodes.isReady(m.to):
+		m.reportStuck("that node is " + p.nodes.named(m.to).stateText())
 	case ready < all:
 		m.reportProgress(progressCopying)
 	default:
@@ -424,16 +426,16 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 // targetNodeBlocker returns why the target node cannot run the services of a move, or "" if the
 // node can run them.
 func (p *pass) targetNodeBlocker(m *volumeMove) string {
-	at := p.nodeAt[m.to]
+	at := p.nodes.at[m.to]
 	for _, s := range m.services {
-		q := p.request(s, s.spec)
+		q := p.nodes.request(s, s.spec)
 		if q.eligible != nil && !q.eligible[at] {
-			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s", s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes[at]), 1))
+			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s", s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1))
 		}
-		if r := capacityRefusal(q, &p.nodes[at]); r.kind != fits {
+		if r := capacityRefusal(q, &p.nodes.all[at]); r.kind != fits {
 			return fmt.Sprintf("service %s does not fit on that node, which %s", s.key.Service, describeRefusal(s.spec, r, 1))
 		}
-		if why := p.targetImageWait(s, m.to); why != "" {
+		if why := p.images.targetImageWait(s, m.to); why != "" {
 			return why
 		}
 	}
@@ -449,7 +451,7 @@ func (p *pass) startFinalPass(m *volumeMove) {
 	for _, s := range m.services {
 		for i := range s.slots {
 			if sl := &s.slots[i]; sl.home != nil {
-				sl.waits, sl.why = true, p.finalPassReason(sl.data)
+				sl.waits, sl.why = true, p.volumes.finalPassReason(sl.data)
 			}
 		}
 	}

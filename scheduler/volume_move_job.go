@@ -13,7 +13,7 @@ import (
 // job ends. No new run starts meanwhile, because overlapping runs could postpone the move
 // indefinitely.
 func (p *pass) moveWaitsForJob(m *volumeMove) bool {
-	run := cmp.Or(p.runUsing(m.sources), p.migrationUsing(m.services))
+	run := cmp.Or(p.runUsing(m.sources), p.migrations.migrationUsing(m.services))
 	if run == nil {
 		return false
 	}
@@ -31,7 +31,7 @@ func (p *pass) moveWaitsForJob(m *volumeMove) bool {
 
 // runUsing returns an unfinished run of a job that mounts one of the volumes, or nil.
 func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		for _, r := range s.replicas {
 			spec := s.likelySpecOf(r)
 			if !active(r) || r.Due.IsZero() && (spec == nil || !spec.Job) {
@@ -39,7 +39,7 @@ func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
 			}
 			engines := p.in.View.EngineVolumes(r)
 			if slices.ContainsFunc(sets, func(d *volumeCopy) bool {
-				return d.Node == r.Node && (slices.Contains(engines, d.DockerName) || d.Unnamed() && p.owns(s, d))
+				return d.Node == r.Node && (slices.Contains(engines, d.DockerName) || d.Unnamed() && s.owns(d))
 			}) {
 				return r
 			}
@@ -49,10 +49,10 @@ func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
 }
 
 // migrationUsing returns an unfinished migration that works with one of the services, or nil.
-func (p *pass) migrationUsing(services []*service) *cluster.Replica {
+func (ms *migrations) migrationUsing(services []*service) *cluster.Replica {
 	for _, s := range services {
-		for _, m := range p.migrations[s.key.Deployment] {
-			if slices.Contains(m.uses, s.key.Service) && p.isReady(m.run.Node) {
+		for _, m := range ms.running[s.key.Deployment] {
+			if slices.Contains(m.uses, s.key.Service) && ms.nodes.isReady(m.run.Node) {
 				return m.run
 			}
 		}

@@ -38,7 +38,7 @@ func (p *pass) pinSlotsToData(s *service) {
 		for at, u := range uses {
 			d := allotted[at][sl.number]
 			if global {
-				d = p.copyOn(u.DockerName, sl.pin)
+				d = p.volumes.copyOn(u.DockerName, sl.pin)
 			}
 			missing = cmp.Or(missing, p.switchWait(s, u, d))
 			if d != nil && !d.isVacant() {
@@ -50,7 +50,7 @@ func (p *pass) pinSlotsToData(s *service) {
 				missing = p.uncertainCopyWait(sl, d, allotted[at], u.Home == "")
 			}
 		}
-		if d := p.unnamedCopyOf(s, spec, sl); d != nil {
+		if d := p.volumes.unnamedCopyOf(s, spec, sl); d != nil {
 			homes = append(homes, d)
 			if missing == "" && !global {
 				missing = p.uncertainCopyWait(sl, d, nil, true)
@@ -73,7 +73,7 @@ func (p *pass) pinSlotsToData(s *service) {
 // is failing over from that node, its x-jaco-node is ignored until the node is Ready again.
 func (p *pass) namedNode(uses []volumeUse) string {
 	for _, u := range uses {
-		if u.Node != "" && (p.isReady(u.Node) || p.lostCopy(u.DockerName) == nil) {
+		if u.Node != "" && (p.nodes.isReady(u.Node) || p.volumes.lostCopy(u.DockerName) == nil) {
 			return u.Node
 		}
 	}
@@ -82,8 +82,8 @@ func (p *pass) namedNode(uses []volumeUse) string {
 
 // volumesInPlace reports whether every replica of s has its volumes, and runs on the node that
 // x-jaco-home or x-jaco-node names.
-func (p *pass) volumesInPlace(s *service) bool {
-	if len(p.volumes.copies) == 0 {
+func (vp *volumePass) volumesInPlace(s *service) bool {
+	if len(vp.copies) == 0 {
 		return true
 	}
 	for _, u := range s.usesOf(s.spec) {
@@ -91,7 +91,7 @@ func (p *pass) volumesInPlace(s *service) bool {
 			if !u.shared && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
 				return false // two replicas share a copy, which the spec no longer allows
 			}
-			if d := p.copyOn(u.DockerName, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
+			if d := vp.copyOn(u.DockerName, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
 				return false
 			}
 		}
@@ -113,13 +113,13 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 			sl.why = volumeReason(p.unavailableReason(d))
 		}
 	}
-	if why := p.finalPassReason(homes); why.text != "" {
+	if why := p.volumes.finalPassReason(homes); why.text != "" {
 		sl.why = why
 	}
 	for _, r := range sl.replicas {
 		sl.ranOnHome = sl.ranOnHome || r.Node == home.Node && !neverRan(r)
 	}
-	sl.ranOnHome = sl.ranOnHome || p.owns(s, home)
+	sl.ranOnHome = sl.ranOnHome || s.owns(home)
 }
 
 // assignCopies assigns the copies of a volume to the slots of s, and returns the copies by slot
@@ -128,14 +128,14 @@ func (p *pass) pinToCopies(s *service, sl *slot, homes []*volumeCopy) {
 // considered.
 func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 	var sets []*volumeCopy
-	failingOver := p.lostCopy(u.DockerName) != nil // during a failover, only the replacement copy is considered
+	failingOver := p.volumes.lostCopy(u.DockerName) != nil // during a failover, only the replacement copy is considered
 	for _, d := range p.volumes.copies[u.DockerName] {
 		if d.binds() && (u.Home == "" || u.Home == d.Node) && (!failingOver || d.State == cluster.VolumePlanned) {
 			sets = append(sets, d)
 		}
 	}
 	if u.Home != "" && len(sets) == 0 {
-		d := p.copyOn(u.DockerName, u.Home)
+		d := p.volumes.copyOn(u.DockerName, u.Home)
 		if d != nil && d.State == cluster.VolumeSuperseded {
 			p.revive(d)
 		}
@@ -168,12 +168,12 @@ func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 	}
 	for i := range s.slots { // then, the node of the slot's current or last replica
 		sl := &s.slots[i]
-		take(sl, copyOnNode(sets, p.lastNode(s, sl)))
+		take(sl, copyOnNode(sets, p.volumes.lastNode(s, sl)))
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
 		take(sl, newest(sets, func(d *volumeCopy) bool {
-			return d.Slot == sl.number && d.PinsService() && p.owns(s, d) && !taken[d]
+			return d.Slot == sl.number && d.PinsService() && s.owns(d) && !taken[d]
 		}))
 	}
 	for i := range s.slots {
@@ -191,16 +191,16 @@ func (p *pass) assignCopies(s *service, u volumeUse) map[int]*volumeCopy {
 }
 
 // owns reports whether s was the last service to use d.
-func (p *pass) owns(s *service, d *volumeCopy) bool {
+func (s *service) owns(d *volumeCopy) bool {
 	return d.Service == s.key.Service && d.Deployment == s.key.Deployment
 }
 
 // lastNode returns the node on which a replica of the slot has volumes or last had them, or "". If
 // the log has volume records, replicas with an unknown spec are ignored.
-func (p *pass) lastNode(s *service, sl *slot) string {
+func (vp *volumePass) lastNode(s *service, sl *slot) string {
 	node := ""
 	for _, r := range sl.replicas {
-		if p.volumes.hasRecords && s.specOf(r) == nil {
+		if vp.hasRecords && s.specOf(r) == nil {
 			continue
 		}
 		if !neverRan(r) && len(s.usesOf(s.likelySpecOf(r))) > 0 {
@@ -237,8 +237,8 @@ func newest(sets []*volumeCopy, qualifies func(*volumeCopy) bool) *volumeCopy {
 // unnamedCopyOf returns the slot's copy of an unnamed volume, or nil. A volume is ignored if the
 // spec now has another mount at the volume's path. The copy on the node of the slot's latest
 // replica is preferred; otherwise the result is the newest copy.
-func (p *pass) unnamedCopyOf(s *service, spec *desired.Service, sl *slot) *volumeCopy {
-	sets := p.volumes.unnamed[s.key]
+func (vp *volumePass) unnamedCopyOf(s *service, spec *desired.Service, sl *slot) *volumeCopy {
+	sets := vp.unnamed[s.key]
 	if sets == nil {
 		return nil
 	}
@@ -269,15 +269,15 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run", u.DockerName, u.DockerName)
 	case u.Home != "":
 		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
-	case u.Node != "" && p.node(u.Node) == nil:
+	case u.Node != "" && p.nodes.named(u.Node) == nil:
 		return fmt.Sprintf("volume %s cannot be created on node %s, which is not a cluster member; correct x-jaco-node", u.DockerName, u.Node)
 	case p.volumes.unreported != "":
-		return p.inventoryWait(u.DockerName)
+		return p.volumes.inventoryWait(u.DockerName)
 	}
 	if why := p.renameWait(s, u); why != "" {
 		return why
 	}
-	if u.From != "" && !u.Restores() && p.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
+	if u.From != "" && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
 		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
 			u.DockerName, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
 	}
@@ -291,10 +291,10 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 			continue
 		}
 		d := p.lastUsed(l)
-		if d == nil || p.node(d.Node) == nil && (l.Uncertain || u.Restores()) {
+		if d == nil || p.nodes.named(d.Node) == nil && (l.Uncertain || u.Restores()) {
 			continue
 		}
-		if slices.ContainsFunc(p.family(u.DockerName), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
+		if slices.ContainsFunc(p.volumes.family(u.DockerName), func(own *volumeCopy) bool { return own.Written && own.UsedAt.After(d.UsedAt) }) {
 			continue // the deployment has run on its own data since the rename
 		}
 		if u.Restores() && desired.BaseVolume(d.DockerName) == desired.BaseVolume(u.DockerName) {
@@ -302,7 +302,7 @@ func (p *pass) renameWait(s *service, u volumeUse) string {
 		}
 		l.DockerName = d.DockerName
 		where := "the data is on node " + d.Node
-		if p.node(d.Node) == nil {
+		if p.nodes.named(d.Node) == nil {
 			where += ", which is no longer a cluster member"
 		} else if !d.UsedAt.IsZero() {
 			where += ", last used " + timestamp(d.UsedAt)
@@ -347,11 +347,11 @@ func (p *pass) stopWriters(s *service) {
 	for i := range s.slots {
 		sl := &s.slots[i]
 		p.stopCancelledRestore(s, sl)
-		n := p.node(sl.pin)
+		n := p.nodes.named(sl.pin)
 		if !sl.waits || sl.home == nil && sl.path.path == "" || n == nil {
 			continue
 		}
-		why := p.finalPassReason(sl.data).text
+		why := p.volumes.finalPassReason(sl.data).text
 		if why == "" && n.status == nodeLeaving {
 			why = "the node is being removed, and the replica's data stays there"
 		}
@@ -369,17 +369,17 @@ func (p *pass) stopWriters(s *service) {
 // reportPlacementConflict adds a reason to s if a slot's data is on a node that the service's
 // placement rules exclude.
 func (p *pass) reportPlacementConflict(s *service) {
-	q := p.request(s, s.spec)
+	q := p.nodes.request(s, s.spec)
 	if q.eligible == nil {
 		return
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		at, known := p.nodeAt[sl.pin]
+		at, known := p.nodes.at[sl.pin]
 		if sl.home == nil || sl.waits || !known || q.eligible[at] {
 			continue
 		}
-		r := fixedRefusal(s.spec, &p.nodes[at])
+		r := fixedRefusal(s.spec, &p.nodes.all[at])
 		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which %s; change the service's placement, or move the volume with x-jaco-node",
 			sl.home.DockerName, sl.home.Node, describeRefusal(s.spec, r, 1)))
 		return
@@ -388,17 +388,17 @@ func (p *pass) reportPlacementConflict(s *service) {
 
 // conflictingCopy returns a copy on n that the requested replica would mount but must not use, or
 // nil. Examples are the copy of another slot, a superseded copy, and a copy that was given up.
-func (p *pass) conflictingCopy(q *request, n *node) *volumeCopy {
-	if q.slot == nil || len(p.volumes.copies) == 0 {
+func (vp *volumePass) conflictingCopy(q *request, n *node) *volumeCopy {
+	if q.slot == nil || len(vp.copies) == 0 {
 		return nil
 	}
-	for _, d := range p.volumes.unnamed[q.service.key] {
+	for _, d := range vp.unnamed[q.service.key] {
 		if d.Node == n.name && d.Slot == q.slot.number && (d.isLeftover() || d.IsCopy()) && !d.CoveredBy(q.spec) {
 			return d
 		}
 	}
 	for _, u := range q.service.usesOf(q.spec) {
-		if d := p.copyOn(u.DockerName, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || p.lostCopy(u.DockerName) != nil) && (d.binds() || d.isLeftover())) {
+		if d := vp.copyOn(u.DockerName, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || vp.lostCopy(u.DockerName) != nil) && (d.binds() || d.isLeftover())) {
 			return d
 		}
 	}
@@ -412,13 +412,13 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 	if sl.home != nil {
 		return true
 	}
-	if why := p.newSlotInventoryWait(sl); why != "" {
+	if why := p.volumes.newSlotInventoryWait(sl); why != "" {
 		s.addReason(reasonVolume, otherReason(why))
 		return false
 	}
 	var homes []*volumeCopy
 	for _, u := range s.usesOf(spec) {
-		d := p.copyOn(u.DockerName, sl.pin)
+		d := p.volumes.copyOn(u.DockerName, sl.pin)
 		if s.spec.Mode != desired.Global {
 			d = p.assignCopies(s, u)[sl.number]
 		}
@@ -442,11 +442,11 @@ func (p *pass) refreshDataPin(s *service, sl *slot, spec *desired.Service) bool 
 // reported its volumes yet, or else "". The slot may have run on that node before and left volumes
 // that only its image declares. Nodes report as soon as their engine responds, and a node whose
 // engine does not respond is not waited for.
-func (p *pass) newSlotInventoryWait(sl *slot) string {
-	if p.volumes.unreportedReady == "" || len(sl.replicas) > 0 {
+func (vp *volumePass) newSlotInventoryWait(sl *slot) string {
+	if vp.unreportedReady == "" || len(sl.replicas) > 0 {
 		return ""
 	}
-	return "waiting for node " + p.volumes.unreportedReady + " to report its volumes"
+	return "waiting for node " + vp.unreportedReady + " to report its volumes"
 }
 
 // placeColocated places a replica, preferring a node that also fits the services that must run on
@@ -458,10 +458,10 @@ func (p *pass) placeColocated(q *request, prefer string) int {
 	if len(tenants)+len(q.colocated) > 0 {
 		q.colocated, q.ranking = tenants, nil
 	}
-	i := p.place(q, prefer)
+	i := p.placer.place(q, prefer)
 	if i < 0 && len(tenants) > 0 {
 		q.colocated, q.ranking = nil, nil
-		i = p.place(q, prefer)
+		i = p.placer.place(q, prefer)
 	}
 	return i
 }

@@ -26,7 +26,7 @@ func (p *pass) unintendedSwitch(s *service, spec *desired.Service, uses []volume
 		why := ""
 		if d := newest(p.volumes.copies[u.DockerName], (*volumeCopy).binds); d != nil {
 			why = p.implicitReturn(s, u, d)
-		} else if p.lostCopy(u.DockerName) == nil {
+		} else if p.volumes.lostCopy(u.DockerName) == nil {
 			why = cmp.Or(p.replacedMount(s, u), p.missingBackup(s, u))
 		}
 		if why != "" {
@@ -58,7 +58,7 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 			p.accepted.TakeOverLine(deployment, d.DockerName), deployment)
 	}
 	also := ""
-	if home := p.copyOn(live.DockerName, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
+	if home := p.volumes.copyOn(live.DockerName, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
 		also = ", and " + p.accepted.RemovalAdvice(deployment, []string{"x-jaco-home"})
 	}
 	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data%s",
@@ -74,7 +74,7 @@ func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCo
 			live = o
 		}
 	}
-	for _, o := range p.family(u.DockerName) {
+	for _, o := range p.volumes.family(u.DockerName) {
 		if o.Deployment == d.Deployment && o.Name == d.Name || o.Deployment == s.key.Deployment && o.Name == u.Name {
 			consider(o, false)
 		}
@@ -82,7 +82,7 @@ func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCo
 	if u.Explicit || !d.Written {
 		return live
 	}
-	for _, o := range p.copiesOwnedBy(s.key) {
+	for _, o := range p.volumes.copiesOwnedBy(s.key) {
 		if o.Path == u.Path && o.Name != u.Name && !o.Unnamed() {
 			consider(o, o.used)
 		}
@@ -90,7 +90,7 @@ func (p *pass) laterData(s *service, u volumeUse, d *volumeCopy) (live *volumeCo
 	for _, l := range p.in.View.LeftVolumes {
 		if l.Deployment == s.key.Deployment && l.Volume == u.Name {
 			if last := p.lastUsed(l); last != nil {
-				consider(p.copyOn(last.DockerName, last.Node), p.ownerRuns(last))
+				consider(p.volumes.copyOn(last.DockerName, last.Node), p.ownerRuns(last))
 			}
 		}
 	}
@@ -124,22 +124,22 @@ func (p *pass) otherFormerNames(s *service, u volumeUse, engine string) string {
 
 // family returns the copies of all volumes with the same desired.BaseVolume as the given volume, in
 // a fixed order. These are the original volume and the volumes that were restored in its place.
-func (p *pass) family(engine string) []*volumeCopy {
-	if p.volumes.families == nil {
-		p.volumes.families = map[string][]*volumeCopy{}
-		for _, d := range p.allCopies() {
+func (vp *volumePass) family(engine string) []*volumeCopy {
+	if vp.families == nil {
+		vp.families = map[string][]*volumeCopy{}
+		for _, d := range vp.allCopies() {
 			base := desired.BaseVolume(d.DockerName)
-			p.volumes.families[base] = append(p.volumes.families[base], d)
+			vp.families[base] = append(vp.families[base], d)
 		}
 	}
-	return p.volumes.families[desired.BaseVolume(engine)]
+	return vp.families[desired.BaseVolume(engine)]
 }
 
 // lastUsed returns the volume copy that a renamed deployment most likely should continue with, or
 // nil.
 func (p *pass) lastUsed(l verified.LeftVolume) *cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range p.allCopies() {
+	for _, d := range p.volumes.allCopies() {
 		if d.DockerName == l.DockerName || !p.declared(d.DockerName) {
 			copies = append(copies, d.Volume)
 		}
@@ -147,7 +147,7 @@ func (p *pass) lastUsed(l verified.LeftVolume) *cluster.Volume {
 	if last := l.LastUsed(copies); last != nil {
 		return last
 	}
-	if d := newest(p.volumeCopies(l.DockerName), (*volumeCopy).binds); d != nil {
+	if d := newest(p.volumes.volumeCopies(l.DockerName), (*volumeCopy).binds); d != nil {
 		return &d.Volume
 	}
 	return nil
@@ -161,7 +161,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 		return ""
 	}
 	var old *volumeCopy
-	for _, d := range p.copiesOwnedBy(s.key) {
+	for _, d := range p.volumes.copiesOwnedBy(s.key) {
 		atPath := d.Unnamed() && d.Target == u.Path || d.Path == u.Path
 		if atPath && d.HasData && d.PinsService() && !p.declared(d.DockerName) && (old == nil || d.UsedAt.After(old.UsedAt)) {
 			old = d
@@ -170,7 +170,7 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 	if old == nil {
 		return ""
 	}
-	for _, d := range p.allCopies() { // the service may have had another name since
+	for _, d := range p.volumes.allCopies() { // the service may have had another name since
 		if d.Deployment != s.key.Deployment || d.Path != u.Path || !d.HasData || !d.PinsService() || p.declared(d.DockerName) {
 			continue
 		}
@@ -203,15 +203,15 @@ func (p *pass) missingBackup(s *service, u volumeUse) string {
 
 // copiesOwnedBy returns the volume copies whose most recent user is the given service, in a fixed
 // order.
-func (p *pass) copiesOwnedBy(key cluster.ServiceKey) []*volumeCopy {
-	if p.volumes.owned == nil {
-		p.volumes.owned = map[cluster.ServiceKey][]*volumeCopy{}
-		for _, d := range p.allCopies() {
+func (vp *volumePass) copiesOwnedBy(key cluster.ServiceKey) []*volumeCopy {
+	if vp.owned == nil {
+		vp.owned = map[cluster.ServiceKey][]*volumeCopy{}
+		for _, d := range vp.allCopies() {
 			owner := cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}
-			p.volumes.owned[owner] = append(p.volumes.owned[owner], d)
+			vp.owned[owner] = append(vp.owned[owner], d)
 		}
 	}
-	return p.volumes.owned[key]
+	return vp.owned[key]
 }
 
 // declared reports whether a running revision declares a volume with the given Docker volume name.

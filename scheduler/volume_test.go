@@ -295,7 +295,7 @@ func TestSharedVolumeUsesCopyWithData(t *testing.T) {
 func TestVolumeThatTheNextSpecDrops(t *testing.T) {
 	m := database(t, 1)
 	m.accept("shop", svc("db", "v2", 1))
-	d := newPass(m.input()).copyOn("jaco_shop_data", m.get(t, "shop", "db", 1).Node)
+	d := newPass(m.input()).volumes.copyOn("jaco_shop_data", m.get(t, "shop", "db", 1).Node)
 	if d == nil || !d.used {
 		t.Errorf("the copies are %+v, want them to be in use", d)
 	}

@@ -23,7 +23,7 @@ func (p *pass) witness() *verified.Witness {
 	if p.volumes.witness == nil {
 		w := p.in.Witness(p.accepted)
 		w.Volumes = nil
-		for _, d := range p.allCopies() {
+		for _, d := range p.volumes.allCopies() {
 			w.Volumes = append(w.Volumes, d.Volume)
 		}
 		p.volumes.witness = w
@@ -46,8 +46,8 @@ func (p *pass) switchWait(s *service, u volumeUse, d *volumeCopy) string {
 		return ""
 	}
 	// The writes of a run that outlives the switch would go to data that is no longer live.
-	replaced := slices.DeleteFunc(slices.Clone(p.family(u.DockerName)), func(o *volumeCopy) bool {
-		return !p.isReady(o.Node) || o.DockerName == u.DockerName && (u.Home == "" || o.Node == u.Home) || o.DockerName != u.DockerName && p.declared(o.DockerName)
+	replaced := slices.DeleteFunc(slices.Clone(p.volumes.family(u.DockerName)), func(o *volumeCopy) bool {
+		return !p.nodes.isReady(o.Node) || o.DockerName == u.DockerName && (u.Home == "" || o.Node == u.Home) || o.DockerName != u.DockerName && p.declared(o.DockerName)
 	})
 	if len(replaced) == 0 {
 		return ""

@@ -82,9 +82,9 @@ type volumePass struct {
 	branch uint64
 	// declared caches the results of pass.declaration, by Docker volume name.
 	declared map[string]*desired.Volume
-	// families caches the results of pass.family, by desired.BaseVolume.
+	// families caches the results of family, by desired.BaseVolume.
 	families map[string][]*volumeCopy
-	// owned caches the results of pass.copiesOwnedBy, by service.
+	// owned caches the results of copiesOwnedBy, by service.
 	owned map[cluster.ServiceKey][]*volumeCopy
 	// witness caches the result of pass.witness.
 	witness *verified.Witness
@@ -98,14 +98,14 @@ type volumePass struct {
 // indexVolumes loads the volume records, and infers further copies from the replica records. It
 // then completes or cancels failovers and moves, and applies the Give-Up trailers of commits.
 func (p *pass) indexVolumes() {
-	v := &p.volumes
+	v := p.volumes
 	v.hasRecords = p.in.Format >= cluster.FormatRelease2
 	v.copies, v.unnamed, v.inventoried = map[string][]*volumeCopy{}, map[cluster.ServiceKey][]*volumeCopy{}, map[string]bool{}
 	for _, i := range p.in.Inventories {
 		v.inventoried[i.Node] = true
 	}
-	for i := range p.nodes {
-		if n := &p.nodes[i]; v.hasRecords && !v.inventoried[n.name] {
+	for i := range p.nodes.all {
+		if n := &p.nodes.all[i]; v.hasRecords && !v.inventoried[n.name] {
 			v.unreported = cmp.Or(v.unreported, n.name)
 			if n.state == cluster.NodeReady {
 				v.unreportedReady = cmp.Or(v.unreportedReady, n.name)
@@ -115,7 +115,7 @@ func (p *pass) indexVolumes() {
 	for i := range p.in.Volumes {
 		p.addCopy(p.in.Volumes[i])
 	}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		p.indexVolumeUse(s)
 	}
 	for _, sets := range v.copies {
@@ -138,7 +138,7 @@ func compareCopyKeys(a, b *volumeCopy) int {
 // service and by Docker volume name, because a replica of an earlier revision may still mount it
 // through x-jaco-from.
 func (p *pass) addCopy(v cluster.Volume) *volumeCopy {
-	d := &volumeCopy{Volume: v, node: p.node(v.Node), guessed: !p.volumes.hasRecords}
+	d := &volumeCopy{Volume: v, node: p.nodes.named(v.Node), guessed: !p.volumes.hasRecords}
 	if v.Unnamed() {
 		key := cluster.ServiceKey{Deployment: v.Deployment, Service: v.Service}
 		p.volumes.unnamed[key] = append(p.volumes.unnamed[key], d)
@@ -149,8 +149,8 @@ func (p *pass) addCopy(v cluster.Volume) *volumeCopy {
 }
 
 // copyOn returns a node's copy of a volume, or nil.
-func (p *pass) copyOn(engine, node string) *volumeCopy {
-	for _, d := range p.volumes.copies[engine] {
+func (vp *volumePass) copyOn(engine, node string) *volumeCopy {
+	for _, d := range vp.copies[engine] {
 		if d.Node == node {
 			return d
 		}
@@ -190,7 +190,7 @@ func (p *pass) indexVolumeUse(s *service) {
 			continue
 		}
 		for _, u := range p.usesOfReplica(s, r) {
-			d := p.copyOn(u.DockerName, r.Node)
+			d := p.volumes.copyOn(u.DockerName, r.Node)
 			if d == nil {
 				d = p.inferCopy(s, r, u)
 			}
@@ -204,7 +204,7 @@ func (p *pass) indexVolumeUse(s *service) {
 		}
 	}
 	for _, r := range s.replicas {
-		n := p.node(r.Node)
+		n := p.nodes.named(r.Node)
 		if active(r) && !p.isLost(s, r, n) && (!r.Stop || n.status.keepsReplicas()) {
 			p.markUsed(s, r)
 		}
@@ -227,7 +227,7 @@ func (p *pass) usesOfReplica(s *service, r *cluster.Replica) []volumeUse {
 // markUsed marks the copies that r mounts as used.
 func (p *pass) markUsed(s *service, r *cluster.Replica) {
 	for _, u := range p.usesOfReplica(s, r) {
-		if d := p.copyOn(u.DockerName, r.Node); d != nil {
+		if d := p.volumes.copyOn(u.DockerName, r.Node); d != nil {
 			d.used, d.serving = true, d.serving || !r.Stop
 		}
 	}
@@ -253,7 +253,7 @@ func (p *pass) inferCopy(s *service, r *cluster.Replica, u volumeUse) *volumeCop
 		v.State = cluster.VolumePlanned
 	case told && !r.StartedAt.IsZero() && s.specOf(r) != nil:
 		v.State = cluster.VolumeMissing
-	case told, p.volumes.hasRecords && s.specOf(r) == nil && p.node(r.Node) == nil:
+	case told, p.volumes.hasRecords && s.specOf(r) == nil && p.nodes.named(r.Node) == nil:
 		return nil
 	}
 	d := p.addCopy(v)
@@ -276,7 +276,7 @@ func (p *pass) applyGiveUps() {
 		revokeGiveUpsInUse(sets)
 	}
 	for _, g := range p.in.View.GiveUps {
-		for _, d := range p.volumeCopies(g.Volume) {
+		for _, d := range p.volumes.volumeCopies(g.Volume) {
 			if d.Node != g.Node || g.ClaimIndex <= d.GiveUpIndex {
 				continue
 			}
@@ -284,7 +284,7 @@ func (p *pass) applyGiveUps() {
 			// A trailer from before a recovery may refer to data that the lost part of the log has replaced.
 			case d.isServed() || p.rollbackNeeds(d) || p.in.Era.Recovered && g.Date.Before(p.in.Era.Since):
 				d.GiveUpIndex, d.changed = g.ClaimIndex, true
-			case d.matchesGiveUp(g, p.volumeCopies(g.Volume)):
+			case d.matchesGiveUp(g, p.volumes.volumeCopies(g.Volume)):
 				d.GiveUpIndex, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
 			}
 		}
@@ -320,21 +320,21 @@ func revokeGiveUpsInUse(sets []*volumeCopy) {
 }
 
 // volumeCopies returns the copies of the volume with the given Docker volume name.
-func (p *pass) volumeCopies(engine string) []*volumeCopy { return p.volumes.copies[engine] }
+func (vp *volumePass) volumeCopies(engine string) []*volumeCopy { return vp.copies[engine] }
 
 // occupyVolumes records that a replica of spec is being placed on a node. It marks the replica's
 // volume copies on that node as used, and adds a planned record for each copy that does not exist
 // yet.
 func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node string) {
 	for _, u := range s.usesOf(spec) {
-		d := p.copyOn(u.DockerName, node)
+		d := p.volumes.copyOn(u.DockerName, node)
 		if d == nil {
 			if u.External {
 				continue // external volumes are recorded only from a node's report
 			}
 			d = p.addCopy(cluster.Volume{
 				Node: node, DockerName: u.DockerName, Deployment: s.key.Deployment, Name: u.Name,
-				State: cluster.VolumePlanned, GiveUpIndex: p.in.View.ClaimIndex, VolumeCopy: cluster.VolumeCopy{Generation: p.peerGeneration(u.DockerName)},
+				State: cluster.VolumePlanned, GiveUpIndex: p.in.View.ClaimIndex, VolumeCopy: cluster.VolumeCopy{Generation: p.volumes.peerGeneration(u.DockerName)},
 			})
 			slices.SortFunc(p.volumes.copies[u.DockerName], compareCopyKeys)
 		}
@@ -342,7 +342,7 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 		p.adopt(d)
 		p.planFailoverRestore(d)
 		p.planOrigin(d, u)
-		if p.owns(s, d) || !p.ownerStillMounts(d) {
+		if s.owns(d) || !p.ownerStillMounts(d) {
 			d.Deployment, d.Name, d.Service, d.Slot = s.key.Deployment, u.Name, s.key.Service, sl.number
 		}
 		p.recordPath(s, d, u)
@@ -363,9 +363,9 @@ func (p *pass) occupyVolumes(s *service, sl *slot, spec *desired.Service, node s
 // peerGeneration returns the generation number of the copies of a volume that other replicas use. A
 // new replica's copy is assigned the same generation, so that it is not superseded as an older
 // copy.
-func (p *pass) peerGeneration(engine string) uint64 {
+func (vp *volumePass) peerGeneration(engine string) uint64 {
 	var newest uint64
-	for _, d := range p.volumes.copies[engine] {
+	for _, d := range vp.copies[engine] {
 		if !d.Found() || d.used {
 			newest = max(newest, d.Generation)
 		}
@@ -389,12 +389,12 @@ func (d *volumeCopy) revokeGiveUp() {
 func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 	var left []*volumeCopy
 	for _, u := range s.usesOf(s.specOf(r)) {
-		if d := p.copyOn(u.DockerName, r.Node); d != nil {
+		if d := p.volumes.copyOn(u.DockerName, r.Node); d != nil {
 			left = append(left, d)
 		}
 	}
 	if s.spec == nil { // only the volume records show what a removed service mounted
-		for _, d := range p.copiesOwnedBy(s.key) {
+		for _, d := range p.volumes.copiesOwnedBy(s.key) {
 			if !d.Unnamed() && d.Node == r.Node && d.Slot == r.Slot && !p.replaced(d, s.key) {
 				left = append(left, d)
 			}
@@ -408,7 +408,7 @@ func (p *pass) leaveVolumes(s *service, r *cluster.Replica) {
 // replaced reports whether a service has since used another volume in place of d. The other volume
 // is either a restore of the same base volume, or is mounted at the same path.
 func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
-	return slices.ContainsFunc(p.copiesOwnedBy(owner), func(o *volumeCopy) bool {
+	return slices.ContainsFunc(p.volumes.copiesOwnedBy(owner), func(o *volumeCopy) bool {
 		inPlace := desired.BaseVolume(o.DockerName) == desired.BaseVolume(d.DockerName) || o.Path != "" && o.Path == d.Path
 		return inPlace && o.DockerName != d.DockerName && o.Slot == d.Slot && o.HasData && o.UsedAt.After(d.UsedAt)
 	})
@@ -417,7 +417,7 @@ func (p *pass) replaced(d *volumeCopy, owner cluster.ServiceKey) bool {
 // ownerStillMounts reports whether the service that used d most recently still exists and mounts
 // the volume. If so, that service remains the recorded user of d.
 func (p *pass) ownerStillMounts(d *volumeCopy) bool {
-	s := p.byKey[cluster.ServiceKey{Deployment: d.Deployment, Service: d.Service}]
+	s := p.services.find(d.Deployment, d.Service)
 	return s != nil && slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.DockerName == d.DockerName })
 }
 
@@ -432,7 +432,7 @@ func (p *pass) recordVolumes() {
 	}
 	var changed []*volumeCopy
 	for _, sets := range p.volumes.copies {
-		p.confirmLive(sets)
+		confirmLive(sets)
 		changed = appendChanged(changed, sets)
 	}
 	changed = slices.DeleteFunc(changed, func(d *volumeCopy) bool { return p.in.frozen[d.Deployment] })

@@ -12,7 +12,7 @@ type workspace struct {
 	statuses                        []cluster.DeploymentStatus
 	recordsVersion, statusesVersion cluster.Version
 
-	services []service // the storage for pass.services
+	services []service // the storage for serviceSet.all
 	byKey    map[cluster.ServiceKey]*service
 	// readImages is set by every pass that reads an entry of Input.Images.
 	readImages bool

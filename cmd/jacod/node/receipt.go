@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/scheduler/receipt"
 )
 
 // receiptLeaderTimeout limits how long a request for a receipt waits for the leader.
@@ -45,12 +45,12 @@ func (m *member) signReceipt(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	receipt, err := scheduler.DraftReceipt(m.state.Read().Fetching(ctx), m.verifier.View(), deployment, m.clock())
+	draft, err := receipt.Draft(m.state.Read().Fetching(ctx), m.verifier.View(), deployment, m.clock())
 	if err != nil {
 		return "", err
 	}
-	if err := m.verifier.DescribeContent(deployment, receipt); err != nil {
+	if err := m.verifier.DescribeContent(deployment, draft); err != nil {
 		return "", err
 	}
-	return m.identity.SignReceipt(receipt)
+	return m.identity.SignReceipt(draft)
 }

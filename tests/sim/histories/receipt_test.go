@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/engine"
-	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/scheduler/receipt"
 )
 
 // checkReceipts compares the receipts of a cluster at rest with the engines. A receipt must name the
@@ -14,12 +14,12 @@ func (w *world) checkReceipts() {
 	defer w.mu.Unlock()
 	snapshot, view := w.cluster.state.Read(), w.cluster.views[len(w.cluster.views)-1]
 	for name := range view.Deployments {
-		receipt, err := scheduler.DraftReceipt(snapshot, view, name, time.Now())
+		draft, err := receipt.Draft(snapshot, view, name, time.Now())
 		if err != nil {
 			continue // the deployment is not healthy
 		}
 		digests := map[string]string{}
-		for _, image := range receipt.Images {
+		for _, image := range draft.Images {
 			digests[image.Service] = image.Digest
 		}
 		for _, r := range snapshot.Replicas() {
@@ -32,8 +32,8 @@ func (w *world) checkReceipts() {
 				w.fail("a false receipt: replica %s of %s does not run", r.ID, name)
 			case c.ImageID != digests[r.Service] && c.ImageID != imageOf(digests[r.Service]).ID:
 				w.fail("a false receipt: %s runs %s, not %s", c.Name, c.ImageID, digests[r.Service])
-			case receipt.From.Before(c.StartedAt) && receipt.From.Before(receipt.Until):
-				w.fail("a false receipt: %s started %s after the period began", c.Name, c.StartedAt.Sub(receipt.From))
+			case draft.From.Before(c.StartedAt) && draft.From.Before(draft.Until):
+				w.fail("a false receipt: %s started %s after the period began", c.Name, c.StartedAt.Sub(draft.From))
 			}
 		}
 	}

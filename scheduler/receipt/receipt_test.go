@@ -1,4 +1,4 @@
-package scheduler
+package receipt
 
 import (
 	"reflect"
@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -39,12 +40,32 @@ func soakNode(name string) cluster.Node {
 	return cluster.Node{Name: name, Address: name + ":7000", CertificateKey: [32]byte{1}, State: cluster.NodeReady, Version: "v1"}
 }
 
-// newSoak returns a cluster on which shop has converged.
+// svc returns the spec of a replicated service with a healthcheck.
+func svc(name, version string, replicas int, change ...func(*desired.Service)) desired.Service {
+	s := desired.Service{
+		Name: name, Mode: desired.Replicated, Replicas: replicas, SpecHash: version + "-" + name,
+		Placement: desired.Placement{Strategy: desired.Spread},
+		Container: desired.Container{
+			Image:       name + ":" + version,
+			Networks:    []desired.Attachment{{Network: "default"}},
+			Healthcheck: &desired.Healthcheck{Test: []string{"CMD", "true"}},
+		},
+		Update:  desired.Update{Order: desired.StartFirst, Parallelism: 1, Monitor: 5 * time.Second, FailureAction: desired.Rollback},
+		Restart: desired.Restart{Condition: desired.RestartAny},
+	}
+	for _, f := range change {
+		f(&s)
+	}
+	return s
+}
+
+// newSoak returns a cluster on which shop has converged. The services must be sorted by name.
 func newSoak(t *testing.T, services ...desired.Service) *soak {
-	m := newSim(t)
-	m.accept("shop", services...)
+	view := &verified.View{Claim: 1, Cluster: desired.Cluster{NoRebalance: true}, Deployments: map[string]*verified.Accepted{
+		"shop": {Name: "shop", Revision: signing.Hash{1}, Claim: 1, Desired: &desired.Deployment{Name: "shop", Services: services}},
+	}}
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	s := &soak{t: t, state: state, view: m.view, now: soakStart}
+	s := &soak{t: t, state: state, view: view, now: soakStart}
 	s.apply(&cluster.InitCluster{Node: soakNode("node-1"), Meta: cluster.Meta{
 		ID: "0123456789abcdef", Name: "test", CA: []byte("certificate"), Anchor: signing.Hash{1},
 		Repo: cluster.Repo{URL: "/srv/fleet.git", Branch: "main", Owner: "node-1"},
@@ -57,7 +78,7 @@ func newSoak(t *testing.T, services ...desired.Service) *soak {
 	}
 	s.settle()
 	if len(state.Read().Replicas()) == 0 {
-		t.Fatalf("no replica was created: %+v", Health(InputOf(state.Read(), s.view, s.now)))
+		t.Fatalf("no replica was created: %+v", scheduler.Health(scheduler.InputOf(state.Read(), s.view, s.now)))
 	}
 	return s
 }
@@ -65,7 +86,7 @@ func newSoak(t *testing.T, services ...desired.Service) *soak {
 // settle applies plans and starts the replicas that they create, until nothing is left to do.
 func (s *soak) settle() {
 	for range 100 {
-		result := Compute(InputOf(s.state.Read(), s.view, s.now))
+		result := scheduler.Compute(scheduler.InputOf(s.state.Read(), s.view, s.now))
 		switch {
 		case result.Plan != nil:
 			s.apply(result.Plan)
@@ -96,7 +117,7 @@ func (s *soak) setNode(name string, state cluster.NodeState, cause cluster.NodeC
 }
 
 func (s *soak) draft() (*signing.Receipt, error) {
-	return DraftReceipt(s.state.Read(), s.view, "shop", s.now)
+	return Draft(s.state.Read(), s.view, "shop", s.now)
 }
 
 func TestReceiptPeriod(t *testing.T) {

@@ -1,4 +1,6 @@
-package scheduler
+// Package receipt drafts the receipt of a deployment: the statement that a revision has been healthy
+// for a period, which a node then signs. It only reads the cluster state and the audit log.
+package receipt
 
 import (
 	"fmt"
@@ -10,18 +12,19 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// DraftReceipt returns the part of a receipt that the state determines: the cluster, the revision,
+// Draft returns the part of a receipt that the state determines: the cluster, the revision,
 // the images and the period of health. It fails unless the deployment runs the view's revision and
 // is Healthy. It reads the period from the audit log, so a healthy deployment needs no writes.
-func DraftReceipt(snap *cluster.Snapshot, view *verified.View, name string, now time.Time) (*signing.Receipt, error) {
+func Draft(snap *cluster.Snapshot, view *verified.View, name string, now time.Time) (*signing.Receipt, error) {
 	if view == nil || view.Deployments[name] == nil || view.Deployments[name].Desired == nil {
 		return nil, fmt.Errorf("this node has accepted no valid revision of %s; check `jaco status`", name)
 	}
 	accepted := view.Deployments[name]
-	for _, h := range Health(InputOf(snap, view, now)) {
+	for _, h := range scheduler.Health(scheduler.InputOf(snap, view, now)) {
 		if h.Deployment == name && h.State != status.HealthHealthy {
 			return nil, fmt.Errorf("the deployment is %s, and a receipt needs Healthy; check `jaco status %s`", h.State, name)
 		}
@@ -212,7 +215,7 @@ func (p *healthyPeriod) readCommand(command cluster.Command, at time.Time) {
 	case *cluster.ApplyPlan:
 		for i := range c.Services {
 			if s := &c.Services[i]; s.Deployment == p.deployment {
-				p.observe(healthCheck{checkService, s.Name}, at, !isFault(s.Code()) && s.Rollout.State != cluster.RolloutPaused)
+				p.observe(healthCheck{checkService, s.Name}, at, !scheduler.IsFault(s.Code()) && s.Rollout.State != cluster.RolloutPaused)
 			}
 		}
 	case *cluster.RecordEvents:
