@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // HiddenWrites describes data that services can read now, but not after the change, because they
@@ -28,10 +29,7 @@ type HiddenWrites struct {
 // liveCopies returns the volume copies that services use, by cluster.VolumeKey. These are the
 // copies that jaco status volumes shows as live.
 func liveCopies(in scheduler.Input) map[string]cluster.Volume {
-	records := map[string]cluster.Volume{}
-	for _, v := range in.Volumes {
-		records[cluster.VolumeKey(v.Node, v.DockerName)] = v
-	}
+	records := volumesByKey(in.Volumes)
 	live := map[string]cluster.Volume{}
 	for _, s := range volumeStatuses(in) {
 		if key := cluster.VolumeKey(s.Node, s.Engine); s.Live && records[key].DockerName != "" {
@@ -66,8 +64,8 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 	warned := map[string]bool{} // by Docker volume name
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
-		if _, stays := after[key]; stays || w.records.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
-			return v.DockerName == old.DockerName && v.Branch == w.records.volumes[key].Branch
+		if _, stays := after[key]; stays || w.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
+			return v.DockerName == old.DockerName && v.Branch == w.volumes()[key].Branch
 		}) {
 			continue
 		}
@@ -90,7 +88,7 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
 	for _, left := range p.plan.Volumes {
 		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].RolledBack == p.Tree.Root || warned[left.Engine] {
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.rolledBack(left.Deployment, p.Tree.Root) || warned[left.Engine] {
 			continue
 		}
 		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
@@ -254,10 +252,16 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 	return text
 }
 
+// rolledBack reports whether the given revision of a deployment was rolled back.
+func (w *simulation) rolledBack(deployment string, revision signing.Hash) bool {
+	status, _ := w.state.DeploymentStatus(deployment)
+	return status.RolledBack == revision
+}
+
 // heldRevisions warns of each new revision that the scheduler would roll back at once.
 func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
-		if status := w.statuses[name]; status.RolledBack == p.Tree.Root {
+		if status, _ := w.state.DeploymentStatus(name); status.RolledBack == p.Tree.Root {
 			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
 			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave })
 		}

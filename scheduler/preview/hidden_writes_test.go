@@ -2,7 +2,6 @@ package preview
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,6 +43,11 @@ func newHistory(t *testing.T, file string) *history {
 	return h
 }
 
+// setVolume stores the record of a volume copy.
+func (h *history) setVolume(v cluster.Volume) {
+	h.world.store(cluster.Records{Volumes: []cluster.Volume{v}})
+}
+
 // apply accepts a revision, runs the scheduler to the end, and lets an hour pass.
 func (h *history) apply(file string) {
 	h.t.Helper()
@@ -52,10 +56,10 @@ func (h *history) apply(file string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.world.index++
+	h.world.store(cluster.Records{})
 	h.view.Claim++
 	h.view.Deployments["shop"] = &verified.Accepted{
-		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.index, Desired: d,
+		Name: "shop", Revision: signing.Hash{byte(h.view.Claim)}, Claim: h.view.Claim, ClaimIndex: h.world.state.Index(), Desired: d,
 		Previous: h.view.Deployments["shop"].Newest(verified.MaxRevisions - 1),
 	}
 	if !h.world.run(h.t.Context(), h.view) {
@@ -167,7 +171,7 @@ func TestPlanOfReturnToCopyOlderThanBackup(t *testing.T) {
 	h.apply(database(1, "x-jaco-restore: latest, x-jaco-node: node-2"))
 	restored := h.live()
 	restored.AsOf = h.backups[0].At // as the node reports it
-	h.world.records.volumes[cluster.VolumeKey(restored.Node, restored.DockerName)] = restored
+	h.setVolume(restored)
 	p := h.push(database(1, "x-jaco-restore: none, x-jaco-home: node-1"))
 	if p.Volumes[0].Action != VolumeUse {
 		t.Errorf("the plan lists %+v", p.Volumes)
@@ -223,7 +227,7 @@ func TestPlanOvertakesRestore(t *testing.T) {
 	h.apply(database(1, "x-jaco-restore: latest"))
 	v := h.live()
 	v.State, v.HasData = cluster.VolumePlanned, false
-	h.world.records.volumes[cluster.VolumeKey(v.Node, v.DockerName)] = v
+	h.setVolume(v)
 	p := h.push(database(1, `x-jaco-restore: "2026-12-20T13:00"`))
 	if !slices.ContainsFunc(p.HiddenWrites, func(w HiddenWrites) bool { return w.Engine == "jaco_shop_data" }) {
 		t.Errorf("the old volume is not among the hidden writes: %+v", p.HiddenWrites)
@@ -239,9 +243,9 @@ func TestVolumeAtSamePathWaits(t *testing.T) {
 	})
 	withUnnamed := func(t *testing.T) *history {
 		h := newHistory(t, unnamed)
-		h.world.records.volumes["node-1/jaco_shop_db.1_x"] = cluster.Volume{
+		h.setVolume(cluster.Volume{
 			Node: "node-1", DockerName: "jaco_shop_db.1_x", Deployment: "shop", Service: "db", Slot: 1, Target: "/data", State: cluster.VolumePresent, HasData: true, UsedAt: h.world.now,
-		}
+		})
 		return h
 	}
 	t.Run("an unnamed volume is named", func(t *testing.T) {
@@ -282,9 +286,9 @@ func TestPlanNamesSurvivorOfMissingCopy(t *testing.T) {
 	h.apply(database(1, "x-jaco-home: node-1"))
 	v := h.live()
 	v.State = cluster.VolumeMissing
-	h.world.records.volumes[cluster.VolumeKey(v.Node, v.DockerName)] = v
+	h.setVolume(v)
 	h.apply(database(1, ""))
-	reason := h.world.services[cluster.ServiceKey{Deployment: "shop", Service: "db"}].Reason
+	reason := h.world.reasons()[cluster.ServiceKey{Deployment: "shop", Service: "db"}]
 	if !strings.Contains(reason, "`x-jaco-home: node-2`") {
 		t.Errorf("status does not offer the other copy: %s", reason)
 	}
@@ -333,18 +337,18 @@ func TestPlanOfRenameWhileHeld(t *testing.T) {
 func TestPlanNamesTargetOfMoveBesideMissingCopy(t *testing.T) {
 	h := newHistory(t, database(1, ""))
 	h.apply(database(1, "x-jaco-node: node-1"))
-	h.world.records.volumes[cluster.VolumeKey("node-3", "jaco_shop_data")] = cluster.Volume{
+	h.setVolume(cluster.Volume{
 		Node: "node-3", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing,
-	}
+	})
 	for range 30 { // the choice must not depend on the order of a map
 		var p planner
 		p.plan, p.State = &Plan{}, new(h.world.input(h.view))
 		key := cluster.VolumeKey("node-1", "jaco_shop_data")
-		records := volumeRecords{volumes: maps.Clone(h.world.records.volumes), moved: map[string]bool{key: true}}
-		moved := records.volumes[key]
+		after := h.world.volumes()
+		moved := after[key]
 		moved.Node, moved.Generation = "node-2", moved.Generation+1
-		records.volumes[cluster.VolumeKey("node-2", moved.DockerName)] = moved
-		p.movedVolumes(h.world.records.volumes, records)
+		after[cluster.VolumeKey("node-2", moved.DockerName)] = moved
+		p.movedVolumes(h.world.volumes(), after, map[string]bool{key: true})
 		if len(p.plan.Volumes) != 1 || p.plan.Volumes[0].To != "node-2" {
 			t.Fatalf("got %+v, want a move to node-2", p.plan.Volumes)
 		}

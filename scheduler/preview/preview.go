@@ -562,15 +562,15 @@ func (p *planner) simulate(ctx context.Context) {
 	}
 	w := newSimulation(*p.State)
 	settled := w.run(ctx, p.State.View)
-	before, earlier, volumes := w.running(), w.reasons(), maps.Clone(w.records.volumes)
+	before, earlier, volumes := w.running(), w.reasons(), w.volumes()
 	view, live := p.nextView(), liveCopies(w.input(p.State.View))
 	unchanged := w.input(p.State.View)
 	p.addVolumeData(view)
 	p.backupsBeforeUpdate(w, view)
 	p.restores(view)
 	p.plan.Settled = w.run(ctx, view) && settled
-	p.emptyVolumes(view, volumes, w.records.volumes)
-	p.movedVolumes(volumes, w.records)
+	p.emptyVolumes(view, volumes, w.volumes())
+	p.movedVolumes(volumes, w.volumes(), w.moved)
 	p.hiddenWrites(view, live, w)
 	p.heldRevisions(w)
 	p.plan.Warnings = append(p.plan.Warnings, forgottenRevisions(*p.State, view)...)
@@ -579,13 +579,17 @@ func (p *planner) simulate(ctx context.Context) {
 	p.upgrades(view)
 	p.plan.Replicas = append(p.plan.Replicas, changes(before, w.running())...)
 	for key, reason := range w.reasons() {
-		stillBlocked := p.next[key.Deployment] != nil && w.services[key].Code() == cluster.ServiceVolumeUnavailable
+		record, _ := w.state.Service(key.Deployment, key.Service)
+		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable
 		if earlier[key] != reason || stillBlocked {
 			p.plan.Warnings = append(p.plan.Warnings, key.Deployment+"/"+key.Service+": "+reason)
 		}
 	}
 	slices.Sort(p.plan.Warnings)
-	if !p.plan.Settled {
+	if w.err != nil {
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the cluster state refuses a simulated step of the rollout (%v), "+
+			"so the list of replica changes is incomplete; this is a bug in JACO: report it", w.err))
+	} else if !p.plan.Settled {
 		p.plan.Warnings = append(p.plan.Warnings, "the rollout is too long to simulate completely, so the list of replica changes is incomplete")
 	}
 }
@@ -594,7 +598,8 @@ func (p *planner) simulate(ctx context.Context) {
 // rollout.
 func (w *simulation) reasons() map[cluster.ServiceKey]string {
 	out := map[cluster.ServiceKey]string{}
-	for key, s := range w.services {
+	for _, s := range w.state.Services() {
+		key := cluster.ServiceKey{Deployment: s.Deployment, Service: s.Name}
 		if s.Reason != "" {
 			out[key] = s.Reason
 		}

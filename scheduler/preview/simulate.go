@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -19,49 +20,56 @@ const (
 	tick      = 100 * time.Millisecond
 )
 
-// simulation is a simulated cluster to which plans are applied. On Ready nodes, every replica
-// starts and stops successfully.
+// simulation is a simulated cluster, to which the real state machine applies plans. On Ready nodes,
+// every replica starts and stops successfully.
 type simulation struct {
-	clusterID string
-	now       time.Time
-	index     uint64
-	pause     time.Time
-	nodes     []cluster.Node
-	ready     map[string]bool
-	replicas  map[string]cluster.Replica
-	services  map[cluster.ServiceKey]cluster.Service
-	statuses  map[string]cluster.DeploymentStatus
-	mesh      mesh
-	records   volumeRecords
+	fixed scheduler.Input // the inputs that neither plans nor agents change
+	now   time.Time
+	state *cluster.Snapshot
+	ready map[string]bool // by node name
+	moved map[string]bool // the copies that a move has read completely, by VolumeKey
+	err   error           // why the state machine refused a change; the simulation then stands still
 }
 
+// newSimulation returns a simulation that starts with the records of the input. Every node is in its
+// mesh, even a node whose edge (its network process) has not joined yet, so that the preview does not
+// depend on that timing.
 func newSimulation(in scheduler.Input) *simulation {
-	w := &simulation{
-		clusterID: in.ClusterID, now: in.Now, index: in.Index, pause: in.MassLossUntil, nodes: in.Nodes, ready: map[string]bool{},
-		replicas: map[string]cluster.Replica{}, services: map[cluster.ServiceKey]cluster.Service{}, statuses: map[string]cluster.DeploymentStatus{},
-	}
-	w.mesh, w.records = newMesh(in), newRecords(in)
+	w := &simulation{now: in.Now, ready: map[string]bool{}, moved: map[string]bool{}, fixed: scheduler.Input{
+		ClusterID: in.ClusterID, Era: in.Era, Format: in.Format, Pool: in.Pool, Nodes: in.Nodes, Inventories: in.Inventories,
+		Backups: in.Backups, MassLossUntil: in.MassLossUntil, Preview: true,
+	}}
+	var mesh []cluster.MeshNode
 	for _, n := range in.Nodes {
 		w.ready[n.Name] = n.State == cluster.NodeReady
+		mesh = append(mesh, cluster.MeshNode{Node: n.Name, ModifyIndex: in.Index})
 	}
-	for _, r := range in.Replicas {
-		w.replicas[r.ID] = r
-	}
-	for _, s := range in.Services {
-		w.services[cluster.ServiceKey{Deployment: s.Deployment, Service: s.Name}] = s
-	}
-	for _, d := range in.Deployments {
-		w.statuses[d.Name] = d
-	}
+	w.state = cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments()).Read()
+	w.advance(w.state.WithRecords(cluster.Records{
+		Meta: cluster.Meta{ID: in.ClusterID, Format: in.Format, Pool: in.Pool}, Nodes: in.Nodes, Replicas: in.Replicas, Services: in.Services,
+		Deployments: in.Deployments, MeshNodes: append(mesh, in.Mesh...), Slices: in.Slices, Volumes: in.Volumes, HostPaths: in.HostPaths,
+	}, in.Index, in.Now))
 	return w
 }
 
+// advance makes next the simulated state, unless an error has occurred.
+func (w *simulation) advance(next *cluster.Snapshot, err error) {
+	if w.err = cmp.Or(w.err, err); w.err == nil {
+		w.state = next
+	}
+}
+
+// store writes records in a log entry of their own, in place of the reports of agents.
+func (w *simulation) store(r cluster.Records) {
+	w.advance(w.state.WithRecords(r, w.state.Index()+1, w.now))
+}
+
 // run runs the scheduler until it has nothing left to do within the horizon. It returns false if
-// ctx is done or maxRounds is reached first.
+// ctx is done, maxRounds is reached, or the state machine refuses a plan first.
 func (w *simulation) run(ctx context.Context, view *verified.View) bool {
 	end := w.now.Add(horizon)
 	for range maxRounds {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || w.err != nil {
 			return false
 		}
 		result := scheduler.Compute(w.input(view))
@@ -83,68 +91,59 @@ func (w *simulation) run(ctx context.Context, view *verified.View) bool {
 }
 
 func (w *simulation) input(view *verified.View) scheduler.Input {
-	in := scheduler.Input{ClusterID: w.clusterID, Now: w.now, Index: w.index, View: view, Nodes: w.nodes, MassLossUntil: w.pause, Preview: true}
-	for _, r := range w.replicas {
-		in.Replicas = append(in.Replicas, r)
-	}
-	for _, s := range w.services {
-		in.Services = append(in.Services, s)
-	}
-	for _, d := range w.statuses {
-		in.Deployments = append(in.Deployments, d)
-	}
-	w.mesh.addTo(&in)
-	w.records.addTo(&in)
+	in, s := w.fixed, w.state
+	in.Now, in.Index, in.View = w.now, s.Index(), view
+	in.Replicas, in.Services, in.Deployments = s.Replicas(), s.Services(), s.DeploymentStatuses()
+	in.Mesh, in.Slices, in.Volumes, in.HostPaths = s.MeshNodes(), s.Slices(), s.Volumes(), s.HostPaths()
 	return in
 }
 
-// apply applies a plan, as the state machine would. It does not check the plan's expectations,
-// because nothing else changes this state.
+// volumes returns the volume records, by VolumeKey.
+func (w *simulation) volumes() map[string]cluster.Volume { return volumesByKey(w.state.Volumes()) }
+
+func volumesByKey(volumes []cluster.Volume) map[string]cluster.Volume {
+	byKey := make(map[string]cluster.Volume, len(volumes))
+	for _, v := range volumes {
+		byKey[cluster.VolumeKey(v.Node, v.DockerName)] = v
+	}
+	return byKey
+}
+
+// apply applies a plan, and notes the volume moves that the plan completes.
 func (w *simulation) apply(p *cluster.ApplyPlan) {
-	w.index++
-	for _, s := range p.Services {
-		s.ModifyIndex = w.index
-		w.services[cluster.ServiceKey{Deployment: s.Deployment, Service: s.Name}] = s
+	for _, v := range p.Volumes {
+		for _, old := range w.state.VolumeCopies(v.DockerName) {
+			if old.Node == v.Node && old.IsFollowing() && v.State == cluster.VolumePresent {
+				w.moved[cluster.VolumeKey(old.Source, old.DockerName)] = true
+			}
+		}
 	}
-	for _, id := range p.Lose {
-		r := w.replicas[id]
-		r.Phase, r.FinishedAt, r.ModifyIndex = cluster.Lost, w.now, w.index
-		w.replicas[id] = r
+	w.advance(w.state.WithPlan(p, w.now))
+}
+
+// advanceCopies instantly completes the current copy pass of every volume move. It reports whether
+// it completed any pass.
+func (w *simulation) advanceCopies() bool {
+	var done []cluster.Volume
+	for _, v := range w.state.Volumes() {
+		next, follows := map[cluster.CopyStep]cluster.CopyStep{cluster.CopyRuns: cluster.CopyReady, cluster.CopyLast: cluster.CopyWhole}[v.Step]
+		if v.IsFollowing() && follows {
+			v.Step, v.Problem, v.ModifyIndex = next, "", w.state.Index()+1
+			done = append(done, v)
+		}
 	}
-	w.mesh.apply(p, w.index)
-	w.records.apply(p, w.now, w.index)
-	for _, r := range p.Create {
-		r.CreatedAt, r.CreateIndex, r.ModifyIndex = w.now, w.index, w.index
-		w.replicas[r.ID] = r
+	if len(done) > 0 {
+		w.store(cluster.Records{Volumes: done})
 	}
-	for _, id := range p.Stop {
-		r := w.replicas[id]
-		r.Stop, r.ModifyIndex = true, w.index
-		w.replicas[id] = r
-	}
-	for _, id := range p.Remove {
-		delete(w.replicas, id)
-	}
-	for _, key := range p.DropService {
-		delete(w.services, key)
-	}
-	for _, d := range p.Deployments {
-		d.ModifyIndex = w.index
-		w.statuses[d.Name] = d
-	}
-	for _, name := range p.DropDeployments {
-		delete(w.statuses, name)
-	}
+	return len(done) > 0
 }
 
 // runAgents simulates the agents: it advances each replica on a Ready node by one step. It reports
 // whether anything changed.
 func (w *simulation) runAgents(view *verified.View) bool {
-	busy := w.records.advanceCopies(w.index + 1)
-	if busy {
-		w.index++
-	}
-	for id, r := range w.replicas {
+	copied := w.advanceCopies()
+	var changed cluster.Records
+	for _, r := range w.state.Replicas() {
 		if r.Phase.Final() || !w.ready[r.Node] {
 			continue
 		}
@@ -153,8 +152,8 @@ func (w *simulation) runAgents(view *verified.View) bool {
 		case r.Stop:
 			r.Phase, r.FinishedAt = cluster.Stopped, w.now
 		case !r.Phase.Live():
-			r.Phase, r.StartedAt, r.HealthyAt = w.livePhase(view, r), w.now, w.now
-			w.records.createPlanned(r, view, w.index+1)
+			r.Phase, r.StartedAt, r.HealthyAt = livePhase(view, r), w.now, w.now
+			changed.Volumes = append(changed.Volumes, w.createPlanned(view, r)...)
 		case isJob(view, r):
 			r.Phase, r.FinishedAt = cluster.Failed, w.now // with exit code 0, which means that the job succeeded
 		case r.Ports.Open != ports.Open || r.Ports.Closed != "":
@@ -162,14 +161,26 @@ func (w *simulation) runAgents(view *verified.View) bool {
 		default:
 			continue
 		}
-		if !busy {
-			w.index++
-			busy = true
-		}
-		r.ModifyIndex = w.index
-		w.replicas[id] = r
+		r.ModifyIndex = w.state.Index() + 1
+		changed.Replicas = append(changed.Replicas, r)
 	}
-	return busy
+	if len(changed.Replicas) > 0 {
+		w.store(changed)
+	}
+	return copied || len(changed.Replicas) > 0
+}
+
+// createPlanned returns the planned volumes of a starting replica, as they are once they exist.
+func (w *simulation) createPlanned(view *verified.View, r cluster.Replica) (created []cluster.Volume) {
+	for _, engine := range view.EngineVolumes(&r) {
+		for _, v := range w.state.VolumeCopies(engine) {
+			if v.Node == r.Node && v.State == cluster.VolumePlanned {
+				v.State, v.ModifyIndex = cluster.VolumePresent, w.state.Index()+1
+				created = append(created, v)
+			}
+		}
+	}
+	return created
 }
 
 // openPorts returns the port state of a working replica, which listens on all its routed ports.
@@ -178,7 +189,7 @@ func openPorts(view *verified.View, r cluster.Replica) cluster.PortState {
 }
 
 // livePhase returns the phase of a working replica, which depends on whether it has a healthcheck.
-func (w *simulation) livePhase(view *verified.View, r cluster.Replica) cluster.Phase {
+func livePhase(view *verified.View, r cluster.Replica) cluster.Phase {
 	s, _ := view.Spec(r.Deployment, r.Service, r.SpecHash)
 	if cluster.HasHealthcheck(s) {
 		return cluster.Healthy
@@ -201,7 +212,7 @@ func isJob(view *verified.View, r cluster.Replica) bool {
 // stopped replicas and runs of triggered jobs.
 func (w *simulation) running() map[slot]cluster.Replica {
 	held := map[slot]cluster.Replica{}
-	for _, r := range w.replicas {
+	for _, r := range w.state.Replicas() {
 		if r.Phase.Final() && !r.Succeeded() || r.Stop || !r.Due.IsZero() {
 			continue
 		}
@@ -238,13 +249,7 @@ func changes(before, after map[slot]cluster.Replica) []Replica {
 		}
 	}
 	slices.SortFunc(out, func(a, b Replica) int {
-		if c := strings.Compare(a.Deployment, b.Deployment); c != 0 {
-			return c
-		}
-		if c := strings.Compare(a.Service, b.Service); c != 0 {
-			return c
-		}
-		return a.Slot - b.Slot
+		return cmp.Or(strings.Compare(a.Deployment, b.Deployment), strings.Compare(a.Service, b.Service), a.Slot-b.Slot)
 	})
 	return out
 }

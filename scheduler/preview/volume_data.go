@@ -201,12 +201,13 @@ func explicitlyEmpty(view *verified.View, v *cluster.Volume) bool {
 	})
 }
 
-// movedVolumes adds the volumes that move to another node to the plan.
-func (p *planner) movedVolumes(before map[string]cluster.Volume, r volumeRecords) {
-	now, after := p.volumesNow(), r.volumes
+// movedVolumes adds the volumes that move to another node to the plan. The maps are keyed by
+// VolumeKey, and sources holds the copies that a move has read completely.
+func (p *planner) movedVolumes(before, after map[string]cluster.Volume, sources map[string]bool) {
+	now := p.volumesNow()
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
-		if !old.PinsService() || !r.moved[key] {
+		if !old.PinsService() || !sources[key] {
 			continue
 		}
 		moved := Volume{
