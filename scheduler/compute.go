@@ -3,7 +3,6 @@ package scheduler
 import (
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -217,30 +216,4 @@ func (p *pass) reconcile(s *service) bool {
 	p.finishRollout(s)
 	s.addCrashLoopReason(p.in, p.out)
 	return true
-}
-
-// compareKeys orders services by deployment, then name.
-func compareKeys(a, b cluster.ServiceKey) int {
-	if c := strings.Compare(a.Deployment, b.Deployment); c != 0 {
-		return c
-	}
-	return strings.Compare(a.Service, b.Service)
-}
-
-// sortReplicas orders the replicas of one service by slot, then by age.
-func sortReplicas(replicas []*cluster.Replica) {
-	compare := func(a, b *cluster.Replica) int {
-		switch {
-		case a.Slot != b.Slot:
-			return a.Slot - b.Slot
-		case a.Serial < b.Serial:
-			return -1
-		case a.Serial > b.Serial:
-			return 1
-		}
-		return strings.Compare(a.ID, b.ID)
-	}
-	if !slices.IsSortedFunc(replicas, compare) {
-		slices.SortFunc(replicas, compare)
-	}
 }

@@ -48,7 +48,7 @@
 //   - A rollback never returns a service to an old image or volume once it has run healthy on a new
 //     one (kept.go). The run of a one-shot service finishes first (migration.go). A migration runs
 //     again when its data is replaced (migration_rerun.go), and so does a one-shot service whose
-//     spec returns after another spec has run (job_rerun.go).
+//     spec returns after another spec has run (job.go).
 //   - No plan takes a service or a slot above verified.LimitOf. A replica that would exceed the
 //     limit is not created, and the service records why.
 //   - A plan that creates a replica also allocates the address slices that its networks need on the

@@ -180,11 +180,6 @@ func (rs *rollbacks) recordKept() {
 	}
 }
 
-// writesStatus reports whether the plan already writes the status of a deployment.
-func (b *builder) writesStatus(name string) bool {
-	return slices.ContainsFunc(b.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
-}
-
 // hasServed reports whether a replica has been healthy at some point. A replica without a
 // healthcheck must have stayed up for update_config.monitor, because even a database that rejects
 // its files runs for a moment.

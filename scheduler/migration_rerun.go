@@ -25,7 +25,7 @@ type gateState struct {
 }
 
 // stale reports whether the run r no longer counts. Either it is a migration that ran on data that
-// has since been replaced, or a later run has superseded it (job_rerun.go).
+// has since been replaced, or a later run has superseded it (job.go).
 func (s *service) stale(r *cluster.Replica) bool {
 	return r.Serial < s.gate.firstValid || s.superseded[r]
 }

@@ -3,8 +3,10 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -247,4 +249,114 @@ func (p *pass) addWaitReasons(s *service) {
 	}
 	p.reportPlacementConflict(s)
 	s.addReason(reasonVolume, volumeReason(p.paths.conflict(s)))
+}
+
+// nodeSet holds the nodes of a pass, and accounts for their resources.
+type nodeSet struct {
+	all  []node         // sorted by name
+	at   map[string]int // the index in all, by name
+	down int            // number of nodes that are Down and not removed
+
+	eligible        map[string][]bool    // cache of eligibleNodes
+	topologies      map[string]*topology // cache of topology
+	counted         *service             // the service for which node.serviceReplicas is set
+	countedNodes    []int                // indexes of the nodes whose serviceReplicas is not 0
+	hasReservations bool                 // some node has had a reservation in this pass
+}
+
+// node is a cluster member with its resource usage. The usage includes all active replicas, even
+// replicas that are stopping.
+type node struct {
+	name    string
+	record  *cluster.Node
+	state   cluster.NodeState
+	since   time.Time // when the node entered its state
+	removed bool      // removed in cluster.yaml
+	// availability is the node's setting in cluster.yaml.
+	availability desired.NodeAvailability
+	status       nodeStatus
+	labels       map[string]string
+	modifyIndex  uint64
+	cpu, memory  int64 // capacity for replicas, in billionths of a core and in bytes
+	// usedCPU and usedMemory are the sums of the replicas' reservations.
+	usedCPU, usedMemory int64
+	// ending lists the IDs of the replicas that are stopping or being replaced. endingCPU and
+	// endingMemory are the resources that those replicas reserve.
+	ending                  []string
+	endingCPU, endingMemory int64
+	reservations            []reservation
+	replicas                int // active replicas of all services
+	nonGlobal               int // active replicas of non-global services
+	ports                   []portUse
+	serviceReplicas         int // active replicas of the service being placed (see countReplicas)
+	pressure                liveness.Pressure
+
+	meshNode        *cluster.MeshNode // nil if the node is not in the mesh
+	getsBlock       bool              // this plan allocates a block to the node
+	freeSlices      int               // unallocated space in its blocks, in minimum-size slices
+	exhausted       bool              // an allocation for the node has failed
+	unknownNetworks bool              // runs a replica whose networks are unknown
+	nets            []netUse
+}
+
+// portUse is a host port that a replica holds.
+type portUse struct {
+	port  desired.Port
+	owner string // replica ID
+}
+
+// named returns the node with that name, or nil.
+func (ns *nodeSet) named(name string) *node {
+	if i, ok := ns.at[name]; ok {
+		return &ns.all[i]
+	}
+	return nil
+}
+
+// occupy adds a replica of spec to the usage of n.
+func (n *node) occupy(spec *desired.Service, id string) {
+	n.replicas++
+	if spec == nil {
+		return
+	}
+	n.usedCPU += spec.Container.Resources.CPUReservation
+	n.usedMemory += spec.Container.Resources.MemoryReservation
+	for _, port := range spec.Container.Ports {
+		if port.Host != 0 {
+			n.ports = append(n.ports, portUse{port: port, owner: id})
+		}
+	}
+}
+
+// countReplicas sets node.serviceReplicas to the number of replicas of s on each node. The
+// placement filters and the ranking read that field. countReplicas is called on demand, because few
+// services place a replica in any one pass.
+func (ns *nodeSet) countReplicas(s *service) {
+	if ns.counted == s {
+		return
+	}
+	for _, i := range ns.countedNodes {
+		ns.all[i].serviceReplicas = 0
+	}
+	ns.counted, ns.countedNodes = s, ns.countedNodes[:0]
+	for _, r := range s.replicas {
+		if i, ok := ns.at[r.Node]; ok && !r.Phase.Final() {
+			ns.countOn(i)
+		}
+	}
+	for _, i := range s.booked { // resolveDeadlocks can return to a service that has already placed replicas
+		ns.countOn(i)
+	}
+}
+
+// countOn counts one more replica of the service being placed on the i-th node.
+func (ns *nodeSet) countOn(i int) {
+	ns.all[i].serviceReplicas++
+	ns.countedNodes = append(ns.countedNodes, i)
+}
+
+// hasOutage reports whether the replicas of the named node cannot be assumed to run.
+func (ns *nodeSet) hasOutage(name string) bool {
+	n := ns.named(name)
+	return n != nil && !n.removed && n.record.Outage() != ""
 }

@@ -156,3 +156,18 @@ func (ns *nodeSet) book(s *service, spec *desired.Service, i int, id string) {
 		}
 	}
 }
+
+// place chooses a node as pick does, and allocates the replica's addresses there. If allocation
+// fails, it tries the next best node.
+func (pl *placer) place(q *request, prefer string) int {
+	for {
+		i := pl.pick(q, prefer)
+		if i < 0 || len(q.networks) == 0 {
+			return i
+		}
+		if pl.mesh.allocateSlices(&pl.nodes.all[i], q.networks, 1) == nil {
+			pl.out.dependOnMesh(&pl.nodes.all[i])
+			return i
+		}
+	}
+}

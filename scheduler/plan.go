@@ -331,3 +331,8 @@ func (b *builder) empty() bool {
 	return len(p.Create)+len(p.Stop)+len(p.Lose)+len(p.Remove)+len(p.Services)+len(p.DropService)+
 		len(p.Deployments)+len(p.DropDeployments)+len(p.Blocks)+len(p.Slices)+len(p.DropSlices)+len(p.Volumes)+len(p.HostPaths) == 0
 }
+
+// writesStatus reports whether the plan already writes the status of a deployment.
+func (b *builder) writesStatus(name string) bool {
+	return slices.ContainsFunc(b.plan.Deployments, func(d cluster.DeploymentStatus) bool { return d.Name == name })
+}

@@ -1,7 +1,9 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -43,6 +45,52 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 					"the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
 					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), command))
 			}
+		}
+	}
+}
+
+// warnOfMissingApprovals adds a warning if a commit's signature may not be enough for a changed
+// unit: an earlier change of the unit lacks approvals, or a forge may squash the commits.
+func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
+	var pending []signing.Pending
+	if p.State != nil && p.State.View != nil {
+		pending = p.State.View.Pending
+	}
+	waiting := slices.IndexFunc(pending, func(change signing.Pending) bool {
+		return change.Unit == u.Unit && len(change.Paths) > 0 && !change.Invalid
+	})
+	forges := p.Trust.Proposers()
+	switch {
+	case waiting >= 0 && (u.Unit == signing.TrustUnit || p.Units[u.Unit].Waits != u.Tree):
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
+				"After the push, `jaco status sync` prints the command that approves both changes.", u.Scope, pending[waiting].Reason))
+	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
+		// The tag's name contains the time, so that several signers can run the same command. The
+		// branch has its full name, because git would prefer a tag named origin/BRANCH. The command does
+		// not fetch, so that the base is the commit that the signer compared with.
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+			"a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
+				`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
+			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main")))
+	}
+}
+
+// warnOfStricterRename adds a warning if a new deployment may be a removed one that had a weaker rule. A
+// commit's signature does not approve such a rename, because the diff hides the lines.
+func (p *planner) warnOfStricterRename(u signing.UnitReview) {
+	if u.Known || u.Tree.IsZero() || p.verifyOptions().Rules < signing.RulesChanges {
+		return
+	}
+	folder, environment := p.after.Locate(u.Unit)
+	for _, old := range slices.Sorted(maps.Keys(p.changed)) {
+		from, _ := p.position().Locate(old)
+		if old != signing.TrustUnit && old != signing.ClusterUnit && p.removed(old) &&
+			!p.Trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
+				"the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
+					"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old))
+			return
 		}
 	}
 }

@@ -1,0 +1,72 @@
+package preview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/scheduler"
+)
+
+// warnLimits warns about the limits that the repository would almost reach after the change. It
+// omits the limits of unchanged deployments, which may belong to other teams.
+func (p *planner) warnLimits() {
+	warnings := slices.Concat(p.policy.NearLimits(), p.clusterSettings().NearLimits)
+	var total desired.Size
+	for name, d := range p.old {
+		if p.next[name] == nil && !p.removed(name) {
+			total = total.Add(d.Size)
+		}
+	}
+	for _, d := range p.next {
+		total, warnings = total.Add(d.Size), append(warnings, d.NearLimits...)
+	}
+	warnings = append(warnings, total.NearLimits(verified.MaxFleetSize(p.verifyOptions().Rules))...)
+	p.plan.Warnings = append(p.plan.Warnings, warnings.Messages()...)
+}
+
+// backupsBeforeUpdate warns of the before_update backups that the rollout of the given view will
+// wait for. The simulation takes no backups, so the rest of the plan assumes that the backups
+// succeed.
+func (p *planner) backupsBeforeUpdate(w *simulation, view *verified.View) {
+	for name, hold := range scheduler.BackupHolds(w.input(view)) {
+		for _, b := range hold.Pending {
+			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded", name, b.Volume, name))
+		}
+	}
+}
+
+// drains warns about the replicas that stay on nodes that the change drains. w is the simulated
+// cluster after the change.
+func (p *planner) drains(w *simulation, next *verified.View) {
+	for node, d := range scheduler.Drains(w.input(next)) {
+		if p.State.View.Cluster.Nodes[node].Availability == desired.NodeDrain {
+			continue
+		}
+		for _, s := range d.Stays {
+			p.plan.Warnings = append(p.plan.Warnings, s.Replica+" will stay on drained node "+node+": "+s.Reason)
+		}
+	}
+}
+
+// upgrades warns about the nodes whose version of jacod the change alters.
+func (p *planner) upgrades(next *verified.View) {
+	wanted := next.Cluster.Upgrade
+	if wanted == nil || wanted.Equal(p.State.View.Cluster.Upgrade) {
+		return
+	}
+	from := map[string][]string{}
+	for _, n := range p.State.Nodes {
+		if n.Version != wanted.Version && !removesNode(next, n.Name) {
+			from[n.Version] = append(from[n.Version], n.Name)
+		}
+	}
+	for _, version := range slices.Sorted(maps.Keys(from)) {
+		slices.Sort(from[version])
+		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("jacod will change from %s to %s on %s, one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts",
+			version, wanted.Version, strings.Join(from[version], ", ")))
+	}
+}
