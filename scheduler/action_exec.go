@@ -121,12 +121,8 @@ func (p *pass) startCommand(s *service) string {
 	if i < 0 {
 		return "cannot place the command: " + p.placer.describeRefusals(q, "")
 	}
-	r := cluster.Replica{
-		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
-		Deployment: s.key.Deployment, Service: s.key.Service, Slot: sl.number, Serial: s.rec.NextSerial, Node: p.nodes.all[i].name,
-		Revision: s.command.Revision, SpecHash: s.spec.SpecHash, Phase: cluster.Assigned, Due: s.command.SignedAt, Request: s.command.ID,
-	}
-	s.rec.NextSerial++
+	r := s.newReplica(p.in.ClusterID, sl, s.spec, p.nodes.all[i].name)
+	r.Revision, r.Due, r.Request = s.command.Revision, s.command.SignedAt, s.command.ID
 	p.lendVolumes(s, r.Node)
 	if declared := p.services.declaredBy(s); len(declared.replicas) == 0 && !p.paths.home(declared.paths, 0).own {
 		p.paths.occupy(declared, sl.number, declared.spec, r.Node)

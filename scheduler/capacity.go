@@ -253,7 +253,7 @@ func (p *pass) addUnplacedReason(s *service, q *request) {
 		}
 	}
 	if s.reasons[reasonUnplaced].text == "" {
-		r := p.placer.noNodeReason(q)
+		r := reason{code: cluster.ServiceNoNode, text: "cannot place a replica: " + p.placer.describeRefusals(q, "")}
 		if home := q.slot.path; home.path != "" {
 			r.text += "; host path " + home.path + " keeps the replica on node " + home.node
 		}

@@ -29,7 +29,7 @@ func (p *pass) colocatedSpecs(s *service, spec *desired.Service) (tenants []*des
 			if other.spec == nil || other.spec.Mode == desired.Global || len(other.replicas) > 0 || other.placed != "" || slices.Contains(group, other) {
 				continue
 			}
-			if p.services.networkOwner(other) == member || p.services.networkOwner(member) == other || p.volumes.sharesNewVolume(member.usesOf(spec), other) {
+			if p.services.shareNetwork(other, member) || p.volumes.sharesNewVolume(member.usesOf(spec), other) {
 				group = append(group, other)
 			}
 		}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -33,10 +34,7 @@ func (p *pass) converge() {
 			continue // the deployment is being rolled back
 		}
 		if a := p.in.View.Deployments[name]; p.allStable(a) {
-			st := cluster.DeploymentStatus{}
-			if was := statuses[name]; was != nil {
-				st = *was
-			}
+			st := *cmp.Or(statuses[name], new(cluster.DeploymentStatus))
 			st.Name, st.Converged, st.ConvergedAt, st.Kept = a.Name, a.Revision, p.now, nil
 			p.out.status(st)
 			p.out.event(cluster.EventConverged, a, fmt.Sprintf("all services of %s run revision %s and are healthy", a.Name, a.Revision.Short()))
@@ -64,13 +62,7 @@ func (p *pass) allStable(a *verified.Accepted) bool {
 			return false
 		}
 		for _, r := range s.replicas {
-			if r.Stop || !active(r) || s.triggered() {
-				continue
-			}
-			if ok, at := s.isStable(r, p.now); !ok {
-				if !at.IsZero() {
-					p.out.wakeAt(at)
-				}
+			if !r.Stop && active(r) && !s.triggered() && !p.out.awaitStable(s, r) {
 				return false
 			}
 		}

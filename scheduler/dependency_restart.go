@@ -167,14 +167,7 @@ func (ds *dependencies) isChanging(s *service) bool {
 // isStarting reports whether r is on its way to become stable, or to complete if s is a job. r may
 // be nil.
 func (ds *dependencies) isStarting(s *service, r *cluster.Replica) bool {
-	if r == nil || r.Phase == cluster.Unhealthy || cannotStart(r) || !ds.nodes.isReady(r.Node) {
-		return false
-	}
-	stable, at := s.isStable(r, ds.in.Now)
-	if !stable && !at.IsZero() {
-		ds.out.wakeAt(at)
-	}
-	return !stable
+	return r != nil && r.Phase != cluster.Unhealthy && !cannotStart(r) && ds.nodes.isReady(r.Node) && !ds.out.awaitStable(s, r)
 }
 
 // resumeForRestart resumes a paused rollout of s, because the dependency's former state may have

@@ -100,7 +100,7 @@ func (p *pass) failoverGroupOf(s *service) *failoverGroup {
 // failsOverWith reports whether service o must join the failover group l. That is the case if o
 // shares a network namespace with s, or mounts a volume of the group.
 func (p *pass) failsOverWith(o, s *service, l *failoverGroup) bool {
-	return p.services.networkOwner(o) == s || p.services.networkOwner(s) == o || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
+	return p.services.shareNetwork(o, s) || slices.ContainsFunc(o.usesOf(o.spec), func(u volumeUse) bool {
 		return slices.ContainsFunc(l.sets, func(d *volumeCopy) bool { return d.DockerName == u.DockerName })
 	})
 }

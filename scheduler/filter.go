@@ -3,12 +3,12 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -140,11 +140,6 @@ func maxRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// noNodeReason returns the reason for a replica that no node can take.
-func (pl *placer) noNodeReason(q *request) reason {
-	return reason{code: cluster.ServiceNoNode, text: "cannot place a replica: " + pl.describeRefusals(q, "")}
-}
-
 // describeRefusals summarises why the nodes cannot take the replica. The last parameter names a
 // node to leave out, or is "". Each node is counted under the first filter that rejects it. Node
 // states are listed first, because they may resolve without intervention.
@@ -159,18 +154,8 @@ func (pl *placer) describeRefusals(q *request, but string) string {
 			counts[r]++
 		}
 	}
-	kinds := make([]refusal, 0, len(counts))
-	for r := range counts {
-		kinds = append(kinds, r)
-	}
-	slices.SortFunc(kinds, func(a, b refusal) int {
-		switch x, y := a.kind == refusedState, b.kind == refusedState; {
-		case x && !y:
-			return -1
-		case y && !x:
-			return 1
-		}
-		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.at, b.at))
+	kinds := slices.SortedFunc(maps.Keys(counts), func(a, b refusal) int {
+		return cmp.Or(falseFirst(a.kind != refusedState, b.kind != refusedState), cmp.Compare(a.kind, b.kind), cmp.Compare(a.at, b.at))
 	})
 	parts := make([]string, 0, len(kinds))
 	for _, r := range kinds {
@@ -214,7 +199,7 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 		cores := float64(spec.Container.Resources.CPUReservation) / 1e9
 		return has + " too little unreserved CPU (the replica needs " + strconv.FormatFloat(cores, 'g', -1, 64) + ")"
 	case refusedState:
-		return is + " " + stateName(r.at)
+		return is + " " + refusalStates()[r.at]
 	case refusedRevision:
 		return has + " not accepted this revision (see jaco status nodes)"
 	case refusedMesh:

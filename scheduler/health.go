@@ -78,7 +78,7 @@ func Health(in Input) []DeploymentHealth {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		d := byName[name]
 		d.State, d.Reason = combineHealth(d.Services)
-		if d.State == status.HealthSuspended && p.services.hasTriggers(name) {
+		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
 		}
 		p.reportHold(d)
@@ -201,7 +201,7 @@ func (p *pass) degradedReason(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
 		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.actions.resumeAdvice(s))
 	}
-	switch recorded := s.recordedReason(); {
+	switch recorded := (reason{code: s.rec.Code(), text: s.rec.Reason}); {
 	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:
 		// The record is about the previous spec, and the next plan clears it.
 	case IsFault(recorded.code):

@@ -47,11 +47,6 @@ type slotWriter interface {
 // triggered reports whether s is a job that runs by a schedule or on request.
 func (s *service) triggered() bool { return s.spec != nil && s.spec.Triggered() }
 
-// hasTriggers reports whether a deployment has a triggered job.
-func (ss *serviceSet) hasTriggers(deployment string) bool {
-	return slices.ContainsFunc(ss.of(deployment), (*service).triggered)
-}
-
 // runJob starts the run that is due, and reports the result of the previous run.
 func (j *jobRunner) runJob(s *service) {
 	j.slots.removeSurplus(s)

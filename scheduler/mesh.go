@@ -182,19 +182,9 @@ func (m *meshPass) allocateMissing() {
 				err = m.allocateSlices(n, []int32{u.network}, 0)
 			}
 			if err != nil {
-				m.recordUnserved(u.network, err)
+				m.unserved[u.network] = cmp.Or(m.unserved[u.network], err.Error())
 			}
 		}
-	}
-}
-
-// recordUnserved records that a network has no addresses on a node where its replicas run.
-func (m *meshPass) recordUnserved(network int32, err error) {
-	if m.unserved == nil {
-		m.unserved = map[int32]string{}
-	}
-	if m.unserved[network] == "" {
-		m.unserved[network] = err.Error()
 	}
 }
 
@@ -277,9 +267,7 @@ func (m *meshPass) allocateSlices(n *node, networks []int32, more int) error {
 // markExhausted records that no more addresses can be allocated to n, and why.
 func (m *meshPass) markExhausted(n *node, err error) {
 	n.exhausted = true
-	if m.firstError == "" {
-		m.firstError = err.Error()
-	}
+	m.firstError = cmp.Or(m.firstError, err.Error())
 }
 
 // expectedContainers returns the expected maximum number of containers of a network on one node,

@@ -75,9 +75,6 @@ func (ms *migrations) index() {
 			if m.gate {
 				m.uses = append(m.uses, dataServicesOf(a.Desired, r.Service)...)
 			}
-			if ms.running == nil {
-				ms.running = map[string][]migration{}
-			}
 			ms.running[r.Deployment] = append(ms.running[r.Deployment], m)
 		}
 	}

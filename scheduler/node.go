@@ -95,8 +95,15 @@ func (n *node) stateText() string {
 	return string(n.state)
 }
 
-// stateOrder returns the sort position of n's state in a message that explains why no node fits.
-// The worst state sorts first.
+// refusalStates names the states in a message that explains why no node fits, worst state first.
+func refusalStates() []string {
+	return []string{
+		string(cluster.NodeDown), string(desired.NodeRemoved), string(cluster.NodeSuspect), string(cluster.NodeNotReady),
+		"paused", "drained", "out of disk space",
+	}
+}
+
+// stateOrder returns the index of n's state in refusalStates.
 func (n *node) stateOrder() int {
 	switch {
 	case n.state == cluster.NodeDown && !n.removed:
@@ -113,25 +120,6 @@ func (n *node) stateOrder() int {
 		return 5
 	}
 	return 3
-}
-
-// stateName returns the name for a value returned by stateOrder.
-func stateName(order int) string {
-	switch order {
-	case 0:
-		return string(cluster.NodeDown)
-	case 1:
-		return string(desired.NodeRemoved)
-	case 2:
-		return string(cluster.NodeSuspect)
-	case 4:
-		return "paused"
-	case 5:
-		return "drained"
-	case 6:
-		return "out of disk space"
-	}
-	return string(cluster.NodeNotReady)
 }
 
 // isDown reports whether the named node is Down and not removed.

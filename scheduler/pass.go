@@ -50,10 +50,10 @@ func connectParts(in *Input) *pass {
 		in: in, accepted: in.View, now: in.Now, out: out, nodes: nodes, services: services,
 		volumes: new(volumePass), paths: new(hostPaths), lost: map[*cluster.Replica]bool{},
 	}
-	p.mesh = &meshPass{in: in, nodes: nodes, services: services, out: out}
+	p.mesh = &meshPass{in: in, nodes: nodes, services: services, out: out, unserved: map[int32]string{}}
 	p.images = &imageChecker{in: in, nodes: nodes, out: out}
 	p.placer = &placer{now: in.Now, nodes: nodes, services: services, volumes: p.volumes, paths: p.paths, images: p.images, mesh: p.mesh, out: out}
-	p.migrations = &migrations{accepted: in.View, nodes: nodes, services: services}
+	p.migrations = &migrations{accepted: in.View, nodes: nodes, services: services, running: map[string][]migration{}}
 	p.rollbacks = &rollbacks{
 		in: in, accepted: in.View, recorded: in.Deployments, services: services, volumes: p.volumes, migrations: p.migrations, out: out,
 	}

@@ -152,7 +152,7 @@ func (ns *nodeSet) book(s *service, spec *desired.Service, i int, id string) {
 	s.booked = append(s.booked, i)
 	for _, q := range s.requests {
 		if q.ranking != nil {
-			q.ranking.add(i)
+			q.ranking.count(i, 1)
 		}
 	}
 }

@@ -137,8 +137,8 @@ func (q *quarantine) report(in Input) Result {
 	p := newPass(in)
 	for _, name := range slices.Sorted(maps.Keys(q.errors)) {
 		out := newBuilder(p.in)
-		for _, s := range p.services.all {
-			if s.key.Deployment == name && s.spec != nil {
+		for _, s := range p.services.of(name) {
+			if s.spec != nil {
 				s.setReason(reasonf(cluster.ServicePlanRefused, "the cluster state refuses the scheduler's plan for this deployment (%v), "+
 					"so its replicas are not changed or restarted; "+
 					"this is a bug in JACO: revert the last change to the deployment, and report it", q.errors[name]))

@@ -80,9 +80,7 @@ func (r *ranking) first(member int) int {
 	return member
 }
 
-// add counts one more replica on the i-th node, and reorders the node and its enclosing groups.
-func (r *ranking) add(i int) { r.count(i, 1) }
-
+// count adds replicas to the groups that enclose the i-th node, and reorders the node and those groups.
 func (r *ranking) count(i, replicas int) {
 	for member := i; r.parent[member] >= 0; member = len(r.nodes) + r.parent[member] {
 		g := &r.groups[r.parent[member]]

@@ -71,9 +71,6 @@ func (s *service) topReason() reason {
 	return reason{}
 }
 
-// recordedReason returns the reason in the service's record.
-func (s *service) recordedReason() reason { return reason{code: s.rec.Code(), text: s.rec.Reason} }
-
 // setReason stores a reason in the service's record.
 func (s *service) setReason(r reason) { s.rec.ReasonCode, s.rec.Reason = r.code, r.text }
 

@@ -80,8 +80,7 @@ func (p *pass) moveFailure(s *service, sl *slot) string {
 	if sl.current != nil {
 		timeout += sl.current.StartPeriod
 	}
-	at := p.in.deadline(ro.StartedAt, timeout+s.spec.Update.Monitor)
-	if p.out.waitUntil(at) {
+	if p.out.waitUntil(p.in.deadline(ro.StartedAt, timeout+s.spec.Update.Monitor)) {
 		return ""
 	}
 	why := ""

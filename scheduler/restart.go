@@ -62,10 +62,8 @@ func (p *pass) fillSlots(s *service) {
 				s.addReason(reasonGaveUp, reasonf(cluster.ServiceGaveUp, "gave up on slot %d after %s, as the restart policy allows no more%s",
 					sl.number, countOf(sl.last.Attempt, "restart"), causeSuffix(sl.last)))
 			}
-		case p.now.Before(v.at):
-			p.out.wakeAt(v.at)
-			d := newDecision(ActionWait, sl.last, v.why)
-			p.out.addDecision(d)
+		case p.out.waitUntil(v.at):
+			p.out.addDecision(newDecision(ActionWait, sl.last, v.why))
 		default:
 			p.create(s, sl, spec, v)
 		}
@@ -212,25 +210,12 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		s.rec.Rollout.Failures++
 	}
 	n := &p.nodes.all[i]
-	r := cluster.Replica{
-		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
-		Deployment: s.key.Deployment,
-		Service:    s.key.Service,
-		Slot:       sl.number,
-		Serial:     s.rec.NextSerial,
-		Node:       n.name,
-		Revision:   s.revisionOf(spec),
-		SpecHash:   spec.SpecHash,
-		Attempt:    v.attempt,
-		Phase:      cluster.Assigned,
-		Due:        v.due,
-		Request:    cmp.Or(v.request, p.actions.rolloutRequest(s, sl, spec)),
-	}
+	r := s.newReplica(p.in.ClusterID, sl, spec, n.name)
+	r.Revision, r.Attempt, r.Due, r.Request = s.revisionOf(spec), v.attempt, v.due, cmp.Or(v.request, p.actions.rolloutRequest(s, sl, spec))
 	if v.isRestart && p.in.Format >= cluster.FormatRelease3 {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
 	s.recordRerun(r.Serial)
-	s.rec.NextSerial++
 	sl.touched, s.placed = true, n.name
 	if hasVolume(spec) {
 		sl.dataRecord = nil // the new replica's record now shows where the data is
@@ -246,6 +231,16 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 	p.out.create(r, n, v.why)
 	p.out.dependOnService(s)
 	return true
+}
+
+// newReplica returns a replica of spec for the slot, with the next serial number of s.
+func (s *service) newReplica(clusterID string, sl *slot, spec *desired.Service, node string) cluster.Replica {
+	serial := s.rec.NextSerial
+	s.rec.NextSerial++
+	return cluster.Replica{
+		ID: cluster.ReplicaID(clusterID, s.key.Deployment, s.key.Service, sl.number, serial), Deployment: s.key.Deployment, Service: s.key.Service,
+		Slot: sl.number, Serial: serial, Node: node, SpecHash: spec.SpecHash, Phase: cluster.Assigned,
+	}
 }
 
 // node returns the node of the slot's old replica. Without an old replica, it returns the node of
@@ -269,10 +264,7 @@ func (s *service) addCrashLoopReason(in *Input, out *builder) {
 	}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		r := sl.current
-		if r == nil {
-			r = sl.last
-		}
+		r := cmp.Or(sl.current, sl.last)
 		if r == nil || r.SpecHash != s.spec.SpecHash || s.completed(sl) {
 			continue
 		}

@@ -98,15 +98,12 @@ func (p *pass) stopReplaced(s *service) {
 			}
 			continue
 		}
-		ok, at := s.isStable(sl.current, p.now)
-		switch {
+		switch ok := p.out.awaitStable(s, sl.current); {
 		case ok && !p.nodes.isReady(sl.current.Node): // the replacement may have died unnoticed
 			s.addUnresponsiveReason(sl, sl.current, p.nodes)
 		case ok:
 			p.dependOnServing(sl.current)
 			p.stopReplica(s, sl, sl.old, fmt.Sprintf("replaced by #%d", sl.current.Serial))
-		case !at.IsZero():
-			p.out.wakeAt(at)
 		}
 	}
 }
@@ -145,9 +142,7 @@ func (p *pass) retryReplacements(s *service) {
 		}
 		v := s.decideRestart(s.spec, sl.last)
 		switch {
-		case v.never:
-		case p.now.Before(v.at):
-			p.out.wakeAt(v.at)
+		case v.never, p.out.waitUntil(v.at):
 		case !p.create(s, sl, s.spec, v) && sl.stopsFirst && p.mayStopFirst(s, sl):
 			p.makeRoom(s, sl)
 		}
@@ -231,10 +226,7 @@ func (p *pass) progress(s *service) progress {
 		n.slots++
 		settled := false
 		if r := sl.current; r != nil {
-			var at time.Time
-			if settled, at = s.isStable(r, p.now); !settled && !at.IsZero() {
-				p.out.wakeAt(at)
-			}
+			settled = p.out.awaitStable(s, r)
 			if !settled && !p.nodes.isReady(r.Node) || settled && !p.nodes.isServing(s, r) {
 				s.addUnresponsiveReason(sl, r, p.nodes)
 			}
@@ -272,16 +264,19 @@ func (p *pass) updateQueue(s *service) []*slot {
 			queue = append(queue, sl)
 		}
 	}
-	slices.SortStableFunc(queue, func(a, b *slot) int {
-		switch x, y := s.healthy(a.old), s.healthy(b.old); {
-		case !x && y:
-			return -1
-		case x && !y:
-			return 1
-		}
-		return 0
-	})
+	slices.SortStableFunc(queue, func(a, b *slot) int { return falseFirst(s.healthy(a.old), s.healthy(b.old)) })
 	return queue
+}
+
+// falseFirst compares two conditions for sorting, so that false sorts before true.
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // delayOver reports whether update_config.delay has passed since the last batch became stable.
@@ -290,12 +285,7 @@ func (p *pass) delayOver(s *service) bool {
 		return true
 	}
 	last := s.lastStep(p.now)
-	at := last.Add(s.spec.Update.Delay)
-	if last.IsZero() || !p.now.Before(at) {
-		return true
-	}
-	p.out.wakeAt(at)
-	return false
+	return last.IsZero() || !p.out.waitUntil(last.Add(s.spec.Update.Delay))
 }
 
 // lastStep returns the latest time at which a replica of this rollout became stable, or zero.
@@ -306,11 +296,8 @@ func (s *service) lastStep(now time.Time) time.Time {
 		if r == nil || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 			continue
 		}
-		if ok, _ := s.isStable(r, now); !ok {
-			continue
-		}
-		if at := stableAt(s, r); at.After(last) {
-			last = at
+		if ok, at := s.isStable(r, now); ok {
+			last = latest(last, at)
 		}
 	}
 	return last
@@ -399,14 +386,7 @@ func (p *pass) finishRollout(s *service) {
 		case s.completed(sl), ro.State == cluster.RolloutProgressing && p.slotFailure(s, sl) != "":
 			passed++
 			continue
-		case sl.current == nil:
-			return
-		}
-		ok, at := s.isStable(sl.current, p.now)
-		if !ok {
-			if !at.IsZero() {
-				p.out.wakeAt(at)
-			}
+		case sl.current == nil || !p.out.awaitStable(s, sl.current):
 			return
 		}
 		passed++

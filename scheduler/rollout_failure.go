@@ -70,9 +70,7 @@ func (p *pass) pauseIfFailing(s *service) {
 		}
 		if why := cmp.Or(p.slotFailure(s, &s.slots[i]), p.images.imageFailure(s, &s.slots[i])); why != "" {
 			failed++
-			if first == "" {
-				first = why
-			}
+			first = cmp.Or(first, why)
 		}
 	}
 	if failed == 0 || float64(failed) <= s.spec.Update.MaxFailureRatio*float64(len(s.slots)) {

@@ -24,6 +24,11 @@ func (ss *serviceSet) find(deployment, name string) *service {
 	return ss.byKey[cluster.ServiceKey{Deployment: deployment, Service: name}]
 }
 
+// shareNetwork reports whether one of two services uses the network namespace of the other.
+func (ss *serviceSet) shareNetwork(a, b *service) bool {
+	return ss.networkOwner(a) == b || ss.networkOwner(b) == a
+}
+
 // of returns the services of a deployment.
 func (ss *serviceSet) of(deployment string) []*service {
 	first := sort.Search(len(ss.all), func(i int) bool { return ss.all[i].key.Deployment >= deployment })

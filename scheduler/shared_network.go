@@ -97,15 +97,7 @@ func (ss *serviceSet) schedulingOrder() []*service {
 		return ss.all
 	}
 	order := slices.Clone(ss.all)
-	slices.SortStableFunc(order, func(a, b *service) int {
-		switch joinsA, joinsB := ss.networkOwner(a) != nil, ss.networkOwner(b) != nil; {
-		case joinsA == joinsB:
-			return 0
-		case joinsA:
-			return 1
-		}
-		return -1
-	})
+	slices.SortStableFunc(order, func(a, b *service) int { return falseFirst(ss.networkOwner(a) != nil, ss.networkOwner(b) != nil) })
 	return order
 }
 

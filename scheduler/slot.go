@@ -381,6 +381,16 @@ func (s *service) isStable(r *cluster.Replica, now time.Time) (ok bool, at time.
 	return !now.Before(at), at
 }
 
+// awaitStable reports whether r is stable. If r is healthy but still being monitored, it requests a
+// pass for the end of the monitoring period.
+func (b *builder) awaitStable(s *service, r *cluster.Replica) bool {
+	ok, at := s.isStable(r, b.now)
+	if !ok && !at.IsZero() {
+		b.wakeAt(at)
+	}
+	return ok
+}
+
 // stableAt returns the time at which a healthy replica of the current spec becomes stable.
 func stableAt(s *service, r *cluster.Replica) time.Time {
 	return r.HealthyAt.Add(monitorPeriod(s.spec, r.Phase == cluster.Healthy))

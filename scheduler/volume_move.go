@@ -181,9 +181,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 		}
 		moves = slices.DeleteFunc(moves, func(o *volumeMove) bool {
 			shares := slices.ContainsFunc(o.sources, func(d *volumeCopy) bool { return slices.Contains(m.sources, d) })
-			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool {
-				return p.services.networkOwner(other) == s || p.services.networkOwner(s) == other
-			}) {
+			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.services.shareNetwork(s, other) }) {
 				return false
 			}
 			for _, d := range o.sources {
@@ -391,17 +389,14 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 		switch {
 		case c.inFinalPass():
 			last++
-			if c.SteppedAt.After(since) {
-				since = c.SteppedAt
-			}
+			since = latest(c.SteppedAt, since)
 		case c.Step == cluster.CopyReady:
 			ready++
 		}
 	}
 	all := len(m.targets)
 	switch {
-	case last == all && p.nodes.isReady(m.to) && p.now.Before(since.Add(finalPassTimeout)):
-		p.out.wakeAt(since.Add(finalPassTimeout))
+	case last == all && p.nodes.isReady(m.to) && p.out.waitUntil(since.Add(finalPassTimeout)):
 		m.reportProgress(progressFinalPass)
 	case last > 0:
 		p.cancelFinalPass(m)

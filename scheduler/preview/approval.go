@@ -2,7 +2,6 @@ package preview
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +13,7 @@ import (
 // verifyOptions returns the approval rules of the cluster. An offline plan uses the newest rules.
 func (p *planner) verifyOptions() signing.Options {
 	rules := cluster.RulesOf(cluster.FormatNewest)
-	if p.State != nil && p.State.View != nil {
+	if p.view() != nil {
 		rules = p.State.View.Rules
 	}
 	return cluster.VerifyOptions(rules, p.Now, "", nil)
@@ -28,7 +27,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	}
 	command := "the command that `jaco status sync` prints" // a command for HEAD would cover later commits too
 	waiting := false
-	if p.State != nil && p.State.View != nil && p.Units[u.Unit].Waits == u.Tree {
+	if p.view() != nil && p.Units[u.Unit].Waits == u.Tree {
 		for _, pending := range p.State.View.Pending {
 			if pending.Unit == u.Unit && pending.Command != "" {
 				command, waiting = pending.Command, true
@@ -41,9 +40,8 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 	for _, need := range u.Needs {
 		for _, section := range signing.KnownGuardedSections() {
 			if !need.Met() && slices.Contains(need.Paths, signing.SectionPath(section)) {
-				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-					"the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
-					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), command))
+				p.warnf("the %s section of %s needs approval from %d of these signers: %s; after the push, a signer other than the author approves with: %s",
+					section, p.clusterFile(), need.Need, strings.Join(need.Eligible, ", "), command)
 			}
 		}
 	}
@@ -53,7 +51,7 @@ func (p *planner) guardedSections(u signing.UnitReview) {
 // unit: an earlier change of the unit lacks approvals, or a forge may squash the commits.
 func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 	var pending []signing.Pending
-	if p.State != nil && p.State.View != nil {
+	if p.view() != nil {
 		pending = p.State.View.Pending
 	}
 	waiting := slices.IndexFunc(pending, func(change signing.Pending) bool {
@@ -62,17 +60,15 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 	forges := p.Trust.Proposers()
 	switch {
 	case waiting >= 0 && (u.Unit == signing.TrustUnit || p.Units[u.Unit].Waits != u.Tree):
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
-				"After the push, `jaco status sync` prints the command that approves both changes.", u.Scope, pending[waiting].Reason))
+		p.warnf("%s has an earlier change that waits for approval, and a later commit's signature does not approve it: %s\n"+
+			"After the push, `jaco status sync` prints the command that approves both changes.", u.Scope, pending[waiting].Reason)
 	case waiting < 0 && len(forges) > 0 && u.Unit != signing.TrustUnit:
 		// The tag's name contains the time, so that several signers can run the same command. The
 		// branch has its full name, because git would prefer a tag named origin/BRANCH. The command does
 		// not fetch, so that the base is the commit that the signer compared with.
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
-				`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
-			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main")))
+		p.warnf("a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
+			`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
+			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main"))
 	}
 }
 
@@ -87,9 +83,8 @@ func (p *planner) warnOfStricterRename(u signing.UnitReview) {
 		from, _ := p.position().Locate(old)
 		if old != signing.TrustUnit && old != signing.ClusterUnit && p.removed(old) &&
 			!p.Trust.In(environment).Implies("deployments/"+from+"/compose.yaml", "deployments/"+folder+"/compose.yaml") {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-				"the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
-					"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old))
+			p.warnf("the commit's signature may not approve %[1]s, because its files may come from %[2]s, which has a weaker rule\n"+
+				"Read all files of %[1]s, and push the commit together with a signed tag approve/%[1]s/NAME. Otherwise %[2]s stops, and %[1]s waits.", u.Scope, old)
 			return
 		}
 	}

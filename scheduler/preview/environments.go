@@ -115,7 +115,7 @@ func (p *planner) warnIgnoredFiles() {
 	if written, err := signing.LoadTreeTrust(p.source, p.Tree.Root); err == nil { // review reports an invalid policy
 		trust = written
 	}
-	ignored := func(file, why string) { p.plan.Warnings = append(p.plan.Warnings, file+" is ignored: "+why) }
+	ignored := func(file, why string) { p.warn(file + " is ignored: " + why) }
 	if _, err := fs.Stat(files, misnamedClusterFile); err == nil {
 		ignored(misnamedClusterFile, "rename it to "+desired.ClusterFile)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/scheduler"
-	"github.com/jaco-sh/jaco/signing"
 )
 
 // HiddenWrites describes data that services can read now, but not after the change, because they
@@ -61,11 +60,12 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 			before[key] = v
 		}
 	}
+	records := volumesByKey(end.Volumes)
 	warned := map[string]bool{} // by Docker volume name
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
 		if _, stays := after[key]; stays || w.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
-			return v.DockerName == old.DockerName && v.Branch == w.volumes()[key].Branch
+			return v.DockerName == old.DockerName && v.Branch == records[key].Branch
 		}) {
 			continue
 		}
@@ -76,7 +76,7 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.DockerName, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
-			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
+			p.warn(p.describeHidden(hidden, next))
 			warned[old.DockerName] = true
 		}
 	}
@@ -88,13 +88,14 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
 	for _, left := range p.plan.Volumes {
 		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.rolledBack(left.Deployment, p.Tree.Root) || warned[left.Engine] {
+		status, _ := w.state.DeploymentStatus(left.Deployment)
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || status.RolledBack == p.Tree.Root || warned[left.Engine] {
 			continue
 		}
 		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
 			return v.Action == VolumeMake && (v.Deployment == left.Deployment || p.removed(left.Deployment) && p.old[v.Deployment] == nil && v.Name != left.Name)
 		}) {
-			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
+			p.warn(p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
 		}
 	}
 }
@@ -252,17 +253,11 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 	return text
 }
 
-// rolledBack reports whether the given revision of a deployment was rolled back.
-func (w *simulation) rolledBack(deployment string, revision signing.Hash) bool {
-	status, _ := w.state.DeploymentStatus(deployment)
-	return status.RolledBack == revision
-}
-
 // heldRevisions warns of each new revision that the scheduler would roll back at once.
 func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
 		if status, _ := w.state.DeploymentStatus(name); status.RolledBack == p.Tree.Root {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
+			p.warnf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure)
 			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave })
 		}
 	}

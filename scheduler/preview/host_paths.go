@@ -37,8 +37,7 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 		}
 	}
 	for _, h := range data {
-		removed := func(v *verified.View) bool { return v.Cluster.Nodes[h.Node].Availability == desired.NodeRemoved }
-		if removed(after.View) && !removed(before.View) {
+		if removesNode(after.View, h.Node) && !removesNode(before.View, h.Node) {
 			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine", h.Path, h.Node)] = true
 		}
 	}

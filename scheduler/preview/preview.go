@@ -59,11 +59,10 @@ func Compute(ctx context.Context, in Input) (*Plan, error) {
 	}}
 	if in.Stalled != "" {
 		reason, _, _ := strings.Cut(in.Stalled, "\n")
-		p.plan.Warnings = append(p.plan.Warnings, "the cluster accepts no new commits until this is resolved: "+reason+" (see jaco status sync)")
+		p.warn("the cluster accepts no new commits until this is resolved: " + reason + " (see jaco status sync)")
 	}
 	if in.Policy != nil {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"a change of the trust policy is not in force yet, so this plan uses version %d (see jaco status sync)", in.Trust.Version))
+		p.warnf("a change of the trust policy is not in force yet, so this plan uses version %d (see jaco status sync)", in.Trust.Version)
 	}
 	if in.Accepted != nil {
 		p.source = append(p.source, in.Accepted)
@@ -116,6 +115,22 @@ type planner struct {
 	usersOfRecipients map[string][]string      // cache for recipientUsers
 }
 
+// view returns the cluster's view before the change. It returns nil in an offline preview.
+func (p *planner) view() *verified.View {
+	if p.State == nil {
+		return nil
+	}
+	return p.State.View
+}
+
+// accepted returns the cluster's newest revision of a deployment, or nil.
+func (p *planner) accepted(name string) *verified.Accepted {
+	if p.view() == nil {
+		return nil
+	}
+	return p.view().Deployments[name]
+}
+
 // review adds to the plan the changed units (deployments, cluster.yaml and the trust policy) and
 // the approvals that they require. It also adds the changes that the trust policy refuses.
 func (p *planner) review() error {
@@ -152,8 +167,7 @@ func (p *planner) review() error {
 	}
 	p.policy = p.Trust
 	if p.Trust.RequireTarget && len(p.changed) > 0 {
-		p.plan.Warnings = append(p.plan.Warnings,
-			"trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
+		p.warn("trust.yaml sets require_target, so the commit needs the trailer \"Deploy-Target: <branch>\" or an approval tag")
 	}
 	if _, trust := p.changed[signing.TrustUnit]; !trust || p.invalidTrust || p.plan.RefusedWhole {
 		return nil
@@ -162,8 +176,7 @@ func (p *planner) review() error {
 		state := p.Units[u.Unit]
 		return u.Unit != signing.TrustUnit && (state.Since.IsZero() || state.Waits != u.Tree) // not a change that already waits
 	}) {
-		p.plan.Warnings = append(p.plan.Warnings,
-			"changes to trust.yaml and keys/ need a commit of their own, so push them first; this plan checks the other changes against the current trust policy")
+		p.warn("changes to trust.yaml and keys/ need a commit of their own, so push them first; this plan checks the other changes against the current trust policy")
 		return nil
 	}
 	// A new trust policy that is the only change takes effect, and may allow deployments that were
@@ -204,9 +217,8 @@ func (p *planner) warnOfWaitingRemovals(waiting []signing.Pending) {
 		for ; len(waiting) > 0 && waiting[0].Command == first.Command; waiting = waiting[1:] {
 			names = append(names, waiting[0].Unit)
 		}
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
-			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command))
+		p.warnf("removing %s is a mass deletion, so the replicas keep running until a root signer confirms it; after the push, %s confirms with: %s",
+			cluster.ListNames(names), strings.Join(first.Eligible, " or "), first.Command)
 	}
 }
 
@@ -240,12 +252,12 @@ func nonNil(l []string) []string {
 // were refused earlier (see retried).
 func (p *planner) compile() error {
 	p.old, p.next, p.refused = map[string]*desired.Deployment{}, map[string]*desired.Deployment{}, map[string]string{}
-	if err := p.readOld(); err != nil {
-		return err
-	}
+	p.readOld()
 	names := slices.Collect(maps.Keys(p.changed))
-	for name := range p.retried() {
-		names = append(names, name)
+	for name := range p.Units {
+		if p.retried(name) {
+			names = append(names, name)
+		}
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -273,11 +285,8 @@ func (p *planner) compile() error {
 
 // lapsed returns an error if a deployment keeps changes that have never run and whose approvals no longer count.
 func (p *planner) lapsed(name string) error {
-	if p.State == nil || p.State.View == nil || p.verifyOptions().Rules < signing.RulesChanges {
-		return nil
-	}
-	a := p.State.View.Deployments[name]
-	if a == nil || a.Invalid == nil || a.Tree == p.after.Units[name].Tree {
+	a := p.accepted(name)
+	if a == nil || a.Invalid == nil || a.Tree == p.after.Units[name].Tree || p.verifyOptions().Rules < signing.RulesChanges {
 		return nil
 	}
 	_, edited := p.changed[name]
@@ -291,11 +300,8 @@ func (p *planner) lapsed(name string) error {
 func (p *planner) finalRefusal(name string) error {
 	_, changed := p.changed[name]
 	_, newPolicy := p.changed[signing.TrustUnit]
-	if changed || newPolicy || p.State == nil || p.State.View == nil {
-		return nil
-	}
-	a := p.State.View.Deployments[name]
-	if a == nil || a.Invalid == nil || !a.Invalid.Final {
+	a := p.accepted(name)
+	if changed || newPolicy || a == nil || a.Invalid == nil || !a.Invalid.Final {
 		return nil
 	}
 	if _, err := p.compileUnit(name, p.after.Units[name], p.policyOptions(p.policy, name)); err != nil {
@@ -341,44 +347,30 @@ func (p *planner) checkUnchanged() {
 	}
 }
 
-// retried returns the unchanged deployments whose approved content was refused earlier and may be
-// accepted now.
-func (p *planner) retried() map[string]bool {
-	names := map[string]bool{}
-	if p.State == nil || p.State.View == nil {
-		return names
-	}
-	for name, a := range p.State.View.Deployments {
-		u := p.Units[name]
-		if _, differs := p.changed[name]; a.Invalid != nil && !differs && !u.Tree.IsZero() && u.Revision == a.Invalid.Revision {
-			names[name] = true
-		}
-	}
-	return names
+// retried reports whether the approved content of a deployment was refused earlier, and so may be
+// accepted now even if the deployment is unchanged.
+func (p *planner) retried(name string) bool {
+	a, u := p.accepted(name), p.Units[name]
+	return a != nil && a.Invalid != nil && !u.Tree.IsZero() && u.Revision == a.Invalid.Revision
 }
 
 // readOld loads the accepted revision of each deployment.
-func (p *planner) readOld() error {
-	if p.State != nil {
-		if p.State.View != nil {
-			for name, a := range p.State.View.Deployments {
-				if a.Desired != nil {
-					p.old[name] = a.Desired
-				}
+func (p *planner) readOld() {
+	if view := p.view(); view != nil {
+		for name, a := range view.Deployments {
+			if a.Desired != nil {
+				p.old[name] = a.Desired
 			}
 		}
-		return nil
 	}
 	for name, u := range p.Units {
-		if name == signing.ClusterUnit || u.Tree.IsZero() {
+		if p.State != nil || name == signing.ClusterUnit || u.Tree.IsZero() {
 			continue
 		}
-		d, err := p.compileUnit(name, u, desired.Options{Ungated: true})
-		if err == nil {
+		if d, err := p.compileUnit(name, u, desired.Options{Ungated: true}); err == nil {
 			p.old[name] = d
 		}
 	}
-	return nil
 }
 
 func (p *planner) readCluster(blob signing.Hash) error {
@@ -431,20 +423,20 @@ func (p *planner) warnPolicyEffects() {
 	}
 	rotates := cluster.KeyRequests{}.After(p.Trust.ClusterKeys, p.policy.ClusterKeys, 1)
 	if rotates.CA != 0 {
-		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/security/incidents.md)")
+		p.warn("this rotates the cluster CA and the keys of all nodes; unused join tokens are revoked (docs/security/incidents.md)")
 	}
 	if rotates.Secret != 0 {
-		p.plan.Warnings = append(p.plan.Warnings, "this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/security/incidents.md)")
+		p.warn("this rotates the cluster secret; every encrypted file must then be re-encrypted (docs/security/incidents.md)")
 	}
 	if p.State != nil {
 		for _, name := range p.policy.Extend(p.Environments, p.State.ClusterID)[len(p.Environments):] {
-			p.plan.Warnings = append(p.plan.Warnings, "this adds the environment "+name+" to the cluster, which cannot be undone (docs/deploy/environments.md)")
+			p.warn("this adds the environment " + name + " to the cluster, which cannot be undone (docs/deploy/environments.md)")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.old)) {
 		now, then := p.objections(p.Trust, name), p.objections(p.policy, name)
 		if then != "" && now == "" {
-			p.plan.Warnings = append(p.plan.Warnings, name+" will keep running, but no longer satisfies the trust policy (PolicyOutdated): "+then)
+			p.warn(name + " will keep running, but no longer satisfies the trust policy (PolicyOutdated): " + then)
 		}
 	}
 }
@@ -483,7 +475,7 @@ func (p *planner) checkConflicts() {
 	if rules >= signing.RulesChanges {
 		terms.Rank, terms.Renamed = p.ranks(gone)
 	}
-	if p.State != nil && p.State.View != nil {
+	if p.view() != nil {
 		terms.Released = p.State.View.Released
 	}
 	if rules >= signing.RulesFleetSize {
@@ -501,7 +493,7 @@ func (p *planner) clusterSettings() desired.Cluster {
 	switch {
 	case p.settings != nil:
 		return *p.settings
-	case p.State != nil && p.State.View != nil:
+	case p.view() != nil:
 		return p.State.View.Cluster
 	}
 	return p.committed
@@ -509,16 +501,10 @@ func (p *planner) clusterSettings() desired.Cluster {
 
 // addDeployments adds the changes of each deployment to the plan.
 func (p *planner) addDeployments() {
-	names := map[string]bool{}
-	for name := range p.next {
-		names[name] = true
-	}
-	for name := range p.old {
-		if p.removed(name) {
-			names[name] = true
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
+	removed := slices.DeleteFunc(slices.Collect(maps.Keys(p.old)), func(name string) bool { return !p.removed(name) })
+	names := slices.AppendSeq(removed, maps.Keys(p.next))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		before, after := p.old[name], p.next[name]
 		d := Deployment{Name: name, Environment: p.environmentOf(name), Change: Changed, Services: []ServiceChange{}, Ignored: []Note{}}
 		switch {
@@ -544,9 +530,9 @@ func (p *planner) addDeployments() {
 // inForce returns the revision of a deployment that runs now. If the newest revision was rolled
 // back, that is the target of the rollback.
 func (p *planner) inForce(name string) *desired.Deployment {
-	if p.State != nil && p.State.View != nil {
+	if a := p.accepted(name); a != nil {
 		for _, s := range p.State.Deployments {
-			if a := p.State.View.Deployments[name]; s.Name == name && a.RolledBack(s) {
+			if s.Name == name && a.RolledBack(s) {
 				return a.RollbackTarget(s).Desired
 			}
 		}
@@ -557,7 +543,7 @@ func (p *planner) inForce(name string) *desired.Deployment {
 // simulate simulates the scheduler, first on the current view and then on the new view. It adds the
 // differences between the two results to the plan.
 func (p *planner) simulate(ctx context.Context) {
-	if p.State == nil || p.State.View == nil {
+	if p.view() == nil {
 		return
 	}
 	w := newSimulation(*p.State)
@@ -582,15 +568,15 @@ func (p *planner) simulate(ctx context.Context) {
 		record, _ := w.state.Service(key.Deployment, key.Service)
 		stillBlocked := p.next[key.Deployment] != nil && record.Code() == cluster.ServiceVolumeUnavailable
 		if earlier[key] != reason || stillBlocked {
-			p.plan.Warnings = append(p.plan.Warnings, key.Deployment+"/"+key.Service+": "+reason)
+			p.warn(key.Deployment + "/" + key.Service + ": " + reason)
 		}
 	}
 	slices.Sort(p.plan.Warnings)
 	if w.err != nil {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the cluster state refuses a simulated step of the rollout (%v), "+
-			"so the list of replica changes is incomplete; this is a bug in JACO: report it", w.err))
+		p.warnf("the cluster state refuses a simulated step of the rollout (%v), "+
+			"so the list of replica changes is incomplete; this is a bug in JACO: report it", w.err)
 	} else if !p.plan.Settled {
-		p.plan.Warnings = append(p.plan.Warnings, "the rollout is too long to simulate completely, so the list of replica changes is incomplete")
+		p.warn("the rollout is too long to simulate completely, so the list of replica changes is incomplete")
 	}
 }
 
@@ -615,13 +601,10 @@ func (p *planner) nextView() *verified.View {
 	next := *p.State.View
 	next.Claim++
 	next.Commit = p.Tree.Root // no commit exists yet; any other hash will do
-	next.Deployments = maps.Clone(next.Deployments)
-	if next.Deployments == nil {
-		next.Deployments = map[string]*verified.Accepted{}
-	}
-	for name := range next.Deployments {
-		if p.removed(name) {
-			delete(next.Deployments, name)
+	next.Deployments = map[string]*verified.Accepted{}
+	for name, a := range p.State.View.Deployments {
+		if !p.removed(name) {
+			next.Deployments[name] = a
 		}
 	}
 	for name, d := range p.next {

@@ -52,7 +52,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 				continue
 			}
 			if key.EarlierUnknown {
-				p.plan.Warnings = append(p.plan.Warnings, file+": "+wrongRecipient(name, file, key.Recipient))
+				p.warn(file + ": " + wrongRecipient(name, file, key.Recipient))
 				continue
 			}
 			p.refuseSecret(name, file, key.Recipient)
@@ -65,7 +65,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
 	key, err := p.Key(ctx, unit)
 	if err != nil {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the recipients of the secrets of %s were not checked: %v", unit, err))
+		p.warnf("the recipients of the secrets of %s were not checked: %v", unit, err)
 	}
 	return key, err == nil
 }
@@ -81,8 +81,8 @@ func (p *planner) checkSecretsOffline(name string, files map[string][]string) {
 		}
 		users := p.recipientUsers()[strings.Join(files[file], ",")]
 		if i := slices.IndexFunc(users, func(other string) bool { return other != name && !p.usesSecret(other, file) }); i >= 0 {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
-				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name))
+			p.warnf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
+				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func (p *planner) warnPlaintextFiles(name string) {
 			continue // the change removes the file
 		}
 		if _, err := sops.Parse(relative, data); errors.Is(err, sops.ErrNotEncrypted) {
-			p.plan.Warnings = append(p.plan.Warnings, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+			p.warn(file + " is not encrypted, although its name suggests it; do not commit secrets in plaintext")
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 		return
 	}
 	if key.Opens == nil {
-		p.plan.Warnings = append(p.plan.Warnings, "the encrypted values of cluster.yaml were not checked, because this node is not a voter")
+		p.warn("the encrypted values of cluster.yaml were not checked, because this node is not a voter")
 		return
 	}
 	for _, value := range p.clusterValues {

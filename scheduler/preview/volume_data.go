@@ -58,7 +58,7 @@ func copiesOf(volumes []status.Volume, qualifies func(*status.Volume) bool) []Vo
 // addVolumeData adds the existing copies to each volume in the plan. It also adds two kinds of
 // volumes: unnamed volumes that the change orphans, and volumes whose node the change removes.
 func (p *planner) addVolumeData(next *verified.View) {
-	now := p.volumesNow()
+	now := volumeStatuses(*p.State)
 	for i := range p.plan.Volumes {
 		v := &p.plan.Volumes[i]
 		v.Unchecked = p.unchecked[v.Engine]
@@ -92,9 +92,7 @@ func removesNode(view *verified.View, node string) bool {
 	return view.Cluster.Nodes[node].Availability == desired.NodeRemoved
 }
 
-// volumesNow returns the status of the volumes before the change.
-func (p *planner) volumesNow() []status.Volume { return volumeStatuses(*p.State) }
-
+// volumeStatuses returns the rows of jaco status volumes.
 func volumeStatuses(in scheduler.Input) []status.Volume {
 	return status.Volumes(status.VolumeInput{
 		View: in.View, Nodes: in.Nodes, Replicas: in.Replicas, Volumes: in.Volumes, Deployments: in.Deployments, Format: in.Format,
@@ -118,7 +116,7 @@ func (p *planner) orphans(view *verified.View) map[string]bool {
 // emptyVolumes warns about each volume that starts empty although the user may have meant existing
 // data. That data is either a copy of the volume on another node, or an orphan with the same name.
 func (p *planner) emptyVolumes(next *verified.View, before, after map[string]cluster.Volume) {
-	now, unwanted := p.volumesNow(), p.orphans(next)
+	now, unwanted := volumeStatuses(*p.State), p.orphans(next)
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		v := after[key]
 		if _, known := before[key]; known || v.Name == "" || v.IsCopy() || v.Generation > 0 && v.HasData {
@@ -126,7 +124,7 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		}
 		place := fmt.Sprintf("%s/%s: volume %s will start empty on node %s", v.Deployment, v.Service, v.Name, v.Node)
 		if sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == v.DockerName }); len(sets) > 0 {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although it has data on %s", place, joinCopies(sets)))
+			p.warnf("%s, although it has data on %s", place, joinCopies(sets))
 			continue
 		}
 		if explicitlyEmpty(next, &v) {
@@ -134,9 +132,9 @@ func (p *planner) emptyVolumes(next *verified.View, before, after map[string]clu
 		}
 		for _, old := range p.likelySources(next, &v, unwanted) {
 			sets := copiesOf(now, func(s *status.Volume) bool { return s.Engine == old.DockerName })
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s, although %s on %s has data that no deployment declares; "+
+			p.warnf("%s, although %s on %s has data that no deployment declares; "+
 				"to use that data, write `%s` %s",
-				place, old.DockerName, joinCopies(sets), next.TakeOverLine(v.Deployment, old.DockerName), next.VolumePlace(v.Deployment, v.Name)))
+				place, old.DockerName, joinCopies(sets), next.TakeOverLine(v.Deployment, old.DockerName), next.VolumePlace(v.Deployment, v.Name))
 		}
 	}
 }
@@ -204,7 +202,7 @@ func explicitlyEmpty(view *verified.View, v *cluster.Volume) bool {
 // movedVolumes adds the volumes that move to another node to the plan. The maps are keyed by
 // VolumeKey, and sources holds the copies that a move has read completely.
 func (p *planner) movedVolumes(before, after map[string]cluster.Volume, sources map[string]bool) {
-	now := p.volumesNow()
+	now := volumeStatuses(*p.State)
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
 		if !old.PinsService() || !sources[key] {
@@ -242,7 +240,7 @@ func (p *planner) separateData(name string, before, after *desired.Deployment) {
 			was = before.Service(s.Name)
 		}
 		if text := verified.SeparateData(after, s); text != "" && verified.SeparateData(before, was) == "" {
-			p.plan.Warnings = append(p.plan.Warnings, name+"/"+s.Name+": "+text)
+			p.warn(name + "/" + s.Name + ": " + text)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package preview
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
@@ -26,7 +25,7 @@ func (p *planner) checkTakeOvers() claimcheck.TakeOver {
 		terms.Running[name] = p.Units[name].Tree
 	}
 	var replaced map[string]string
-	if p.State != nil && p.State.View != nil {
+	if p.view() != nil {
 		replaced = p.State.View.Holders
 		for name, a := range p.State.View.Deployments {
 			terms.Running[name], terms.Unstarted[name] = a.Tree, a.Unstarted
@@ -73,7 +72,7 @@ func (p *planner) checkTakeOver(terms claimcheck.TakeOver, name string, n desire
 
 // consent returns the approvals that would allow a takeover by a folder with weaker rules, or nil.
 func (p *planner) consent(terms claimcheck.TakeOver, name string, n desired.Need) *signing.Requirement {
-	if p.State != nil && p.State.View != nil && p.State.View.Deployments[name] != nil && p.State.View.Deployments[name].Invalid != nil {
+	if a := p.accepted(name); a != nil && a.Invalid != nil {
 		return nil
 	}
 	r := terms.Consent(name, n)
@@ -89,8 +88,7 @@ func (p *planner) consent(terms claimcheck.TakeOver, name string, n desired.Need
 		return nil
 	}
 	if review.Renamed == "" && p.mayMoveFiles() {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-			"%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source))
+		p.warnf("%s: add the line that names %s in a commit that removes or moves no files, or the cluster will refuse it", name, n.Written.Source)
 	}
 	return &r
 }
@@ -171,14 +169,14 @@ func (p *planner) leftVolumes() {
 				}
 			}
 			view.Deployments[l.Deployment] = &verified.Accepted{Desired: p.next[l.Deployment], Privileges: p.privileges(p.policy, l.Deployment)}
-			p.plan.Warnings = append(p.plan.Warnings, l.Deployment+": "+l.Advice(view))
+			p.warn(l.Deployment + ": " + l.Advice(view))
 		}
 	}
 }
 
 // knownLeft returns the volumes that earlier renames have left behind.
 func (p *planner) knownLeft() []verified.LeftVolume {
-	if p.State == nil || p.State.View == nil {
+	if p.view() == nil {
 		return nil
 	}
 	return p.State.View.LeftVolumes
@@ -241,7 +239,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		case !known && !v.External:
 			add(v, engine, VolumeMake)
 			if v.Restores() && p.State == nil {
-				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("volume %s/%s will be restored (%s); run the plan against the cluster to see which writes will no longer be visible", name, v.Name, v.Restore))
+				p.warnf("volume %s/%s will be restored (%s); run the plan against the cluster to see which writes will no longer be visible", name, v.Name, v.Restore)
 			}
 		case replaced[v.Name]:
 			add(v, engine, VolumeUse)
@@ -251,7 +249,7 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		if v := had[engine]; p.State == nil && v.Restores() && slices.ContainsFunc(after.Volumes, func(o desired.Volume) bool {
 			return o.Name == v.Name && o.Restore == nil && after.EngineVolume(o.Name) == desired.BaseVolume(engine)
 		}) {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("volume %s/%s no longer has x-jaco-restore; if that restore has succeeded, the new revision will be held; run the plan against the cluster to check", name, v.Name))
+			p.warnf("volume %s/%s no longer has x-jaco-restore; if that restore has succeeded, the new revision will be held; run the plan against the cluster to check", name, v.Name)
 		}
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):

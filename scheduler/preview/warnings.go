@@ -11,6 +11,12 @@ import (
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
+// warn adds a warning to the plan.
+func (p *planner) warn(text string) { p.plan.Warnings = append(p.plan.Warnings, text) }
+
+// warnf adds a formatted warning to the plan.
+func (p *planner) warnf(format string, args ...any) { p.warn(fmt.Sprintf(format, args...)) }
+
 // warnLimits warns about the limits that the repository would almost reach after the change. It
 // omits the limits of unchanged deployments, which may belong to other teams.
 func (p *planner) warnLimits() {
@@ -34,7 +40,7 @@ func (p *planner) warnLimits() {
 func (p *planner) backupsBeforeUpdate(w *simulation, view *verified.View) {
 	for name, hold := range scheduler.BackupHolds(w.input(view)) {
 		for _, b := range hold.Pending {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded", name, b.Volume, name))
+			p.warnf("volume %s/%s will be backed up first (before_update); nothing in %s changes until that backup has succeeded", name, b.Volume, name)
 		}
 	}
 }
@@ -47,7 +53,7 @@ func (p *planner) drains(w *simulation, next *verified.View) {
 			continue
 		}
 		for _, s := range d.Stays {
-			p.plan.Warnings = append(p.plan.Warnings, s.Replica+" will stay on drained node "+node+": "+s.Reason)
+			p.warn(s.Replica + " will stay on drained node " + node + ": " + s.Reason)
 		}
 	}
 }
@@ -66,7 +72,7 @@ func (p *planner) upgrades(next *verified.View) {
 	}
 	for _, version := range slices.Sorted(maps.Keys(from)) {
 		slices.Sort(from[version])
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("jacod will change from %s to %s on %s, one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts",
-			version, wanted.Version, strings.Join(from[version], ", ")))
+		p.warnf("jacod will change from %s to %s on %s, one node at a time; containers keep running, but the edge (mesh, DNS and ingress) restarts",
+			version, wanted.Version, strings.Join(from[version], ", "))
 	}
 }
