@@ -13,9 +13,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// A restart tag raises ReplaceBefore, like a restart for a dependency (dependency_restart.go). A
-// retry tag ends a rollback, like new registry credentials (pull_retry.go), and resumes paused
-// rollouts. In both cases, an ordinary rollout does the rest.
+// Restart and retry tags only change records, and an ordinary rollout does the rest. A restart sets the
+// service's ReplaceBefore to its next serial: with replicas #4 and #5 it becomes 6, so both count as
+// old (as in dependency_restart.go). A retry ends the deployment's rollback (as in pull_retry.go), and
+// resumes its paused rollouts.
 
 // actions begins the restarts, retries and commands that tags request, and retries failed pulls.
 type actions struct {

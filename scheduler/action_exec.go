@@ -11,9 +11,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// The one-off commands of a service are the replicas of its cluster.ExecService. That service has no
-// slots. It has a spec only while a command waits or runs, so that the command's resources, networks
-// and volumes are accounted for. A command never creates or owns a volume, and is never repeated.
+// A one-off command for the service web runs as a replica of a hidden service, _exec-web (see
+// cluster.ExecService). The hidden service has no slots, so no rollout or restart touches the command,
+// and a command is never repeated. While a command waits or runs, the hidden service borrows a spec
+// from web, so that the pass counts the command's resources, networks and volumes. A command uses only
+// volume copies that already exist, and never becomes their owner.
 
 // commandRecordAge is how long the record of a finished command is kept.
 const commandRecordAge = cluster.RunRequestAge

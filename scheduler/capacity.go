@@ -243,7 +243,8 @@ func (pl *placer) fitsWithout(q *request, old *cluster.Replica, later bool) bool
 // service is reported.
 func (p *pass) addUnplacedReason(s *service, q *request) {
 	if home := q.slot.home; home != nil && !p.nodes.isReady(home.Node) {
-		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s", home.DockerName, home.Node, p.nodes.named(home.Node).stateText()))
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which is %s",
+			home.DockerName, home.Node, p.nodes.named(home.Node).stateText()))
 		return
 	}
 	if home := q.slot.home; home != nil {

@@ -115,7 +115,8 @@ func (ds *dependencies) digestOf(s *service) uint64 {
 // restartRecorded reports whether the stored record of s is up to date with its restart
 // dependencies.
 func (s *service) restartRecorded() bool {
-	return !s.restart.pending && s.rec.Request == s.stored.Request && s.rec.ReplaceBefore == s.stored.ReplaceBefore && slices.Equal(s.rec.Dependencies, s.stored.Dependencies)
+	return !s.restart.pending && s.rec.Request == s.stored.Request && s.rec.ReplaceBefore == s.stored.ReplaceBefore &&
+		slices.Equal(s.rec.Dependencies, s.stored.Dependencies)
 }
 
 // restartDependents marks the replicas of each service as outdated if one of its dependencies has

@@ -62,7 +62,8 @@
 //
 // # Files
 //
-// compute.go calls the phases in order. They share the indexed state in pass.go and write to the
-// plan builder in plan.go, within the limits of quota.go. Every decision carries a reason
-// (reason.go). place.go chooses a node for a replica, using filter.go, capacity.go and ranking.go.
+// compute.go calls the phases in order. They share the indexed nodes (node.go) and services
+// (service.go), and write to the plan builder in plan.go, within the limits of quota.go. pass.go
+// connects the parts that make one kind of decision each, such as the placer in place.go, which uses
+// filter.go, capacity.go and ranking.go. Every decision carries a reason (reason.go).
 package scheduler

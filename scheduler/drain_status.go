@@ -94,9 +94,11 @@ func (p *pass) drainBlocker(s *service, r *cluster.Replica, d *status.Drain) str
 	case s.spec.Mode == desired.Global:
 		return s.globalDrainBlocker(r, d, p.nodes)
 	case sl.home != nil:
-		return fmt.Sprintf("volume %s is on this node, so the replica will be down while the node is off; to move both, set x-jaco-node to another node", sl.home.DockerName)
+		return fmt.Sprintf("volume %s is on this node, so the replica will be down while the node is off; to move both, set x-jaco-node to another node",
+			sl.home.DockerName)
 	case sl.path.path != "":
-		return fmt.Sprintf("host path %s is on this node, so the replica will be down while the node is off; to move it, %s", sl.path.path, p.paths.moveAdvice(s.paths, sl.path))
+		return fmt.Sprintf("host path %s is on this node, so the replica will be down while the node is off; to move it, %s",
+			sl.path.path, p.paths.moveAdvice(s.paths, sl.path))
 	case runsOnce(s.spec):
 		return "the replica runs once and cannot be moved; wait until it has finished"
 	case p.services.networkOwner(s) != nil:

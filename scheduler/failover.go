@@ -134,7 +134,8 @@ func (p *pass) failoverBlocker(l *failoverGroup) string {
 		case v == nil:
 			return fmt.Sprintf("%svolume %s has no x-jaco-failover and would be left behind", blocked, d.DockerName)
 		case !d.Fenced:
-			return fmt.Sprintf("%snode %s went down before it confirmed x-jaco-failover; bring the node back, or restore a backup with x-jaco-restore", blocked, l.node.name)
+			return fmt.Sprintf("%snode %s went down before it confirmed x-jaco-failover; bring the node back, or restore a backup with x-jaco-restore",
+				blocked, l.node.name)
 		}
 		if _, why := p.usableBackup(l, d, v); why != "" {
 			return blocked + why + "; bring the node back, or choose a backup with x-jaco-restore"
@@ -162,7 +163,7 @@ func (p *pass) failoverBackup(d *volumeCopy, target string) time.Time {
 		return time.Time{}
 	}
 	created := d.CreatedAt // an earlier backup without a branch belongs to an older volume of this name
-	for _, o := range p.volumes.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.copies[d.DockerName] {
 		at := o.CreatedAt
 		if !o.Restored.IsZero() && !o.FailingOver() {
 			at = o.Restored
@@ -287,7 +288,7 @@ func (p *pass) finishFailovers() {
 	}
 	pending := slices.DeleteFunc(p.volumes.allCopies(), func(d *volumeCopy) bool { return !d.FailingOver() })
 	for _, lost := range pending {
-		if replacement := newest(p.volumes.volumeCopies(lost.DockerName), func(o *volumeCopy) bool {
+		if replacement := newest(p.volumes.copies[lost.DockerName], func(o *volumeCopy) bool {
 			return o.PinsService() && !o.Found() && o.Generation > lost.Generation
 		}); replacement != nil {
 			p.completeFailover(lost, replacement)
@@ -350,7 +351,7 @@ func (p *pass) cancelFailover(lost *volumeCopy) {
 		lost.State = cluster.VolumePresent
 	}
 	lost.VolumeCopy, lost.changed = cluster.VolumeCopy{Generation: lost.Generation}, true
-	for _, d := range p.volumes.volumeCopies(lost.DockerName) {
+	for _, d := range p.volumes.copies[lost.DockerName] {
 		if d.State == cluster.VolumePlanned {
 			d.State, d.VolumeCopy = cluster.VolumeCopying, cluster.VolumeCopy{Generation: d.Generation}
 			d.used, d.changed = false, true

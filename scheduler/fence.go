@@ -107,7 +107,8 @@ func (p *pass) awaitFence(sl *slot, uses []volumeUse) string {
 		if f.stuck {
 			remedy = jacodUnresponsive
 		}
-		return fmt.Sprintf("volume %s cannot be used yet, because replica %s may still be running on node %s; %s", u.DockerName, replicaName(f.replica), f.replica.Node, remedy)
+		return fmt.Sprintf("volume %s cannot be used yet, because replica %s may still be running on node %s; %s",
+			u.DockerName, replicaName(f.replica), f.replica.Node, remedy)
 	}
 	return ""
 }

@@ -341,7 +341,8 @@ func (h *hostPaths) tolerates(u *pathUser, r *cluster.Replica) bool {
 		return false
 	}
 	i := slices.IndexFunc(h.nodes, func(n node) bool { return n.name == r.Node })
-	if i < 0 || h.nodes[i].status == nodeDraining || h.nodes[i].status == nodeLeaving || h.nodes[i].status == nodeGone || fixedRefusal(u.spec, &h.nodes[i]).kind != fits {
+	if i < 0 || h.nodes[i].status == nodeDraining || h.nodes[i].status == nodeLeaving ||
+		h.nodes[i].status == nodeGone || fixedRefusal(u.spec, &h.nodes[i]).kind != fits {
 		return false
 	}
 	return !slices.ContainsFunc(u.data, func(path desired.HostPath) bool {
@@ -385,7 +386,8 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 	case sl.pin != "" && sl.pin != home.node && (home.node == u.named || runs && last.Node == sl.pin):
 		return
 	case sl.pin != "" && sl.pin != home.node:
-		home.wait = reasonf(cluster.ServiceVolumeUnavailable, "host path %s is on node %s, but the service's volume or network is on node %s; copy the data to that node and add %s",
+		home.wait = reasonf(cluster.ServiceVolumeUnavailable,
+			"host path %s is on node %s, but the service's volume or network is on node %s; copy the data to that node and add %s",
 			home.path, home.node, sl.pin, constraintAdvice(sl.pin))
 	case home.path != "":
 		home.wait = h.unavailable(u, home, runs && last.Phase.Live())
@@ -394,7 +396,8 @@ func (h *hostPaths) pin(s *service, sl *slot) {
 		sl.pin = home.node
 	}
 	sl.path, sl.why, sl.waits = home, home.wait, home.wait.text != ""
-	u.leaves = u.leaves || u.isWriter() && home.node != "" && slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && r.Node != home.node })
+	u.leaves = u.leaves || u.isWriter() && home.node != "" &&
+		slices.ContainsFunc(sl.replicas, func(r *cluster.Replica) bool { return active(r) && r.Node != home.node })
 }
 
 // unavailable returns why no replica can use the paths of u on their node now, or the zero reason. The
@@ -416,7 +419,8 @@ func (h *hostPaths) unavailable(u *pathUser, home pathHome, running bool) reason
 			switch {
 			case r.Node != home.node:
 			case r.Missing:
-				return reasonf(cluster.ServiceVolumeUnavailable, "host path %s had data on node %s, but is empty or not mounted now; put the data back, or mount another path to start empty", r.Path, r.Node)
+				return reasonf(cluster.ServiceVolumeUnavailable,
+					"host path %s had data on node %s, but is empty or not mounted now; put the data back, or mount another path to start empty", r.Path, r.Node)
 			case r.HadData() && !r.Checked(h.in.Era):
 				return otherReason(fmt.Sprintf("waiting for node %s to check host path %s", r.Node, r.Path))
 			}

@@ -131,8 +131,10 @@ func (rs *rollbacks) rolledBackWithoutRerun(s *service, r, later *cluster.Replic
 }
 
 // skipsFallback reports whether an empty slot of s must stay empty instead of running the previous
-// spec. Only a rollback or a commit repeats an older job. If this plan rolls the deployment back, a
-// spec that waits for a job is left to the rollback, which runs the job first.
+// spec. There are two cases:
+//   - The previous spec is a job. Only a rollback or a commit may run an older job again.
+//   - The previous spec waits for a job, and this plan rolls the deployment back. For example, web v1
+//     must not start now, because the rollback first runs migrate v1 again.
 func (p *pass) skipsFallback(s *service) bool {
 	waitsForJob := slices.ContainsFunc(s.previous.DependsOn, func(d desired.Dependency) bool { return d.Condition == desired.Completed })
 	return s.previous.Job || waitsForJob && p.out.writesStatus(s.key.Deployment)

@@ -223,7 +223,8 @@ func (j *jobRunner) watchRun(s *service, sl *slot, r *cluster.Replica) {
 	}
 	due := func(schedule desired.Schedule) bool { return schedule.Next(at.Add(-time.Nanosecond)).Equal(at) }
 	if at.After(since) && slices.ContainsFunc(s.spec.Schedules, due) {
-		s.addReason(reasonRun, reasonf(cluster.ServiceRunSkipped, "the run scheduled for %s was skipped, because %s is still in progress on node %s", scheduleTime(at), runText(r), r.Node))
+		s.addReason(reasonRun, reasonf(cluster.ServiceRunSkipped, "the run scheduled for %s was skipped, because %s is still in progress on node %s",
+			scheduleTime(at), runText(r), r.Node))
 	}
 }
 

@@ -260,7 +260,8 @@ func changesData(base, newer *verified.Accepted, name string, unnamed []*volumeC
 	old := base.Desired.Service(name)
 	if old == nil { // a new or renamed service matters only if it took over data from the base revision
 		return slices.ContainsFunc(base.Desired.Services, func(other desired.Service) bool {
-			return anyPair(verified.VolumesOf(base.Desired, &other), written, func(a, b verified.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
+			return anyPair(verified.VolumesOf(base.Desired, &other), written,
+				func(a, b verified.VolumeUse) bool { return a.Name == b.Name || a.DockerName == b.DockerName })
 		})
 	}
 	had := verified.VolumesOf(base.Desired, old)

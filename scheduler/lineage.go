@@ -97,7 +97,7 @@ func (p *pass) adopt(d *volumeCopy) {
 	if d.State != cluster.VolumePresent || !d.Found() {
 		return
 	}
-	for _, o := range p.volumes.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.copies[d.DockerName] {
 		if o != d && o.PinsService() && (o.used || !o.Found()) {
 			d.Generation = o.Generation
 		}
@@ -132,7 +132,7 @@ func (p *pass) supersedeOlder() {
 		if d.Generation == 0 || d.State != cluster.VolumePresent || !d.PinsService() {
 			continue
 		}
-		for _, o := range p.volumes.volumeCopies(d.DockerName) {
+		for _, o := range p.volumes.copies[d.DockerName] {
 			older := o.Generation < d.Generation && (o.State == cluster.VolumePresent || o.State == cluster.VolumePlanned)
 			if !older || !o.GivenUp.IsZero() || o.FailingOver() || d.Found() && (!o.Found() || o.used) {
 				continue
@@ -167,7 +167,7 @@ func (p *pass) redundant(d *volumeCopy) bool {
 // recordsOf returns the records of a volume's copies, as the pass has changed them so far.
 func (vp *volumePass) recordsOf(engine string) []cluster.Volume {
 	var copies []cluster.Volume
-	for _, d := range vp.volumeCopies(engine) {
+	for _, d := range vp.copies[engine] {
 		copies = append(copies, d.Volume)
 	}
 	return copies

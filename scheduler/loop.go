@@ -321,7 +321,8 @@ func InputOf(snap *cluster.Snapshot, view *verified.View, now time.Time) Input {
 }
 
 // inputOf must read only the records that cluster.SchedulingVersion covers.
-func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus, view *verified.View, now time.Time, dates *timestampCorrector) Input {
+func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus,
+	view *verified.View, now time.Time, dates *timestampCorrector) Input {
 	in := Input{
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
 		Services: services, Deployments: statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),

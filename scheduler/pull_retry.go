@@ -44,14 +44,16 @@ func (as *actions) retryPulls() {
 		}
 		a := as.accepted.Deployments[status.Name]
 		as.out.status(a.Retried(status))
-		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed", a.Revision.Short(), a.Name, status.FailedService))
+		as.out.event(cluster.EventRetried, a, fmt.Sprintf("revision %s of %s is retried, because the registry credentials for service %s have changed",
+			a.Revision.Short(), a.Name, status.FailedService))
 	}
 }
 
-// readyForRetry reports whether a deployment's rolled-back revision can start a new rollout. Each
-// node that runs the deployment must have checked its images against the new credentials, or
-// after the retry tag with the raft index "requested". Until then, its prefetch report omits the
-// revision's images, as if the node had them.
+// readyForRetry reports whether a deployment's rolled-back revision can start a new rollout. During
+// the rollback, a node does not report the revision's images as missing, which looks as if it had
+// them. Each node that runs the deployment must therefore check its images again first. It must have
+// seen the newest commit, which may hold new credentials, and the retry tag with the raft index
+// "requested" (0 if there is no tag).
 //
 // The rollouts that the failure paused must also be over. A service that the revision added keeps
 // its paused rollout during the rollback, so readyForRetry resets that rollout.
@@ -86,7 +88,8 @@ func (rs *rollbacks) retryAdvice(a *verified.Accepted, d cluster.DeploymentStatu
 	byTag := rs.in.Format >= cluster.FormatRelease3 && a.CanRetry(d)
 	switch {
 	case byTag && d.PullCredentials != "":
-		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
+		return "changing the image's credentials in cluster.yaml retries it, but pushing the image does not; after any other fix, run: " +
+			status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case byTag:
 		return "to fix it, " + commit + "; to retry it unchanged, run: " + status.RetryCommand(rs.accepted, a, rs.in.Requests)
 	case d.PullCredentials == "" || a.Outdated != nil:

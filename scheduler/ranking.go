@@ -30,7 +30,8 @@ func (pl *placer) rank(q *request, candidate func(i int) bool) *ranking {
 	t := pl.nodes.topology(q.spec.Placement)
 	r := &ranking{
 		topology: t, nodes: pl.nodes.all, pack: q.spec.Placement.Strategy == desired.Pack,
-		groups: make([]group, len(t.sizes)), at: make([]int, len(t.parent)), failed: q.service.failedNodes(pl.nodes, pl.now), image: pl.nodesWithImage(q.spec.Container.Image),
+		groups: make([]group, len(t.sizes)), at: make([]int, len(t.parent)), failed: q.service.failedNodes(pl.nodes, pl.now),
+		image: pl.nodesWithImage(q.spec.Container.Image),
 	}
 	room := make([]int, len(t.parent))
 	for g, size := range t.sizes {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -158,13 +159,7 @@ func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) st
 
 // backOff returns the delay for an attempt. It doubles from firstBackOff up to maxBackOff.
 func backOff(attempt int) time.Duration {
-	d := firstBackOff
-	for range attempt {
-		if d *= 2; d >= maxBackOff {
-			return maxBackOff
-		}
-	}
-	return d
+	return wait.Backoff{Min: firstBackOff, Max: maxBackOff}.Delay(attempt)
 }
 
 // healthyFor returns the time from when a final replica became healthy until it ended, or 0 if it

@@ -26,7 +26,8 @@ func (rs *rollbacks) heldReasons() map[string]string {
 // is empty for the first event. When the event is repeated, it describes the difference from the
 // previous event.
 func (rs *rollbacks) recordRollbackEvent(a *verified.Accepted, d cluster.DeploymentStatus, change string) {
-	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s", a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d))
+	message := fmt.Sprintf("revision %s of %s was rolled back to %s: %s",
+		a.Revision.Short(), a.Name, a.LastConverged(d).Revision.Short(), rs.describeRollback(a, d))
 	if change != "" {
 		message += "; " + change
 	}

@@ -297,7 +297,7 @@ func (s *service) lastStep(now time.Time) time.Time {
 			continue
 		}
 		if ok, at := s.isStable(r, now); ok {
-			last = latest(last, at)
+			last = latest(at, last)
 		}
 	}
 	return last
@@ -335,7 +335,8 @@ func (p *pass) mayStopFirst(s *service, sl *slot) bool {
 		case s.isMoving(sl):
 			why = p.images.targetImageWait(s, s.move.To)
 		case p.nodes.all[i].name == sl.old.Node && p.nodes.all[i].record.Cause == cluster.NodeDiskFull:
-			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full or broken (see jaco status nodes): repair it, or move the service's data", sl.number, sl.old.Node)
+			why = fmt.Sprintf("slot %d is not updated, because the disk of node %s is full or broken (see jaco status nodes): repair it, or move the service's data",
+				sl.number, sl.old.Node)
 		case p.nodes.all[i].name == sl.old.Node:
 			why, _ = p.images.imageWait(s, sl.old)
 		default:

@@ -143,7 +143,8 @@ func (p *pass) slotFailure(s *service, sl *slot) string {
 	if !s.triedInRollout(r) || r.RejectedForTime() || s.completed(sl) {
 		return ""
 	}
-	if !s.decideRestart(s.spec, r).never && !p.restoreFailed(s, r) && (wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
+	if !s.decideRestart(s.spec, r).never && !p.restoreFailed(s, r) &&
+		(wasStable(r, s.spec) && (s.sharesNetwork || s.closedPort(r) == 0) || r.Attempt+1 < maxStarts) {
 		return ""
 	}
 	goal := "become healthy"
@@ -177,7 +178,8 @@ const progressDeadline = 15 * time.Minute
 // in progress.
 func (p *pass) startTimeoutFailure(s *service, sl *slot) string {
 	r := sl.current
-	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.nodes.isReady(r.Node) || s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
+	if r.Reason == "" || r.Code() == cluster.ReplicaRestoring || r.Phase.Live() || !p.nodes.isReady(r.Node) ||
+		s.rec.Rollout.State != cluster.RolloutProgressing || r.CreatedAt.Before(s.rec.Rollout.StartedAt) {
 		return ""
 	}
 	if p.out.waitUntil(p.in.deadline(r.CreatedAt, progressDeadline)) {

@@ -152,7 +152,8 @@ func (p *pass) revisionClosedPort(s *service, r *cluster.Replica) bool {
 	shares := func(spec *desired.Service) bool { return spec.Container.Isolation.Network.Service() == s.key.Service }
 	for i := range good.Desired.Services {
 		was := &good.Desired.Services[i]
-		if now := s.accepted.Desired.Service(was.Name); (shares(was) || s.sharesNetwork && was.Name == s.key.Service) && (now == nil || now.SpecHash != was.SpecHash) {
+		if now := s.accepted.Desired.Service(was.Name); (shares(was) || s.sharesNetwork && was.Name == s.key.Service) &&
+			(now == nil || now.SpecHash != was.SpecHash) {
 			return true
 		}
 	}

@@ -169,7 +169,8 @@ func (s *service) rollbackSpec() *desired.Service {
 // and up. Nearly all services are steady nearly all the time, which keeps a pass over a large
 // cluster cheap.
 func (p *pass) steady(s *service) bool {
-	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.mesh.missingAddresses(s) != "" || s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
+	if s.stored == nil || s.triggered() || s.onDisruptedNode || p.mesh.missingAddresses(s) != "" ||
+		s.rec.Reason != "" || s.rec.NextSerial != s.stored.NextSerial ||
 		s.rec.Rollout.SpecHash != s.spec.SpecHash ||
 		s.rec.Rollout.State == cluster.RolloutProgressing || s.rec.Rollout.State == cluster.RolloutPaused ||
 		s.spec.Mode == desired.Global || len(s.replicas) != s.spec.Replicas {

@@ -44,7 +44,7 @@ type volumeMove struct {
 
 // moveTargetOf returns the copy on another node into which a move is copying d, or nil.
 func (vp *volumePass) moveTargetOf(d *volumeCopy) *volumeCopy {
-	for _, c := range vp.volumeCopies(d.DockerName) {
+	for _, c := range vp.copies[d.DockerName] {
 		if c.IsFollowing() && c.Source == d.Node {
 			return c
 		}
@@ -100,7 +100,7 @@ func (p *pass) finishVolumeMoves() {
 		switch {
 		case !unfinished[d.Generation]:
 			d.State, d.HasData, d.UsedAt, d.changed = cluster.VolumePresent, true, p.now, true
-			if source := p.volumes.onNode(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
+			if source := p.volumes.copyOn(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
 				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
 			}
 			p.inheritLineage(d, p.now)
@@ -115,7 +115,7 @@ func (p *pass) finishVolumeMoves() {
 // inheritLineage records that the target copy of a move continues the write history of its source.
 // The parameter completed is the time at which the final copy pass ended, or zero before then.
 func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
-	if source := p.volumes.onNode(c.DockerName, c.Source); source != nil {
+	if source := p.volumes.copyOn(c.DockerName, c.Source); source != nil {
 		p.setLineage(c, cluster.Lineage{
 			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.DockerName), AsOf: completed, Branch: source.Branch, Path: source.Path,
 		})
@@ -134,7 +134,7 @@ func (vp *volumePass) allCopies() []*volumeCopy {
 
 // hasSource reports whether the source of the move target c is still a usable copy.
 func (vp *volumePass) hasSource(c *volumeCopy) bool {
-	d := vp.onNode(c.DockerName, c.Source)
+	d := vp.copyOn(c.DockerName, c.Source)
 	return d != nil && d.PinsService()
 }
 
@@ -172,7 +172,8 @@ func (p *pass) moveVolumes(services []*service) {
 func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	var moves []*volumeMove
 	for _, s := range services {
-		if s.spec == nil || s.refused || s.runsCommands() || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
+		if s.spec == nil || s.refused || s.runsCommands() || s.spec.Mode == desired.Global ||
+			!slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
 			continue
 		}
 		m := p.volumeMoveOf(s)
@@ -197,7 +198,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	for _, m := range moves {
 		slices.SortFunc(m.sources, compareCopyKeys)
 		for _, d := range m.sources {
-			m.targets = append(m.targets, p.volumes.onNode(d.DockerName, m.to))
+			m.targets = append(m.targets, p.volumes.copyOn(d.DockerName, m.to))
 		}
 	}
 	return moves
@@ -242,11 +243,6 @@ func (vp *volumePass) copyUsedBy(s *service, engine string) *volumeCopy {
 		}
 	}
 	return newest(vp.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
-}
-
-// onNode returns a node's copy of a volume, or nil.
-func (vp *volumePass) onNode(engine, node string) *volumeCopy {
-	return copyOnNode(vp.volumeCopies(engine), node)
 }
 
 // reportProgress adds a reason with the progress of the move to each of its services.
@@ -303,7 +299,8 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 		}
 		for _, o := range companions {
 			if d := p.volumes.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
-				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too", o.key.Service, d.DockerName, m.to)
+				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too",
+					o.key.Service, d.DockerName, m.to)
 			}
 		}
 	}
@@ -317,11 +314,13 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	case c == nil || c.IsFollowing() || !c.GivenUp.IsZero():
 		return ""
 	case c.State == cluster.VolumePresent && c.HasData:
-		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s",
+			c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.HasData && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s",
+			c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	}
 	return ""
 }
@@ -329,7 +328,8 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 // otherWriter returns a running service that writes to d but is not part of the move, or nil.
 func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
 	for _, s := range p.services.all {
-		if slices.Contains(m.services, s) || s.runsCommands() || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
+		if slices.Contains(m.services, s) || s.runsCommands() ||
+			!slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.DockerName == d.DockerName && !u.ReadOnly }) {
@@ -354,7 +354,8 @@ func (p *pass) beginCopies(m *volumeMove) bool {
 	generation := p.nextGeneration()
 	for i, d := range m.sources {
 		if m.targets[i] == nil {
-			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, DockerName: d.DockerName, GiveUpIndex: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
+			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, DockerName: d.DockerName, GiveUpIndex: p.in.View.ClaimIndex,
+				Target: d.Target, Deployment: d.Deployment, Service: d.Service})
 			slices.SortFunc(p.volumes.copies[d.DockerName], compareCopyKeys)
 		}
 		c := m.targets[i]
@@ -426,7 +427,8 @@ func (p *pass) targetNodeBlocker(m *volumeMove) string {
 	for _, s := range m.services {
 		q := p.nodes.request(s, s.spec)
 		if q.eligible != nil && !q.eligible[at] {
-			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s", s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1))
+			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s",
+				s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1))
 		}
 		if r := capacityRefusal(q, &p.nodes.all[at]); r.kind != fits {
 			return fmt.Sprintf("service %s does not fit on that node, which %s", s.key.Service, describeRefusal(s.spec, r, 1))

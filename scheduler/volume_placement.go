@@ -92,7 +92,8 @@ func (vp *volumePass) volumesInPlace(s *service) bool {
 			if !u.shared && slices.ContainsFunc(s.replicas[:i], func(o *cluster.Replica) bool { return o.Node == r.Node }) {
 				return false // two replicas share a copy, which the spec no longer allows
 			}
-			if d := vp.copyOn(u.DockerName, r.Node); d == nil || d.State == cluster.VolumeMissing || u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
+			if d := vp.copyOn(u.DockerName, r.Node); d == nil || d.State == cluster.VolumeMissing ||
+				u.Home != "" && u.Home != r.Node || u.Node != "" && u.Node != r.Node {
 				return false
 			}
 		}
@@ -267,7 +268,8 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	case u.External && slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds):
 		return fmt.Sprintf("volume %s is external, and another replica uses it; set `x-jaco-shared: true` to let replicas on one node share it", u.DockerName)
 	case u.External && u.Home == "":
-		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run", u.DockerName, u.DockerName)
+		return fmt.Sprintf("volume %s is external, but exists on no node; run `docker volume create %s` on the node where the service should run",
+			u.DockerName, u.DockerName)
 	case u.Home != "":
 		return fmt.Sprintf("volume %s does not exist on node %s, which x-jaco-home names; copy the data there, or remove x-jaco-home", u.DockerName, u.Home)
 	case u.Node != "" && p.nodes.named(u.Node) == nil:
@@ -278,7 +280,8 @@ func (p *pass) emptyVolumeBlocker(s *service, u volumeUse) string {
 	if why := p.renameWait(s, u); why != "" {
 		return why
 	}
-	if u.From != "" && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) { // if a copy exists, this is just an additional replica
+	// If a copy exists, this is just an additional replica.
+	if u.From != "" && !u.Restores() && p.volumes.lostCopy(u.DockerName) == nil && !slices.ContainsFunc(p.volumes.copies[u.DockerName], (*volumeCopy).binds) {
 		return fmt.Sprintf("volume %s, which `x-jaco-from: %s` refers to, exists on no node; correct x-jaco-from, or set `x-jaco-from: %s` to start empty, %s",
 			u.DockerName, u.From, desired.FromNothing, p.accepted.VolumePlace(s.key.Deployment, u.Name))
 	}
@@ -318,7 +321,8 @@ func (p *pass) unavailableReason(d *volumeCopy) string {
 	where := "volume " + d.DockerName + " is on node " + d.Node
 	switch n := d.node; {
 	case !d.GivenUp.IsZero():
-		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; remove it with docker volume rm, or set x-jaco-home to that node to use it",
+		return fmt.Sprintf("volume %s on node %s was given up by commit %s but still exists; "+
+			"remove it with docker volume rm, or set x-jaco-home to that node to use it",
 			d.DockerName, d.Node, d.GivenUp.Short())
 	case n == nil:
 		return fmt.Sprintf("%s, which is no longer a cluster member; %s", where, p.witness().LostAdvice(&d.Volume))
@@ -381,7 +385,8 @@ func (p *pass) reportPlacementConflict(s *service) {
 			continue
 		}
 		r := fixedRefusal(s.spec, &p.nodes.all[at])
-		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable, "volume %s is on node %s, which %s; change the service's placement, or move the volume with x-jaco-node",
+		s.addReason(reasonVolume, reasonf(cluster.ServiceVolumeUnavailable,
+			"volume %s is on node %s, which %s; change the service's placement, or move the volume with x-jaco-node",
 			sl.home.DockerName, sl.home.Node, describeRefusal(s.spec, r, 1)))
 		return
 	}
@@ -399,7 +404,8 @@ func (vp *volumePass) conflictingCopy(q *request, n *node) *volumeCopy {
 		}
 	}
 	for _, u := range q.service.usesOf(q.spec) {
-		if d := vp.copyOn(u.DockerName, n.name); d != nil && !slices.Contains(q.slot.data, d) && (d.IsCopy() || d.FailingOver() || (!u.shared || vp.lostCopy(u.DockerName) != nil) && (d.binds() || d.isLeftover())) {
+		if d := vp.copyOn(u.DockerName, n.name); d != nil && !slices.Contains(q.slot.data, d) &&
+			(d.IsCopy() || d.FailingOver() || (!u.shared || vp.lostCopy(u.DockerName) != nil) && (d.binds() || d.isLeftover())) {
 			return d
 		}
 	}
@@ -506,11 +512,12 @@ func (p *pass) uncertainCopyWait(sl *slot, d *volumeCopy, allotted map[int]*volu
 	case !d.UsedAt.IsZero():
 		return ""
 	case p.volumes.unreportedReady != "":
-		return fmt.Sprintf("volume %s was found on node %s, but node %s has not reported its volumes yet and may have a newer copy", d.DockerName, d.Node, p.volumes.unreportedReady)
+		return fmt.Sprintf("volume %s was found on node %s, but node %s has not reported its volumes yet and may have a newer copy",
+			d.DockerName, d.Node, p.volumes.unreportedReady)
 	case !ask || d.Slot == 0 || len(sl.replicas) > 0: // a replica record shows which copy the slot used
 		return ""
 	}
-	for _, o := range p.volumes.volumeCopies(d.DockerName) {
+	for _, o := range p.volumes.copies[d.DockerName] {
 		if slices.Contains(slices.Collect(maps.Values(allotted)), o) {
 			continue
 		}

@@ -61,7 +61,8 @@ func (p *pass) implicitReturn(s *service, u volumeUse, d *volumeCopy) string {
 	if home := p.volumes.copyOn(live.DockerName, u.Home); u.Home != "" && (home == nil || home.IsCopy()) {
 		also = ", and " + p.accepted.RemovalAdvice(deployment, []string{"x-jaco-home"})
 	}
-	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; write `x-jaco-restore: none` instead to return to the older data%s",
+	return fmt.Sprintf("would switch back to %s; %s, write `%s` to continue with the newer data%s; "+
+		"write `x-jaco-restore: none` instead to return to the older data%s",
 		stale, place, p.accepted.TakeOverLine(deployment, live.DockerName), also, p.otherFormerNames(s, u, live.DockerName))
 }
 
@@ -147,7 +148,7 @@ func (p *pass) lastUsed(l verified.LeftVolume) *cluster.Volume {
 	if last := l.LastUsed(copies); last != nil {
 		return last
 	}
-	if d := newest(p.volumes.volumeCopies(l.DockerName), (*volumeCopy).binds); d != nil {
+	if d := newest(p.volumes.copies[l.DockerName], (*volumeCopy).binds); d != nil {
 		return &d.Volume
 	}
 	return nil
@@ -178,8 +179,10 @@ func (p *pass) replacedMount(s *service, u volumeUse) string {
 			old = d
 		}
 	}
-	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; %s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
-		u.Path, old.DockerName, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name), p.accepted.TakeOverLine(s.key.Deployment, old.DockerName), desired.FromNothing)
+	return fmt.Sprintf("would start empty, but the service's data at %s is in %s on node %s; "+
+		"%s, write `%s` to continue with that data, or `x-jaco-from: %s` to start empty",
+		u.Path, old.DockerName, old.Node, p.accepted.VolumePlace(s.key.Deployment, u.Name),
+		p.accepted.TakeOverLine(s.key.Deployment, old.DockerName), desired.FromNothing)
 }
 
 // missingBackup returns an explanation if a restore is certain to find no backup, or else "". This
@@ -288,13 +291,15 @@ func (p *pass) switchWait(s *service, u volumeUse, d *volumeCopy) string {
 	}
 	// The writes of a run that outlives the switch would go to data that is no longer live.
 	replaced := slices.DeleteFunc(slices.Clone(p.volumes.family(u.DockerName)), func(o *volumeCopy) bool {
-		return !p.nodes.isReady(o.Node) || o.DockerName == u.DockerName && (u.Home == "" || o.Node == u.Home) || o.DockerName != u.DockerName && p.declared(o.DockerName)
+		return !p.nodes.isReady(o.Node) || o.DockerName == u.DockerName && (u.Home == "" || o.Node == u.Home) ||
+			o.DockerName != u.DockerName && p.declared(o.DockerName)
 	})
 	if len(replaced) == 0 {
 		return ""
 	}
 	if run := p.runUsing(replaced); run != nil {
-		return fmt.Sprintf("volume %s is waiting for job %s/%s to finish on node %s, because the job uses the current data", u.Name, run.Deployment, run.Service, run.Node)
+		return fmt.Sprintf("volume %s is waiting for job %s/%s to finish on node %s, because the job uses the current data",
+			u.Name, run.Deployment, run.Service, run.Node)
 	}
 	return ""
 }

@@ -150,12 +150,7 @@ func (p *pass) addCopy(v cluster.Volume) *volumeCopy {
 
 // copyOn returns a node's copy of a volume, or nil.
 func (vp *volumePass) copyOn(engine, node string) *volumeCopy {
-	for _, d := range vp.copies[engine] {
-		if d.Node == node {
-			return d
-		}
-	}
-	return nil
+	return copyOnNode(vp.copies[engine], node)
 }
 
 // usesOf lists the volumes that a spec of s mounts by name, each once.
@@ -276,7 +271,7 @@ func (p *pass) applyGiveUps() {
 		revokeGiveUpsInUse(sets)
 	}
 	for _, g := range p.in.View.GiveUps {
-		for _, d := range p.volumes.volumeCopies(g.Volume) {
+		for _, d := range p.volumes.copies[g.Volume] {
 			if d.Node != g.Node || g.ClaimIndex <= d.GiveUpIndex {
 				continue
 			}
@@ -284,7 +279,7 @@ func (p *pass) applyGiveUps() {
 			// A trailer from before a recovery may refer to data that the lost part of the log has replaced.
 			case d.isServed() || p.rollbackNeeds(d) || p.in.Era.Recovered && g.Date.Before(p.in.Era.Since):
 				d.GiveUpIndex, d.changed = g.ClaimIndex, true
-			case d.matchesGiveUp(g, p.volumes.volumeCopies(g.Volume)):
+			case d.matchesGiveUp(g, p.volumes.copies[g.Volume]):
 				d.GiveUpIndex, d.changed, d.GivenUp = g.ClaimIndex, true, g.Commit
 			}
 		}
@@ -307,7 +302,8 @@ func (d *volumeCopy) matchesGiveUp(g verified.GiveUp, sets []*volumeCopy) bool {
 	if d.guessed {
 		return d.node == nil || d.node.state != cluster.NodeDown || g.ClaimIndex > d.node.modifyIndex
 	}
-	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets, func(o *volumeCopy) bool { return o != d && o.State == cluster.VolumePresent && o.PinsService() })
+	return d.CreateIndex < g.ClaimIndex || slices.ContainsFunc(sets,
+		func(o *volumeCopy) bool { return o != d && o.State == cluster.VolumePresent && o.PinsService() })
 }
 
 // revokeGiveUpsInUse clears the given-up mark of each copy that is in use on a Ready node.
@@ -318,9 +314,6 @@ func revokeGiveUpsInUse(sets []*volumeCopy) {
 		}
 	}
 }
-
-// volumeCopies returns the copies of the volume with the given Docker volume name.
-func (vp *volumePass) volumeCopies(engine string) []*volumeCopy { return vp.copies[engine] }
 
 // occupyVolumes records that a replica of spec is being placed on a node. It marks the replica's
 // volume copies on that node as used, and adds a planned record for each copy that does not exist
@@ -433,9 +426,12 @@ func (p *pass) recordVolumes() {
 	var changed []*volumeCopy
 	for _, sets := range p.volumes.copies {
 		confirmLive(sets)
-		changed = appendChanged(changed, sets)
+		for _, d := range sets {
+			if d.changed && !p.in.frozen[d.Deployment] {
+				changed = append(changed, d)
+			}
+		}
 	}
-	changed = slices.DeleteFunc(changed, func(d *volumeCopy) bool { return p.in.frozen[d.Deployment] })
 	slices.SortFunc(changed, compareCopyKeys)
 	for i, d := range changed {
 		if i == maxVolumeWrites {
@@ -444,13 +440,4 @@ func (p *pass) recordVolumes() {
 		}
 		p.out.volume(&d.Volume)
 	}
-}
-
-func appendChanged(out, sets []*volumeCopy) []*volumeCopy {
-	for _, d := range sets {
-		if d.changed {
-			out = append(out, d)
-		}
-	}
-	return out
 }

@@ -67,7 +67,8 @@ func (p *planner) warnOfMissingApprovals(u signing.UnitReview) {
 		// branch has its full name, because git would prefer a tag named origin/BRANCH. The command does
 		// not fetch, so that the base is the commit that the signer compared with.
 		p.warnf("a squash merge by %s does not approve %s\nTo approve it before the merge, run this on the pull request's head: "+
-			`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && git push origin refs/tags/$tag`,
+			`tag=approve/%[2]s/$(date +%%s) && git tag -s -m "Approve %[2]s" -m "%[3]s: $(git merge-base refs/remotes/origin/%[4]s HEAD)" $tag HEAD && `+
+			`git push origin refs/tags/$tag`,
 			strings.Join(forges, " or "), u.Scope, signing.BaseTrailer, cmp.Or(p.Branch, "main"))
 	}
 }

@@ -149,10 +149,12 @@ func undeclaredEnvironments(files fs.FS, trust *signing.Trust, folder string) (w
 		switch {
 		case trust.Declares(entry.Name()):
 		case len(trust.Environments) > 0:
-			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\nRename the folder to one of %s, or add its name to `environments` in trust.yaml.",
+			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\n"+
+				"Rename the folder to one of %s, or add its name to `environments` in trust.yaml.",
 				at, effect, strings.Join(trust.Environments, ", ")))
 		case slices.ContainsFunc(entriesOf(files, at), func(e fs.DirEntry) bool { return e.Name() == desired.OverlayFile || e.Name() == desired.ImagesFile }):
-			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\nAdd its name to `environments` in trust.yaml (docs/deploy/environments.md).", at, effect))
+			warnings = append(warnings, fmt.Sprintf("%s is not a declared environment, so %s\n"+
+				"Add its name to `environments` in trust.yaml (docs/deploy/environments.md).", at, effect))
 		}
 	}
 	return warnings

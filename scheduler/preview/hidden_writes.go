@@ -111,7 +111,8 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 		var last *cluster.Volume
 		for i := range p.State.Volumes {
 			v := &p.State.Volumes[i]
-			if v.State == cluster.VolumePresent && desired.BaseVolume(v.DockerName) == desired.BaseVolume(planned.DockerName) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+			if v.State == cluster.VolumePresent && desired.BaseVolume(v.DockerName) == desired.BaseVolume(planned.DockerName) &&
+				(last == nil || v.UsedAt.After(last.UsedAt)) {
 				last = v
 			}
 		}

@@ -27,7 +27,8 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 			if saw {
 				verb = "will no longer see"
 			}
-			warnings[fmt.Sprintf("%s/%s will run on node %s, and %s the data in host path %s on node %s; JACO does not copy host paths, so copy any data that it needs first",
+			warnings[fmt.Sprintf("%s/%s will run on node %s, and %s the data in host path %s on node %s; "+
+				"JACO does not copy host paths, so copy any data that it needs first",
 				m.Service.Deployment, m.Service.Service, m.Node, verb, m.Path, from)] = true
 		}
 	}
@@ -38,7 +39,8 @@ func hostPathWarnings(before, after scheduler.Input) []string {
 	}
 	for _, h := range data {
 		if removesNode(after.View, h.Node) && !removesNode(before.View, h.Node) {
-			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine", h.Path, h.Node)] = true
+			warnings[fmt.Sprintf("host path %s stays on removed node %s; JACO does not copy host paths, so copy the data before you erase the machine",
+				h.Path, h.Node)] = true
 		}
 	}
 	earlier := status.SplitPathWarnings(before.View, old, detected)
@@ -143,7 +145,8 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
 				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
 				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" {
-					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; JACO does not copy host paths, so copy any data that it needs first (docs/data/host-paths.md)",
+					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; "+
+						"JACO does not copy host paths, so copy any data that it needs first (docs/data/host-paths.md)",
 						a.Name, s.Name, what, from.Target))
 				}
 			}

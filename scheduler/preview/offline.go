@@ -82,7 +82,8 @@ func mergePlans(plans []*Plan) *Plan {
 	}
 	all.Refused = mergeLists(plans, func(p *Plan) []Refusal { return p.Refused }, func(r *Refusal, name string) { r.Environment = cmp.Or(r.Environment, name) })
 	all.Units = mergeLists(plans, func(p *Plan) []Unit { return p.Units }, func(u *Unit, name string) { u.Environment = cmp.Or(u.Environment, name) })
-	all.Deployments = mergeLists(plans, func(p *Plan) []Deployment { return p.Deployments }, func(d *Deployment, name string) { d.Environment = cmp.Or(d.Environment, name) })
+	all.Deployments = mergeLists(plans, func(p *Plan) []Deployment { return p.Deployments },
+		func(d *Deployment, name string) { d.Environment = cmp.Or(d.Environment, name) })
 	all.Volumes = mergeLists(plans, func(p *Plan) []Volume { return p.Volumes }, func(v *Volume, name string) { v.Environment = cmp.Or(v.Environment, name) })
 	all.Warnings = mergeLists(plans, func(p *Plan) []string { return p.Warnings }, func(w *string, name string) { *w = name + ": " + *w })
 	return &all

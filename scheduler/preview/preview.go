@@ -54,7 +54,8 @@ type Input struct {
 func Compute(ctx context.Context, in Input) (*Plan, error) {
 	p := &planner{Input: in, source: layers{in.Tree}, neverApproved: map[string]bool{}, plan: &Plan{
 		Cluster: in.ClusterName, Environments: in.Environments, Against: in.Against, TrustVersion: in.Trust.Version, Offline: in.State == nil,
-		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{}, Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
+		Refused: []Refusal{}, Units: []Unit{}, Deployments: []Deployment{}, Replicas: []Replica{},
+		Volumes: []Volume{}, HiddenWrites: []HiddenWrites{}, Warnings: []string{},
 		Settled: true,
 	}}
 	if in.Stalled != "" {
@@ -608,7 +609,8 @@ func (p *planner) nextView() *verified.View {
 		}
 	}
 	for name, d := range p.next {
-		a := &verified.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1, Desired: d, Folder: d.Folder, Environment: d.Environment}
+		a := &verified.Accepted{Name: name, Revision: p.Tree.Root, Claim: next.Claim, ClaimIndex: p.State.Index + 1,
+			Desired: d, Folder: d.Folder, Environment: d.Environment}
 		a.RequestedAt, a.Privileges = p.Now, p.privileges(p.policy, name)
 		a.PathDates = verified.NewPathDates(d, p.Now, p.State.View.PathDates)
 		if old := next.Deployments[name]; old != nil && old.Desired != nil {

@@ -59,7 +59,8 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	}
 	record, chosen, err := p.chooseBackup(view, deployment, v)
 	if err != nil {
-		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); the restore fails unless the backup target has one", name, err)
+		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); "+
+			"the restore fails unless the backup target has one", name, err)
 	}
 	text := fmt.Sprintf("volume %s will be restored into the new volume %s from the backup of %s, which is %s old", name, v.Engine,
 		chosen.At.UTC().Format(time.RFC3339), p.Now.Sub(chosen.At).Round(time.Second))

@@ -71,11 +71,13 @@ func unapprovable(u signing.UnitReview, need signing.Requirement, current, writt
 	r := Refusal{Unit: u.Unit, Environment: u.Environment, File: need.Paths[0]}
 	if need.NoRule {
 		r.Reason = string(signing.ReasonNoRule)
-		r.Message = fmt.Sprintf("no rule in trust.yaml matches this file, so no signer can approve it\n%s and add a rule:\nrules:\n  - {paths: [\"deployments/%s/**\"], approvals: 1}", fix, cmp.Or(u.Folder, u.Unit))
+		r.Message = fmt.Sprintf("no rule in trust.yaml matches this file, so no signer can approve it\n%s and add a rule:\nrules:\n"+
+			"  - {paths: [\"deployments/%s/**\"], approvals: 1}", fix, cmp.Or(u.Folder, u.Unit))
 		return r
 	}
 	r.Reason = reasonNoSigners
-	r.Message = fmt.Sprintf("this file needs %d approvals, but the signers with valid keys who may approve it are: %s\n%s and add a signer, renew a key or lower `approvals`.",
+	r.Message = fmt.Sprintf("this file needs %d approvals, but the signers with valid keys who may approve it are: %s\n"+
+		"%s and add a signer, renew a key or lower `approvals`.",
 		need.Need, strings.Join(orNone(need.Eligible), ", "), fix)
 	return r
 }

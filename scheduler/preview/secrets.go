@@ -123,7 +123,8 @@ func (p *planner) refuseSecret(name, file, recipient string) {
 
 func wrongRecipient(name, file, recipient string) string {
 	return fmt.Sprintf("the file is not encrypted to the recipient of deployment %s, so the cluster cannot decrypt it\n"+
-		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s", name, recipient, status.ShellQuote(file))
+		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s",
+		name, recipient, status.ShellQuote(file))
 }
 
 // recipientsByFile returns the sorted age recipients of each encrypted file that d uses.
@@ -188,7 +189,8 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 		if !key.Opens(value.Armored) {
 			p.plan.Refused = append(p.plan.Refused, Refusal{
 				Unit: signing.ClusterUnit, File: p.clusterFile(), Field: value.Field, Reason: reasonRecipient,
-				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " + key.Recipient,
+				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " +
+					key.Recipient,
 			})
 		}
 	}

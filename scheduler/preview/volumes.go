@@ -227,7 +227,10 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		}
 	}
 	add := func(v desired.Volume, engine string, action VolumeAction) {
-		p.plan.Volumes = append(p.plan.Volumes, Volume{Deployment: name, Environment: p.environmentOf(name), Name: v.Name, Engine: engine, Action: action, Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores()})
+		p.plan.Volumes = append(p.plan.Volumes, Volume{
+			Deployment: name, Environment: p.environmentOf(name), Name: v.Name, Engine: engine, Action: action,
+			Data: []VolumeCopy{}, Restored: action == VolumeMake && v.Restores(),
+		})
 	}
 	for _, v := range after.Volumes {
 		engine := after.EngineVolume(v.Name)
@@ -249,7 +252,8 @@ func (p *planner) addVolumes(name string, before, after *desired.Deployment) {
 		if v := had[engine]; p.State == nil && v.Restores() && slices.ContainsFunc(after.Volumes, func(o desired.Volume) bool {
 			return o.Name == v.Name && o.Restore == nil && after.EngineVolume(o.Name) == desired.BaseVolume(engine)
 		}) {
-			p.warnf("volume %s/%s no longer has x-jaco-restore; if that restore has succeeded, the new revision will be held; run the plan against the cluster to check", name, v.Name)
+			p.warnf("volume %s/%s no longer has x-jaco-restore; if that restore has succeeded, the new revision will be held; "+
+				"run the plan against the cluster to check", name, v.Name)
 		}
 		switch v := had[engine]; {
 		case p.takenOver(name, engine):

@@ -163,7 +163,8 @@ const (
 // readLog finds the interruptions that left the containers in place. It reads the deployment's part
 // of the audit log backwards, until no older entry can move the start of the period.
 func (p *healthyPeriod) readLog(snap *cluster.Snapshot) error {
-	search := cluster.AuditSearch{Deployment: p.deployment, Or: []cluster.AuditSearch{{Type: string(cluster.KindUpdateNode)}}, Since: p.converged, NewestFirst: true}
+	search := cluster.AuditSearch{Deployment: p.deployment, Or: []cluster.AuditSearch{{Type: string(cluster.KindUpdateNode)}},
+		Since: p.converged, NewestFirst: true}
 	for id := range p.replicas {
 		search.Or = append(search.Or, cluster.AuditSearch{Replica: id})
 	}
