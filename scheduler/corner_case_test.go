@@ -67,7 +67,7 @@ func TestStopDependsOnOtherReplicas(t *testing.T) {
 
 // TestPauseStopsPendingReplacement pauses a rollout while a second replacement is starting.
 func TestPauseStopsPendingReplacement(t *testing.T) {
-	m := newSim(t, "n1", "n2", "n3")
+	m := newOldestSim(t, "n1", "n2", "n3")
 	m.accept("shop", svc("web", "v1", 3))
 	m.settled(t)
 	m.fate["v2-web"] = hangs
@@ -282,7 +282,7 @@ func TestUnknownSpecHoldsItsPort(t *testing.T) {
 
 // TestResumeDoesNotWait checks that a commit that retries a rollout skips the slot's back-off.
 func TestResumeDoesNotWait(t *testing.T) {
-	m := newSim(t, "n1")
+	m := newOldestSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1, stopFirst))
 	m.settled(t)
 	m.fate["v2-web"] = crashes

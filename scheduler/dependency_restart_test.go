@@ -116,7 +116,7 @@ func TestDependentRestartsAfterJob(t *testing.T) {
 func TestDependentDoesNotRestart(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) {
 		m := newRollbackSim(t, "n1")
-		m.volumes.format = cluster.FormatRelease3
+		m.volumes.format = cluster.FormatRelease2
 		for _, version := range []string{"v1", "v2"} {
 			m.commit("", svc("api", version, 1), proxy("v1"))
 			m.run()

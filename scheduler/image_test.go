@@ -18,7 +18,7 @@ import (
 // TestOldReplicaRunsUntilImageIsPulled checks that in a stop-first update the old replica runs
 // until its node has the new image, and keeps running if the image never arrives.
 func TestOldReplicaRunsUntilImageIsPulled(t *testing.T) {
-	m := newSim(t, "n1")
+	m := newOldestSim(t, "n1")
 	m.accept("shop", svc("db", "v1", 1, stopFirst), svc("web", "v1", 1))
 	m.settled(t)
 	old := m.get(t, "shop", "db", 1).ID

@@ -241,7 +241,7 @@ func TestScheduleFailed(t *testing.T) {
 // them.
 func TestScheduleFormat(t *testing.T) {
 	m := newJobSim(t, svc("backup", "v1", 1, every("* * * * *")), svc("web", "v1", 1))
-	m.volumes.format = cluster.FormatRelease2
+	m.volumes.format = cluster.FormatRelease1
 	m.elapse(5 * time.Minute)
 	if rec := m.services["shop/backup"]; !rec.Decided.IsZero() || rec.Schedule != "" || !strings.Contains(rec.Reason, "all nodes run a version") {
 		t.Errorf("recorded %+v", rec)

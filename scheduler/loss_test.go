@@ -215,7 +215,7 @@ func TestRolloutWithoutRoom(t *testing.T) {
 // TestUnprovenRolloutStaysOpen checks that a rollout is not done while no replica of its spec has
 // started.
 func TestUnprovenRolloutStaysOpen(t *testing.T) {
-	m := newSim(t, "n1")
+	m := newOldestSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.node("n1", cluster.NodeDown)

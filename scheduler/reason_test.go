@@ -210,16 +210,20 @@ func TestRaisingFormatKeepsMeaning(t *testing.T) {
 // see them in the current log format and with the prefixes that older nodes parse.
 func TestWording(t *testing.T) {
 	var all strings.Builder
+	// The golden file names the first format with typed reasons, and the last format without them.
+	// Neither has retry tags, so the deployment's reason lacks the command for a retry.
+	label := map[uint32]uint32{cluster.FormatRelease3: 11, cluster.FormatRelease2: 10}
 	for _, name := range slices.Sorted(maps.Keys(reasonScenarios)) {
 		fmt.Fprintf(&all, "== %s\n", name)
 		for _, format := range []uint32{cluster.FormatRelease3, cluster.FormatRelease2} {
 			m := newSim(t, "n1", "n2", "n3")
 			m.volumes.format = format
 			reasonScenarios[name].setUp(t, m)
-			s := m.services["shop/web"]
-			for _, text := range [][2]string{{"service", s.Reason}, {"rollout", s.Rollout.Reason}, {"deployment", Health(m.input())[0].Reason}} {
+			s, in := m.services["shop/web"], m.input()
+			in.Format = label[format]
+			for _, text := range [][2]string{{"service", s.Reason}, {"rollout", s.Rollout.Reason}, {"deployment", Health(in)[0].Reason}} {
 				if text[1] != "" && (text[0] != "deployment" || format == cluster.FormatRelease3) {
-					fmt.Fprintf(&all, "format %d, %s: %s\n", format, text[0], text[1])
+					fmt.Fprintf(&all, "format %d, %s: %s\n", label[format], text[0], text[1])
 				}
 			}
 			if format == cluster.FormatRelease3 {

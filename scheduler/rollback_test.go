@@ -244,7 +244,7 @@ func TestRollbackOfNewService(t *testing.T) {
 func TestPauseInsteadOfRollback(t *testing.T) {
 	tests := map[string]func(t *testing.T, m *sim) desired.Service{
 		"an older node": func(_ *testing.T, m *sim) desired.Service {
-			m.volumes.format = cluster.FormatRelease2
+			m.volumes.format = cluster.FormatRelease1
 			return svc("web", "v2", 2)
 		},
 		"failure_action: pause": func(*testing.T, *sim) desired.Service {

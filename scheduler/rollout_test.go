@@ -32,7 +32,7 @@ func TestUnchangedSpecConvergesAtOnce(t *testing.T) {
 // TestPausedResumes checks that a paused rollout resumes with a new spec or a new commit to the
 // deployment. A new commit gives the same spec three more attempts.
 func TestPausedResumes(t *testing.T) {
-	m := newSim(t, "n1", "n2")
+	m := newOldestSim(t, "n1", "n2")
 	m.accept("shop", svc("web", "v1", 2))
 	m.settled(t)
 	m.fate["v2-web"] = exitsAfterStart
@@ -74,7 +74,7 @@ func TestFailureBounds(t *testing.T) {
 	for _, tt := range tests {
 		for _, f := range []fate{turnsUnhealthy, exitsAfterStart, crashes} {
 			t.Run(tt.name+" "+string(f), func(t *testing.T) {
-				m := newSim(t, "n1", "n2", "n3")
+				m := newOldestSim(t, "n1", "n2", "n3")
 				m.accept("shop", svc("web", "v1", 3))
 				m.settled(t)
 				m.accept("shop", svc("web", "v2", 3, updates(tt.change)))
@@ -196,7 +196,7 @@ func TestDependencies(t *testing.T) {
 // TestMigration checks that a service is updated only after its migration has completed, that the
 // migration runs once per version, and that a failed migration changes nothing else.
 func TestMigration(t *testing.T) {
-	m := newSim(t, "n1", "n2")
+	m := newOldestSim(t, "n1", "n2")
 	once := restarts(desired.Restart{Condition: desired.RestartNone})
 	push := func(version string, ends fate) {
 		m.fate[version+"-migrate"] = ends

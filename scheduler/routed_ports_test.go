@@ -193,7 +193,7 @@ func TestPortInSharedNetwork(t *testing.T) {
 // TestUnreportedPorts covers replicas from before the upgrade to cluster.FormatRelease3.
 func TestUnreportedPorts(t *testing.T) {
 	m := &portSim{sim: newSim(t, "n1"), t: t}
-	m.volumes.format = cluster.FormatRelease3
+	m.volumes.format = cluster.FormatRelease2
 	m.push(80, svc("web", "v1", 1))
 	m.run(time.Minute)
 	m.wantHealth(status.HealthHealthy, "")

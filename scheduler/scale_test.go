@@ -98,7 +98,7 @@ func TestVolumeOutlivesOtherRecords(t *testing.T) {
 	m.accept("shop", svc("db", "v1", 1))
 	m.settled(t)
 	m.fate["v2-db"] = exitsAfterStart
-	m.accept("shop", svc("db", "v2", 1, volume("data")))
+	m.accept("shop", svc("db", "v2", 1, volume("data"), updates(func(u *desired.Update) { u.FailureAction = desired.Pause })))
 	m.settled(t)
 	if got := m.services["shop/db"].Rollout.State; got != cluster.RolloutPaused {
 		t.Fatalf("rollout %q", got)
@@ -147,7 +147,7 @@ func TestGlobalRollsWhileItShrinks(t *testing.T) {
 
 // TestCommitDuringRollout checks that a commit from before a rollout was paused does not resume it.
 func TestCommitDuringRollout(t *testing.T) {
-	m := newSim(t, "n1")
+	m := newOldestSim(t, "n1")
 	m.accept("shop", svc("web", "v1", 1))
 	m.settled(t)
 	m.fate["v2-web"] = crashes

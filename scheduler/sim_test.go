@@ -89,8 +89,16 @@ func newLatestSim(t failer, nodes ...string) *sim {
 	return m
 }
 
-// newSim returns a cluster with the log format cluster.FormatRelease2. In that format, a failed
-// rollout pauses instead of rolling back, and stored reasons have their legacy prefixes.
+// newOldestSim is like newSim, but uses the first log format. That format has no volume records, and
+// a failed rollout pauses instead of rolling back.
+func newOldestSim(t failer, nodes ...string) *sim {
+	m := newSim(t, nodes...)
+	m.volumes.format = cluster.FormatRelease1
+	return m
+}
+
+// newSim returns a cluster with the log format cluster.FormatRelease2. In that format, stored reasons
+// have their legacy prefixes.
 func newSim(t failer, nodes ...string) *sim {
 	m := &sim{t: t,
 		now: epoch, nodes: map[string]*cluster.Node{}, replicas: map[string]*cluster.Replica{},

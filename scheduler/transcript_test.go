@@ -38,6 +38,7 @@ func TestTranscripts(t *testing.T) {
 			m.settled(t)
 		},
 		"rollout-pauses": func(t *testing.T, m *sim) {
+			m.volumes.format = cluster.FormatRelease1 // which cannot roll back
 			m.accept("shop", svc("web", "v1", 3))
 			m.settled(t)
 			m.fate["v2-web"] = crashes

@@ -43,8 +43,8 @@ func BenchmarkPlan(b *testing.B) {
 	}
 	state := w.input(view)
 	p := &planner{
-		Input: Input{Tree: &Tree{Root: signing.Hash{2}}, State: &state},
-		next:  map[string]*desired.Deployment{"d100": deployment("d100", "2")}, changed: map[string]signing.UnitReview{},
+		Input: Input{Tree: &Tree{Root: signing.Hash{2}}, State: &state}, policy: new(signing.Trust),
+		next: map[string]*desired.Deployment{"d100": deployment("d100", "2")}, changed: map[string]signing.UnitReview{},
 	}
 	for b.Loop() {
 		p.plan = &Plan{}
