@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -154,7 +153,11 @@ func (pl *placer) describeRefusals(q *request, but string) string {
 			counts[r]++
 		}
 	}
-	kinds := slices.SortedFunc(maps.Keys(counts), func(a, b refusal) int {
+	kinds := make([]refusal, 0, len(counts))
+	for r := range counts {
+		kinds = append(kinds, r)
+	}
+	slices.SortFunc(kinds, func(a, b refusal) int {
 		return cmp.Or(falseFirst(a.kind != refusedState, b.kind != refusedState), cmp.Compare(a.kind, b.kind), cmp.Compare(a.at, b.at))
 	})
 	parts := make([]string, 0, len(kinds))
