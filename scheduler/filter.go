@@ -3,11 +3,11 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -44,15 +44,15 @@ const (
 )
 
 // filterNode runs the placement filters on the i-th node and returns the first refusal.
-func (p *pass) filterNode(q *request, i int) refusal {
-	n := &p.nodes[i]
+func (pl *placer) filterNode(q *request, i int) refusal {
+	n := &pl.nodes.all[i]
 	if q.pin != "" && q.pin != n.name {
 		return refusal{kind: refusedPin}
 	}
 	if n.removed { // checked early, because fixing any other cause would not help
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if d := p.conflictingCopy(q, n); d != nil && d.isLeftover() {
+	if d := pl.volumes.conflictingCopy(q, n); d != nil && d.isLeftover() {
 		return refusal{kind: refusedLeftover}
 	} else if d != nil && d.IsCopy() {
 		return refusal{kind: refusedCopy}
@@ -62,7 +62,7 @@ func (p *pass) filterNode(q *request, i int) refusal {
 	if !q.admits(i) {
 		return fixedRefusal(q.spec, n)
 	}
-	if p.paths.lacksNetworkPath(q.service, n.name) {
+	if pl.paths.lacksNetworkPath(q.service, n.name) {
 		return refusal{kind: refusedNetworkPath}
 	}
 	if r := capacityRefusal(q, n); r.kind != fits {
@@ -74,7 +74,7 @@ func (p *pass) filterNode(q *request, i int) refusal {
 	if n.status != nodeActive && !q.staysOn(n) {
 		return refusal{kind: refusedState, at: n.stateOrder()}
 	}
-	if q.spec == q.service.spec && p.refusedRevision(q.service, n.name) {
+	if q.spec == q.service.spec && pl.images.refusedRevision(q.service, n.name) {
 		return refusal{kind: refusedRevision}
 	}
 	if r := meshRefusal(q, n); r.kind != fits {
@@ -139,21 +139,16 @@ func maxRefusal(q *request, n *node) refusal {
 	return refusal{}
 }
 
-// noNodeReason returns the reason for a replica that no node can take.
-func (p *pass) noNodeReason(q *request) reason {
-	return reason{code: cluster.ServiceNoNode, text: "cannot place a replica: " + p.describeRefusals(q, "")}
-}
-
 // describeRefusals summarises why the nodes cannot take the replica. The last parameter names a
 // node to leave out, or is "". Each node is counted under the first filter that rejects it. Node
 // states are listed first, because they may resolve without intervention.
-func (p *pass) describeRefusals(q *request, but string) string {
+func (pl *placer) describeRefusals(q *request, but string) string {
 	counts := map[refusal]int{}
-	for i := range p.nodes {
-		if p.nodes[i].name == but {
+	for i := range pl.nodes.all {
+		if pl.nodes.all[i].name == but {
 			continue
 		}
-		r := p.filterNode(q, i)
+		r := pl.filterNode(q, i)
 		if r.kind != fits && (r.kind != refusedPin || q.slot != nil && q.slot.home != nil) {
 			counts[r]++
 		}
@@ -163,13 +158,7 @@ func (p *pass) describeRefusals(q *request, but string) string {
 		kinds = append(kinds, r)
 	}
 	slices.SortFunc(kinds, func(a, b refusal) int {
-		switch x, y := a.kind == refusedState, b.kind == refusedState; {
-		case x && !y:
-			return -1
-		case y && !x:
-			return 1
-		}
-		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.at, b.at))
+		return cmp.Or(falseFirst(a.kind != refusedState, b.kind != refusedState), cmp.Compare(a.kind, b.kind), cmp.Compare(a.at, b.at))
 	})
 	parts := make([]string, 0, len(kinds))
 	for _, r := range kinds {
@@ -180,7 +169,7 @@ func (p *pass) describeRefusals(q *request, but string) string {
 	}
 	text := strings.Join(parts, ", ")
 	if counts[refusal{kind: refusedAddresses}] > 0 {
-		text += ": " + p.mesh.firstError
+		text += ": " + pl.mesh.firstError
 	}
 	return text
 }
@@ -213,7 +202,7 @@ func describeRefusal(spec *desired.Service, r refusal, nodes int) string {
 		cores := float64(spec.Container.Resources.CPUReservation) / 1e9
 		return has + " too little unreserved CPU (the replica needs " + strconv.FormatFloat(cores, 'g', -1, 64) + ")"
 	case refusedState:
-		return is + " " + stateName(r.at)
+		return is + " " + refusalStates()[r.at]
 	case refusedRevision:
 		return has + " not accepted this revision (see jaco status nodes)"
 	case refusedMesh:
@@ -238,4 +227,37 @@ func describeConstraint(c desired.Constraint) string {
 		return c.Key + "==" + c.Value
 	}
 	return c.Key + "!=" + c.Value
+}
+
+// dnsPort is the port of the DNS server on each network's gateway.
+const dnsPort = 53
+
+// meshPortRefusal refuses a node whose mesh uses one of the spec's host ports. Publishing the port
+// would divert the node's WireGuard traffic, or the DNS queries of a network.
+func meshPortRefusal(q *request, n *node) refusal {
+	if n.meshNode == nil {
+		return refusal{}
+	}
+	for i, port := range q.spec.Container.Ports {
+		if port.Host != 0 && port.Host == n.meshNode.Port && port.Protocol == "udp" {
+			return refusal{kind: refusedWireGuardPort, at: i}
+		}
+		if port.Host != dnsPort {
+			continue
+		}
+		address, _ := netip.ParseAddr(port.HostIP) // an invalid address is in no block
+		if slices.ContainsFunc(n.meshNode.Blocks, func(block netip.Prefix) bool { return block.Contains(address.Unmap()) }) {
+			return refusal{kind: refusedDNSAddress, at: i}
+		}
+	}
+	return refusal{}
+}
+
+// describeMeshPort describes a refusal by meshPortRefusal. The text follows "1 node has".
+func describeMeshPort(kind refusalKind, port desired.Port) string {
+	if kind == refusedDNSAddress {
+		return fmt.Sprintf("%s in the cluster's address pool (publish port %d on a LAN address of the node)", port.HostIP, port.Host)
+	}
+	return fmt.Sprintf("JACO's WireGuard on port %d/udp (to move it, set wireguard.port in the node's jacod.yaml, "+
+		"open that port to the other nodes, and restart jacod-edge)", port.Host)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
@@ -52,17 +53,17 @@ func Health(in Input) []DeploymentHealth {
 		return nil
 	}
 	p := newPass(in)
-	taken := p.heldReasons()
+	taken := p.rollbacks.heldReasons()
 	byName := map[string]*DeploymentHealth{}
 	for name := range in.View.Deployments {
 		byName[name] = &DeploymentHealth{Deployment: name}
 	}
-	for _, s := range p.schedulingOrder() {
+	for _, s := range p.services.schedulingOrder() {
 		if s.spec != nil && !s.runsCommands() {
 			p.chooseSlots(s)
 		}
 	}
-	for _, s := range p.services {
+	for _, s := range p.services.all {
 		if s.runsCommands() {
 			continue
 		}
@@ -77,7 +78,7 @@ func Health(in Input) []DeploymentHealth {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		d := byName[name]
 		d.State, d.Reason = combineHealth(d.Services)
-		if d.State == status.HealthSuspended && p.hasTriggers(name) {
+		if d.State == status.HealthSuspended && slices.ContainsFunc(p.services.of(name), (*service).triggered) {
 			d.State = status.HealthHealthy
 		}
 		p.reportHold(d)
@@ -98,7 +99,7 @@ func combineHealth(services []ServiceHealth) (status.HealthAxis, string) {
 	stuck := ""
 	for _, s := range services {
 		count[s.State]++
-		if s.State == status.HealthMissing && isFault(s.code) && stuck == "" {
+		if s.State == status.HealthMissing && IsFault(s.code) && stuck == "" {
 			stuck = s.Service + ": " + s.Reason
 		}
 		if _, ok := reasons[s.State]; !ok && s.Reason != "" {
@@ -132,7 +133,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	if s.spec == nil {
 		h.State, h.Reason = status.HealthProgressing, "the service is being removed"
 		for _, r := range s.replicas {
-			if why := p.migrationWait(r); why != "" {
+			if why := p.migrations.migrationWait(r); why != "" {
 				h.Reason += ": " + why
 				break
 			}
@@ -144,13 +145,13 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	}
 	if s.triggered() {
 		h.Desired, h.State = 0, status.HealthSuspended
-		if isFault(s.rec.Code()) {
+		if IsFault(s.rec.Code()) {
 			h.State, h.Reason = status.HealthDegraded, s.rec.Reason
 		}
 		return h
 	}
 	whole := p.countSlots(s, &h)
-	silence := p.silenceReason(s)
+	silence := s.silenceReason(p.nodes, p.now)
 	switch trouble := p.degradedReason(s); {
 	case trouble.text != "" && h.Running == 0 && s.lostToOutage():
 		h.State, h.Reason, h.code = status.HealthMissing, trouble.text, trouble.code
@@ -165,7 +166,7 @@ func (p *pass) serviceHealth(s *service) ServiceHealth {
 	case len(s.replicas) == 0 && s.rec.Reason == "":
 		h.State, h.Reason = status.HealthMissing, "no replica has been created yet"
 	default:
-		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+p.portWaitSuffix(s)
+		h.State, h.Reason = status.HealthProgressing, s.describeProgress(h)+s.portWaitSuffix()
 	}
 	return h
 }
@@ -177,7 +178,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		done := s.completed(sl)
 		running, healthy := done, done
 		for _, r := range sl.replicas {
-			if !r.Stop && !p.hasOutage(r.Node) {
+			if !r.Stop && !p.nodes.hasOutage(r.Node) {
 				running = running || r.Phase.Live()
 				healthy = healthy || s.healthy(r) && s.closedPort(r) == 0
 			}
@@ -188,7 +189,7 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 		if healthy {
 			h.Healthy++
 		}
-		if done || sl.current != nil && sl.current.Phase.Live() && !p.hasOutage(sl.current.Node) {
+		if done || sl.current != nil && sl.current.Phase.Live() && !p.nodes.hasOutage(sl.current.Node) {
 			h.Updated++
 		}
 	}
@@ -198,12 +199,12 @@ func (p *pass) countSlots(s *service, h *ServiceHealth) bool {
 // degradedReason returns why the service is degraded, or the zero reason if it is not.
 func (p *pass) degradedReason(s *service) reason {
 	if ro := &s.rec.Rollout; ro.State == cluster.RolloutPaused && ro.SpecHash == s.spec.SpecHash && ro.Revision == s.revisionOf(s.spec) {
-		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.resumeAdvice(s))
+		return otherReason("rollout paused: " + s.rec.Rollout.Reason + p.actions.resumeAdvice(s))
 	}
-	switch recorded := s.recordedReason(); {
+	switch recorded := (reason{code: s.rec.Code(), text: s.rec.Reason}); {
 	case recorded.code == cluster.ServiceCrashLoop && s.rec.Rollout.SpecHash != s.spec.SpecHash:
 		// The record is about the previous spec, and the next plan clears it.
-	case isFault(recorded.code):
+	case IsFault(recorded.code):
 		return recorded
 	case recorded.code == cluster.ServiceVolumeMoving:
 		return reason{}
@@ -223,7 +224,7 @@ func (p *pass) degradedReason(s *service) reason {
 			return reasonf(cluster.ServiceOther, "slot %d on node %s failed%s", sl.number, r.Node, causeSuffix(r))
 		}
 	}
-	return otherReason(p.outageReason(s))
+	return otherReason(s.outageReason(p.nodes))
 }
 
 // lostToOutage reports whether the service lacks replicas because nodes or volumes are unavailable.
@@ -265,4 +266,33 @@ func (s *service) describeProgress(h ServiceHealth) string {
 		}
 	}
 	return text
+}
+
+// daemonRestartTimeout is how long the replicas of a node count as healthy after its jacod has
+// stopped. A restart takes less time. Afterwards the last reports are too old to rely on.
+const daemonRestartTimeout = 20 * time.Second
+
+// outageReason describes a slot whose replica is on a node with an outage, or returns "".
+func (s *service) outageReason(nodes *nodeSet) string {
+	for _, r := range s.replicas {
+		if r.Phase.Live() && !r.Stop && nodes.hasOutage(r.Node) {
+			return fmt.Sprintf("slot %d is not known to be running, because %s", r.Slot, nodes.named(r.Node).record.Outage())
+		}
+	}
+	return ""
+}
+
+// silenceReason describes a slot whose replica may have stopped unnoticed, because its node has
+// stopped reporting. It returns "" if there is no such slot.
+func (s *service) silenceReason(nodes *nodeSet, now time.Time) string {
+	for _, r := range s.replicas {
+		switch n := nodes.named(r.Node); {
+		case n == nil || !r.Phase.Live() || r.Stop:
+		case n.state == cluster.NodeSuspect:
+			return fmt.Sprintf("slot %d gets no traffic, because node %s is %s", r.Slot, n.name, n.state)
+		case n.record.Cause == cluster.NodeStopping && now.Sub(n.since) > daemonRestartTimeout:
+			return fmt.Sprintf("slot %d is not known to be running, because jacod on node %s is stopped", r.Slot, n.name)
+		}
+	}
+	return ""
 }

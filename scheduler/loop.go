@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -320,7 +321,8 @@ func InputOf(snap *cluster.Snapshot, view *verified.View, now time.Time) Input {
 }
 
 // inputOf must read only the records that cluster.SchedulingVersion covers.
-func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus, view *verified.View, now time.Time, dates *timestampCorrector) Input {
+func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []cluster.DeploymentStatus,
+	view *verified.View, now time.Time, dates *timestampCorrector) Input {
 	in := Input{
 		Now: now, Logged: snap.Time(), Index: snap.Index(), View: view, Nodes: snap.Nodes(), Replicas: dates.correct(snap.Replicas(), now),
 		Services: services, Deployments: statuses, Mesh: snap.MeshNodes(), Slices: snap.Slices(),
@@ -331,4 +333,32 @@ func inputOf(snap *cluster.Snapshot, services []cluster.Service, statuses []clus
 		in.ClusterID, in.Pool, in.Era = meta.ID, meta.Pool, meta.Era()
 	}
 	return in
+}
+
+// reports holds the inputs of a pass that come from the leader's memory, except Input.Images.
+type reports struct {
+	massLossUntil time.Time
+	pressure      map[string]liveness.Pressure
+	silences      map[string]liveness.Silence
+}
+
+// reportsMatter reports whether the nodes' current reports may change the result of the last pass.
+// Every node sends a new image report after each claim, but few passes read those reports.
+func (s *Scheduler) reportsMatter() bool {
+	return s.plannedFor == (cluster.SchedulingVersion{}) || s.workspace.readImages ||
+		!s.massLossUntil().Equal(s.reports.massLossUntil) ||
+		s.config.Pressure != nil && !sameReports(s.config.Pressure(), s.reports.pressure) ||
+		s.config.Silences != nil && !sameReports(s.config.Silences(), s.reports.silences)
+}
+
+// sameReports is like maps.Equal, but a nil map differs from an empty map.
+func sameReports[V comparable](a, b map[string]V) bool {
+	return (a == nil) == (b == nil) && maps.Equal(a, b)
+}
+
+func (s *Scheduler) massLossUntil() time.Time {
+	if s.config.MassLossUntil == nil {
+		return time.Time{}
+	}
+	return s.config.MassLossUntil()
 }

@@ -3,8 +3,10 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -53,7 +55,7 @@ func (p *pass) statusOf(n *node) nodeStatus {
 		return nodePaused
 	case n.state == cluster.NodeReady:
 		return nodeActive
-	case n.state == cluster.NodeDown && !p.inMassLossPause():
+	case n.state == cluster.NodeDown && !p.in.inMassLossPause():
 		return nodeGone
 	}
 	return nodeUnresponsive
@@ -61,22 +63,22 @@ func (p *pass) statusOf(n *node) nodeStatus {
 
 // inMassLossPause reports whether a mass-loss pause is in effect (see Input.MassLossUntil). The
 // pause does not apply to removed nodes, because their removal was deliberate.
-func (p *pass) inMassLossPause() bool { return p.now.Before(p.in.MassLossUntil) }
+func (in *Input) inMassLossPause() bool { return in.Now.Before(in.MassLossUntil) }
 
 // pauseReason returns the reason that services show during a mass-loss pause.
 func (p *pass) pauseReason() string {
 	members := 0
-	for i := range p.nodes {
-		if !p.nodes[i].removed {
+	for i := range p.nodes.all {
+		if !p.nodes.all[i].removed {
 			members++
 		}
 	}
 	are := "nodes are"
-	if p.down == 1 {
+	if p.nodes.down == 1 {
 		are = "nodes is"
 	}
 	return fmt.Sprintf("%d of %d %s down, which may be a network fault; waiting until %s before moving replicas",
-		p.down, members, are, timeOfDay(p.in.MassLossUntil))
+		p.nodes.down, members, are, timeOfDay(p.in.MassLossUntil))
 }
 
 // down reports whether n is Down and expected to return. It is false for a removed node.
@@ -93,8 +95,15 @@ func (n *node) stateText() string {
 	return string(n.state)
 }
 
-// stateOrder returns the sort position of n's state in a message that explains why no node fits.
-// The worst state sorts first.
+// refusalStates names the states in a message that explains why no node fits, worst state first.
+func refusalStates() []string {
+	return []string{
+		string(cluster.NodeDown), string(desired.NodeRemoved), string(cluster.NodeSuspect), string(cluster.NodeNotReady),
+		"paused", "drained", "out of disk space",
+	}
+}
+
+// stateOrder returns the index of n's state in refusalStates.
 func (n *node) stateOrder() int {
 	switch {
 	case n.state == cluster.NodeDown && !n.removed:
@@ -113,44 +122,25 @@ func (n *node) stateOrder() int {
 	return 3
 }
 
-// stateName returns the name for a value returned by stateOrder.
-func stateName(order int) string {
-	switch order {
-	case 0:
-		return string(cluster.NodeDown)
-	case 1:
-		return string(desired.NodeRemoved)
-	case 2:
-		return string(cluster.NodeSuspect)
-	case 4:
-		return "paused"
-	case 5:
-		return "drained"
-	case 6:
-		return "out of disk space"
-	}
-	return string(cluster.NodeNotReady)
-}
-
 // isDown reports whether the named node is Down and not removed.
-func (p *pass) isDown(name string) bool {
-	n := p.node(name)
+func (ns *nodeSet) isDown(name string) bool {
+	n := ns.named(name)
 	return n != nil && n.down()
 }
 
 // isReady reports whether the named node is Ready, and so will carry out the plan.
-func (p *pass) isReady(name string) bool {
-	n := p.node(name)
+func (ns *nodeSet) isReady(name string) bool {
+	n := ns.named(name)
 	return n != nil && n.state == cluster.NodeReady
 }
 
 // isServing reports whether r is healthy and its node is reachable. A replica on a node that is
 // Suspect, Down or shut down may be dead, and traffic already avoids it.
-func (p *pass) isServing(s *service, r *cluster.Replica) bool {
+func (ns *nodeSet) isServing(s *service, r *cluster.Replica) bool {
 	if !s.healthy(r) {
 		return false
 	}
-	n := p.node(r.Node)
+	n := ns.named(r.Node)
 	return n != nil && n.record.TakesTraffic()
 }
 
@@ -165,20 +155,20 @@ func (p *pass) pinned(s *service, r *cluster.Replica) bool {
 	}
 	had := s.usesOf(s.likelySpecOf(r))
 	for _, u := range s.usesOf(s.spec) {
-		d := p.copyOn(u.DockerName, r.Node)
-		if d != nil && p.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
+		d := p.volumes.copyOn(u.DockerName, r.Node)
+		if d != nil && p.volumes.holdsData(d) && slices.ContainsFunc(had, func(h volumeUse) bool { return h.DockerName == u.DockerName }) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(p.volumes.unnamed[s.key], func(d *volumeCopy) bool {
-		return d.Slot == r.Slot && d.Node == r.Node && p.holdsData(d) && !d.CoveredBy(s.spec)
+		return d.Slot == r.Slot && d.Node == r.Node && p.volumes.holdsData(d) && !d.CoveredBy(s.spec)
 	})
 }
 
 // holdsData reports whether the volume copy d may contain data. If the log format has no volume
 // records, any replica that was assigned to the node may have written to the copy.
-func (p *pass) holdsData(d *volumeCopy) bool {
-	return d.PinsService() || !p.volumes.hasRecords && d.GivenUp.IsZero()
+func (vp *volumePass) holdsData(d *volumeCopy) bool {
+	return d.PinsService() || !vp.hasRecords && d.GivenUp.IsZero()
 }
 
 // dataRecordOf returns the replica whose record must not be deleted, because only that record shows
@@ -209,9 +199,6 @@ func (p *pass) isLost(s *service, r *cluster.Replica, n *node) bool {
 func (p *pass) markLost(r *cluster.Replica, n *node) *cluster.Replica {
 	c := *r
 	c.Phase, c.FinishedAt, c.Reason, c.ReasonCode = cluster.Lost, p.now, lossReason(r.Node, n), cluster.ReplicaOther
-	if p.lost == nil {
-		p.lost = map[*cluster.Replica]bool{}
-	}
 	p.lost[&c] = true
 	return &c
 }
@@ -230,15 +217,15 @@ func lossReason(name string, n *node) string {
 func (p *pass) lose(s *service) {
 	for _, r := range s.replicas {
 		if p.lost[r] {
-			p.out.lose(s, r, p.node(r.Node))
+			p.out.lose(s, r, p.nodes.named(r.Node))
 		}
 	}
 }
 
 // addWaitReasons adds reasons to s if it waits for Down nodes or for its data.
 func (p *pass) addWaitReasons(s *service) {
-	if s.onDisruptedNode && p.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
-		return active(r) && p.isDown(r.Node) && !p.pinned(s, r)
+	if s.onDisruptedNode && p.in.inMassLossPause() && slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool {
+		return active(r) && p.nodes.isDown(r.Node) && !p.pinned(s, r)
 	}) {
 		s.addReason(reasonPause, reason{code: cluster.ServiceMassLossPause, text: p.pauseReason()})
 	}
@@ -250,4 +237,114 @@ func (p *pass) addWaitReasons(s *service) {
 	}
 	p.reportPlacementConflict(s)
 	s.addReason(reasonVolume, volumeReason(p.paths.conflict(s)))
+}
+
+// nodeSet holds the nodes of a pass, and accounts for their resources.
+type nodeSet struct {
+	all  []node         // sorted by name
+	at   map[string]int // the index in all, by name
+	down int            // number of nodes that are Down and not removed
+
+	eligible        map[string][]bool    // cache of eligibleNodes
+	topologies      map[string]*topology // cache of topology
+	counted         *service             // the service for which node.serviceReplicas is set
+	countedNodes    []int                // indexes of the nodes whose serviceReplicas is not 0
+	hasReservations bool                 // some node has had a reservation in this pass
+}
+
+// node is a cluster member with its resource usage. The usage includes all active replicas, even
+// replicas that are stopping.
+type node struct {
+	name    string
+	record  *cluster.Node
+	state   cluster.NodeState
+	since   time.Time // when the node entered its state
+	removed bool      // removed in cluster.yaml
+	// availability is the node's setting in cluster.yaml.
+	availability desired.NodeAvailability
+	status       nodeStatus
+	labels       map[string]string
+	modifyIndex  uint64
+	cpu, memory  int64 // capacity for replicas, in billionths of a core and in bytes
+	// usedCPU and usedMemory are the sums of the replicas' reservations.
+	usedCPU, usedMemory int64
+	// ending lists the IDs of the replicas that are stopping or being replaced. endingCPU and
+	// endingMemory are the resources that those replicas reserve.
+	ending                  []string
+	endingCPU, endingMemory int64
+	reservations            []reservation
+	replicas                int // active replicas of all services
+	nonGlobal               int // active replicas of non-global services
+	ports                   []portUse
+	serviceReplicas         int // active replicas of the service being placed (see countReplicas)
+	pressure                liveness.Pressure
+
+	meshNode        *cluster.MeshNode // nil if the node is not in the mesh
+	getsBlock       bool              // this plan allocates a block to the node
+	freeSlices      int               // unallocated space in its blocks, in minimum-size slices
+	exhausted       bool              // an allocation for the node has failed
+	unknownNetworks bool              // runs a replica whose networks are unknown
+	nets            []netUse
+}
+
+// portUse is a host port that a replica holds.
+type portUse struct {
+	port  desired.Port
+	owner string // replica ID
+}
+
+// named returns the node with that name, or nil.
+func (ns *nodeSet) named(name string) *node {
+	if i, ok := ns.at[name]; ok {
+		return &ns.all[i]
+	}
+	return nil
+}
+
+// occupy adds a replica of spec to the usage of n.
+func (n *node) occupy(spec *desired.Service, id string) {
+	n.replicas++
+	if spec == nil {
+		return
+	}
+	n.usedCPU += spec.Container.Resources.CPUReservation
+	n.usedMemory += spec.Container.Resources.MemoryReservation
+	for _, port := range spec.Container.Ports {
+		if port.Host != 0 {
+			n.ports = append(n.ports, portUse{port: port, owner: id})
+		}
+	}
+}
+
+// countReplicas sets node.serviceReplicas to the number of replicas of s on each node. The
+// placement filters and the ranking read that field. countReplicas is called on demand, because few
+// services place a replica in any one pass.
+func (ns *nodeSet) countReplicas(s *service) {
+	if ns.counted == s {
+		return
+	}
+	for _, i := range ns.countedNodes {
+		ns.all[i].serviceReplicas = 0
+	}
+	ns.counted, ns.countedNodes = s, ns.countedNodes[:0]
+	for _, r := range s.replicas {
+		if i, ok := ns.at[r.Node]; ok && !r.Phase.Final() {
+			ns.countOn(i)
+		}
+	}
+	for _, i := range s.booked { // resolveDeadlocks can return to a service that has already placed replicas
+		ns.countOn(i)
+	}
+}
+
+// countOn counts one more replica of the service being placed on the i-th node.
+func (ns *nodeSet) countOn(i int) {
+	ns.all[i].serviceReplicas++
+	ns.countedNodes = append(ns.countedNodes, i)
+}
+
+// hasOutage reports whether the replicas of the named node cannot be assumed to run.
+func (ns *nodeSet) hasOutage(name string) bool {
+	n := ns.named(name)
+	return n != nil && !n.removed && n.record.Outage() != ""
 }

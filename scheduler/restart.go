@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -35,7 +36,7 @@ type startDecision struct {
 // fillSlots creates a replica in every empty slot, subject to dependencies, the restart policy and
 // back-off.
 func (p *pass) fillSlots(s *service) {
-	gate := p.unreadyDependency(s)
+	gate := p.dependencies.unreadyDependency(s)
 	for i := range s.slots {
 		sl := &s.slots[i]
 		if sl.current != nil || sl.old != nil || sl.waits {
@@ -55,17 +56,15 @@ func (p *pass) fillSlots(s *service) {
 		if spec != s.spec && p.skipsFallback(s) || slices.ContainsFunc(sl.replicas, s.completedSpec(spec)) {
 			continue
 		}
-		v := p.decideRestart(s, spec, sl.last)
+		v := s.decideRestart(spec, sl.last)
 		switch {
 		case v.never:
 			if !sl.last.Succeeded() {
 				s.addReason(reasonGaveUp, reasonf(cluster.ServiceGaveUp, "gave up on slot %d after %s, as the restart policy allows no more%s",
 					sl.number, countOf(sl.last.Attempt, "restart"), causeSuffix(sl.last)))
 			}
-		case p.now.Before(v.at):
-			p.out.wakeAt(v.at)
-			d := newDecision(ActionWait, sl.last, v.why)
-			p.out.addDecision(d)
+		case p.out.waitUntil(v.at):
+			p.out.addDecision(newDecision(ActionWait, sl.last, v.why))
 		default:
 			p.create(s, sl, spec, v)
 		}
@@ -75,8 +74,8 @@ func (p *pass) fillSlots(s *service) {
 // awaitStop adds a reason to s if the slot waits for a replica to stop on a node that is not Ready.
 func (p *pass) awaitStop(s *service, sl *slot) {
 	for _, r := range sl.replicas {
-		if active(r) && !p.isReady(r.Node) {
-			p.addUnresponsiveReason(s, sl, r)
+		if active(r) && !p.nodes.isReady(r.Node) {
+			s.addUnresponsiveReason(sl, r, p.nodes)
 		}
 	}
 }
@@ -94,7 +93,7 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 		return spec
 	case s.dependencyProof() != nil, s.completed(sl): // the current spec has run, and only waits for a migration
 	case runsOnce(s.spec), s.rec.Completes:
-	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.dependencyPaused(s)):
+	case sl.last != nil && (!sl.last.Stop || !s.madeRoom(sl.last) || p.services.dependencyPaused(s)):
 		return s.rollbackSpec()
 	}
 	return nil
@@ -116,7 +115,7 @@ func (p *pass) specToFill(s *service, sl *slot, gate string) *desired.Service {
 //     ended.
 //   - Otherwise the back-off starts when the replica became healthy, and is zero the first time. A
 //     replica that keeps crashing soon after it starts therefore waits longer each time.
-func (p *pass) decideRestart(s *service, spec *desired.Service, last *cluster.Replica) startDecision {
+func (s *service) decideRestart(spec *desired.Service, last *cluster.Replica) startDecision {
 	ro := &s.rec.Rollout
 	switch {
 	case last == nil:
@@ -160,13 +159,7 @@ func (p *pass) decideRestart(s *service, spec *desired.Service, last *cluster.Re
 
 // backOff returns the delay for an attempt. It doubles from firstBackOff up to maxBackOff.
 func backOff(attempt int) time.Duration {
-	d := firstBackOff
-	for range attempt {
-		if d *= 2; d >= maxBackOff {
-			return maxBackOff
-		}
-	}
-	return d
+	return wait.Backoff{Min: firstBackOff, Max: maxBackOff}.Delay(attempt)
 }
 
 // healthyFor returns the time from when a final replica became healthy until it ended, or 0 if it
@@ -194,10 +187,10 @@ func wasStable(r *cluster.Replica, spec *desired.Service) bool {
 
 // create places a new replica of spec in the slot, and reports whether it succeeded.
 func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecision) bool {
-	if p.out.full() || !p.withinQuota(s, sl) {
+	if p.out.full() || !s.withinQuota(sl) {
 		return false
 	}
-	q := p.request(s, spec)
+	q := p.nodes.request(s, spec)
 	if !p.refreshDataPin(s, sl, spec) {
 		return false
 	}
@@ -207,45 +200,42 @@ func (p *pass) create(s *service, sl *slot, spec *desired.Service, v startDecisi
 		p.handleUnplaced(s, q)
 		return false
 	}
-	p.dropReservations(sl)
-	if s.rec.Rollout.State == cluster.RolloutProgressing && p.triedInRollout(s, sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
+	p.nodes.dropReservations(sl)
+	if s.rec.Rollout.State == cluster.RolloutProgressing && s.triedInRollout(sl.last) && !sl.last.RejectedForTime() && !wasStable(sl.last, s.spec) {
 		s.rec.Rollout.Failures++
 	}
-	n := &p.nodes[i]
-	r := cluster.Replica{
-		ID:         cluster.ReplicaID(p.in.ClusterID, s.key.Deployment, s.key.Service, sl.number, s.rec.NextSerial),
-		Deployment: s.key.Deployment,
-		Service:    s.key.Service,
-		Slot:       sl.number,
-		Serial:     s.rec.NextSerial,
-		Node:       n.name,
-		Revision:   s.revisionOf(spec),
-		SpecHash:   spec.SpecHash,
-		Attempt:    v.attempt,
-		Phase:      cluster.Assigned,
-		Due:        v.due,
-		Request:    cmp.Or(v.request, p.rolloutRequest(s, sl, spec)),
-	}
+	n := &p.nodes.all[i]
+	r := s.newReplica(p.in.ClusterID, sl, spec, n.name)
+	r.Revision, r.Attempt, r.Due, r.Request = s.revisionOf(spec), v.attempt, v.due, cmp.Or(v.request, p.actions.rolloutRequest(s, sl, spec))
 	if v.isRestart && p.in.Format >= cluster.FormatRelease3 {
 		r.Restarts = cluster.RestartsAfter(sl.last)
 	}
 	s.recordRerun(r.Serial)
-	s.rec.NextSerial++
 	sl.touched, s.placed = true, n.name
 	if hasVolume(spec) {
 		sl.dataRecord = nil // the new replica's record now shows where the data is
 	}
 	p.occupyVolumes(s, sl, spec, n.name)
 	p.paths.occupy(s, sl.number, spec, n.name)
-	p.book(s, spec, i, r.ID)
-	p.charge(&s.quota, r.Node, 1)
+	p.nodes.book(s, spec, i, r.ID)
+	s.quota.charge(r.Node, 1)
 	if sl.old != nil {
 		s.quota.pairs++
-		p.markEnding(s, sl.old)
+		p.nodes.markEnding(s, sl.old)
 	}
 	p.out.create(r, n, v.why)
 	p.out.dependOnService(s)
 	return true
+}
+
+// newReplica returns a replica of spec for the slot, with the next serial number of s.
+func (s *service) newReplica(clusterID string, sl *slot, spec *desired.Service, node string) cluster.Replica {
+	serial := s.rec.NextSerial
+	s.rec.NextSerial++
+	return cluster.Replica{
+		ID: cluster.ReplicaID(clusterID, s.key.Deployment, s.key.Service, sl.number, serial), Deployment: s.key.Deployment, Service: s.key.Service,
+		Slot: sl.number, Serial: serial, Node: node, SpecHash: spec.SpecHash, Phase: cluster.Assigned,
+	}
 }
 
 // node returns the node of the slot's old replica. Without an old replica, it returns the node of
@@ -258,4 +248,41 @@ func (sl *slot) node() string {
 		return sl.last.Node
 	}
 	return ""
+}
+
+// addCrashLoopReason adds a reason to s if one of its slots is in a crash loop, and requests a pass
+// for the time at which the loop can end. Only replicas of the current spec count, so the rollout of
+// a fix is not Degraded. A paused rollout has its own reason.
+func (s *service) addCrashLoopReason(in *Input, out *builder) {
+	if in.Format < cluster.FormatRelease3 || s.rec.Rollout.State == cluster.RolloutPaused {
+		return
+	}
+	for i := range s.slots {
+		sl := &s.slots[i]
+		r := cmp.Or(sl.current, sl.last)
+		if r == nil || r.SpecHash != s.spec.SpecHash || s.completed(sl) {
+			continue
+		}
+		if ro := &s.rec.Rollout; !active(r) && ro.State == cluster.RolloutProgressing && r.CreatedAt.Before(ro.StartedAt) {
+			continue // a commit retries the slot, which may be waiting for a fixed dependency
+		}
+		history, looping := r.CrashLoop(in.Now)
+		if !looping {
+			continue
+		}
+		if active(r) && !r.HealthyAt.IsZero() {
+			out.wakeAt(r.HealthyAt.Add(history.Streak.RecoveryDelay()))
+		}
+		s.addReason(reasonCrashLoop, crashLoopReason(sl.number, history))
+	}
+}
+
+func crashLoopReason(slot int, history cluster.Restarts) reason {
+	streak := history.Streak
+	r := reasonf(cluster.ServiceCrashLoop, "slot %d is in a crash loop: %d crashes since %s, about every %s",
+		slot, streak.Crashes, timestamp(streak.First), max(streak.Interval().Round(time.Second), time.Second))
+	if history.Reason != "" {
+		r.text += "; last exit: " + history.Reason
+	}
+	return r
 }

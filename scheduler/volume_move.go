@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,8 +43,8 @@ type volumeMove struct {
 }
 
 // moveTargetOf returns the copy on another node into which a move is copying d, or nil.
-func (p *pass) moveTargetOf(d *volumeCopy) *volumeCopy {
-	for _, c := range p.volumeCopies(d.DockerName) {
+func (vp *volumePass) moveTargetOf(d *volumeCopy) *volumeCopy {
+	for _, c := range vp.copies[d.DockerName] {
 		if c.IsFollowing() && c.Source == d.Node {
 			return c
 		}
@@ -59,9 +60,9 @@ func (d *volumeCopy) inFinalPass() bool {
 
 // finalPassReason returns the reason for a slot to wait if a move is making its final copy pass
 // from any of the given copies. Otherwise it returns the zero reason.
-func (p *pass) finalPassReason(homes []*volumeCopy) reason {
+func (vp *volumePass) finalPassReason(homes []*volumeCopy) reason {
 	for _, d := range homes {
-		if c := p.moveTargetOf(d); c != nil && c.inFinalPass() {
+		if c := vp.moveTargetOf(d); c != nil && c.inFinalPass() {
 			return movingReason(d.DockerName, c.Node, progressFinalPass)
 		}
 	}
@@ -88,7 +89,7 @@ func (p *pass) finishVolumeMoves() {
 	}
 	unfinished := map[uint64]bool{}
 	var following []*volumeCopy
-	for _, d := range p.allCopies() {
+	for _, d := range p.volumes.allCopies() {
 		if !d.IsFollowing() {
 			continue
 		}
@@ -99,12 +100,12 @@ func (p *pass) finishVolumeMoves() {
 		switch {
 		case !unfinished[d.Generation]:
 			d.State, d.HasData, d.UsedAt, d.changed = cluster.VolumePresent, true, p.now, true
-			if source := p.onNode(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
+			if source := p.volumes.copyOn(d.DockerName, d.Source); source != nil && !source.UsedAt.IsZero() {
 				d.UsedAt = source.UsedAt // a move must not make stale data look recently used
 			}
 			p.inheritLineage(d, p.now)
 			d.VolumeCopy = cluster.VolumeCopy{Generation: d.Generation}
-		case !p.wantsCopy(d) || !p.hasSource(d):
+		case !p.wantsCopy(d) || !p.volumes.hasSource(d):
 			d.VolumeCopy, d.changed = cluster.VolumeCopy{Generation: d.Generation}, true
 		}
 	}
@@ -114,7 +115,7 @@ func (p *pass) finishVolumeMoves() {
 // inheritLineage records that the target copy of a move continues the write history of its source.
 // The parameter completed is the time at which the final copy pass ended, or zero before then.
 func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
-	if source := p.onNode(c.DockerName, c.Source); source != nil {
+	if source := p.volumes.copyOn(c.DockerName, c.Source); source != nil {
 		p.setLineage(c, cluster.Lineage{
 			Origin: cluster.OriginMove, Parent: cluster.VolumeKey(source.Node, source.DockerName), AsOf: completed, Branch: source.Branch, Path: source.Path,
 		})
@@ -122,9 +123,9 @@ func (p *pass) inheritLineage(c *volumeCopy, completed time.Time) {
 }
 
 // allCopies returns all copies of all volumes, including unnamed ones, sorted by node and name.
-func (p *pass) allCopies() []*volumeCopy {
+func (vp *volumePass) allCopies() []*volumeCopy {
 	var all []*volumeCopy
-	for _, sets := range p.volumes.copies {
+	for _, sets := range vp.copies {
 		all = append(all, sets...)
 	}
 	slices.SortFunc(all, compareCopyKeys)
@@ -132,15 +133,15 @@ func (p *pass) allCopies() []*volumeCopy {
 }
 
 // hasSource reports whether the source of the move target c is still a usable copy.
-func (p *pass) hasSource(c *volumeCopy) bool {
-	d := p.onNode(c.DockerName, c.Source)
+func (vp *volumePass) hasSource(c *volumeCopy) bool {
+	d := vp.copyOn(c.DockerName, c.Source)
 	return d != nil && d.PinsService()
 }
 
 // wantsCopy reports whether x-jaco-node still names the node of the move target c.
 func (p *pass) wantsCopy(c *volumeCopy) bool {
-	for _, s := range p.services {
-		if s.spec == nil || c.Unnamed() && !p.owns(s, c) {
+	for _, s := range p.services.all {
+		if s.spec == nil || c.Unnamed() && !s.owns(c) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.Node == c.Node && (c.Unnamed() || u.DockerName == c.DockerName) }) {
@@ -171,7 +172,8 @@ func (p *pass) moveVolumes(services []*service) {
 func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	var moves []*volumeMove
 	for _, s := range services {
-		if s.spec == nil || s.refused || s.runsCommands() || s.spec.Mode == desired.Global || !slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
+		if s.spec == nil || s.refused || s.runsCommands() || s.spec.Mode == desired.Global ||
+			!slices.ContainsFunc(s.accepted.Desired.Volumes, func(v desired.Volume) bool { return v.Node != "" }) {
 			continue
 		}
 		m := p.volumeMoveOf(s)
@@ -180,7 +182,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 		}
 		moves = slices.DeleteFunc(moves, func(o *volumeMove) bool {
 			shares := slices.ContainsFunc(o.sources, func(d *volumeCopy) bool { return slices.Contains(m.sources, d) })
-			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.networkOwner(other) == s || p.networkOwner(s) == other }) {
+			if !shares && !slices.ContainsFunc(o.services, func(other *service) bool { return p.services.shareNetwork(s, other) }) {
 				return false
 			}
 			for _, d := range o.sources {
@@ -196,7 +198,7 @@ func (p *pass) volumeMoves(services []*service) []*volumeMove {
 	for _, m := range moves {
 		slices.SortFunc(m.sources, compareCopyKeys)
 		for _, d := range m.sources {
-			m.targets = append(m.targets, p.onNode(d.DockerName, m.to))
+			m.targets = append(m.targets, p.volumes.copyOn(d.DockerName, m.to))
 		}
 	}
 	return moves
@@ -211,7 +213,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 			continue
 		}
 		m.to = u.Node
-		if d := p.copyUsedBy(s, u.DockerName); d != nil && d.Node != u.Node && d.State == cluster.VolumePresent {
+		if d := p.volumes.copyUsedBy(s, u.DockerName); d != nil && d.Node != u.Node && d.State == cluster.VolumePresent {
 			m.sources = append(m.sources, d)
 		}
 	}
@@ -232,7 +234,7 @@ func (p *pass) volumeMoveOf(s *service) *volumeMove {
 }
 
 // copyUsedBy returns the copy of a volume that s uses, or nil if there is none.
-func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
+func (vp *volumePass) copyUsedBy(s *service, engine string) *volumeCopy {
 	for i := range s.slots {
 		for _, d := range s.slots[i].data {
 			if d.DockerName == engine {
@@ -240,12 +242,7 @@ func (p *pass) copyUsedBy(s *service, engine string) *volumeCopy {
 			}
 		}
 	}
-	return newest(p.volumes.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
-}
-
-// onNode returns a node's copy of a volume, or nil.
-func (p *pass) onNode(engine, node string) *volumeCopy {
-	return copyOnNode(p.volumeCopies(engine), node)
+	return newest(vp.copies[engine], func(d *volumeCopy) bool { return d.PinsService() })
 }
 
 // reportProgress adds a reason with the progress of the move to each of its services.
@@ -272,7 +269,7 @@ func movingReason(volume, node, progress string) reason {
 // volumeMoveBlocker returns the problem that prevents the move from starting, or "" if there is
 // none.
 func (p *pass) volumeMoveBlocker(m *volumeMove) string {
-	to := p.node(m.to)
+	to := p.nodes.named(m.to)
 	switch {
 	case p.in.Format < cluster.FormatRelease2:
 		return "not all nodes run a version of jacod that can copy volumes (see jaco status nodes)"
@@ -296,13 +293,14 @@ func (p *pass) volumeMoveBlocker(m *volumeMove) string {
 		}
 	}
 	for _, s := range m.services {
-		companions := p.networkUsers(s)
-		if on := p.networkOwner(s); on != nil {
+		companions := p.services.networkUsers(s)
+		if on := p.services.networkOwner(s); on != nil {
 			companions = append(slices.Clone(companions), on)
 		}
 		for _, o := range companions {
-			if d := p.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
-				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too", o.key.Service, d.DockerName, m.to)
+			if d := p.volumes.dataOf(o); d != nil && d.Node != m.to && !slices.Contains(m.sources, d) {
+				return fmt.Sprintf("service %s shares this service's network, and its volume %s would be left behind; set `x-jaco-node: %s` on that volume too",
+					o.key.Service, d.DockerName, m.to)
 			}
 		}
 	}
@@ -316,19 +314,22 @@ func (p *pass) overwriteBlocker(c *volumeCopy) string {
 	case c == nil || c.IsFollowing() || !c.GivenUp.IsZero():
 		return ""
 	case c.State == cluster.VolumePresent && c.HasData:
-		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("that node already has a copy of %s, and JACO cannot tell which is newer; use that copy with x-jaco-home, or %s",
+			c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	case c.State == cluster.VolumeSuperseded && c.Origin == cluster.OriginEmpty && !c.HasData && !c.Written:
 		return "" // left by an abandoned start; the node checks that the volume is still empty
 	case c.IsCopy() && !p.redundant(c):
-		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s", c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
+		return fmt.Sprintf("the copy of %s on that node may hold writes that exist nowhere else; return to it with x-jaco-home, or %s",
+			c.DockerName, verified.GiveUpAdvice(&c.Volume, p.in.View))
 	}
 	return ""
 }
 
 // otherWriter returns a running service that writes to d but is not part of the move, or nil.
 func (p *pass) otherWriter(m *volumeMove, d *volumeCopy) *service {
-	for _, s := range p.services {
-		if slices.Contains(m.services, s) || s.runsCommands() || !slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
+	for _, s := range p.services.all {
+		if slices.Contains(m.services, s) || s.runsCommands() ||
+			!slices.ContainsFunc(s.replicas, func(r *cluster.Replica) bool { return active(r) && !r.Stop && r.Node == d.Node }) {
 			continue
 		}
 		if slices.ContainsFunc(s.usesOf(s.spec), func(u volumeUse) bool { return u.DockerName == d.DockerName && !u.ReadOnly }) {
@@ -353,7 +354,8 @@ func (p *pass) beginCopies(m *volumeMove) bool {
 	generation := p.nextGeneration()
 	for i, d := range m.sources {
 		if m.targets[i] == nil {
-			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, DockerName: d.DockerName, GiveUpIndex: p.in.View.ClaimIndex, Target: d.Target, Deployment: d.Deployment, Service: d.Service})
+			m.targets[i] = p.addCopy(cluster.Volume{Node: m.to, DockerName: d.DockerName, GiveUpIndex: p.in.View.ClaimIndex,
+				Target: d.Target, Deployment: d.Deployment, Service: d.Service})
 			slices.SortFunc(p.volumes.copies[d.DockerName], compareCopyKeys)
 		}
 		c := m.targets[i]
@@ -388,17 +390,14 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 		switch {
 		case c.inFinalPass():
 			last++
-			if c.SteppedAt.After(since) {
-				since = c.SteppedAt
-			}
+			since = latest(c.SteppedAt, since)
 		case c.Step == cluster.CopyReady:
 			ready++
 		}
 	}
 	all := len(m.targets)
 	switch {
-	case last == all && p.isReady(m.to) && p.now.Before(since.Add(finalPassTimeout)):
-		p.out.wakeAt(since.Add(finalPassTimeout))
+	case last == all && p.nodes.isReady(m.to) && p.out.waitUntil(since.Add(finalPassTimeout)):
 		m.reportProgress(progressFinalPass)
 	case last > 0:
 		p.cancelFinalPass(m)
@@ -406,8 +405,8 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 	case slices.ContainsFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" }):
 		i := slices.IndexFunc(m.targets, func(c *volumeCopy) bool { return c.Problem != "" })
 		m.reportStuck(m.targets[i].Problem + "; retrying")
-	case !p.isReady(m.to):
-		m.reportStuck("that node is " + p.node(m.to).stateText())
+	case !p.nodes.isReady(m.to):
+		m.reportStuck("that node is " + p.nodes.named(m.to).stateText())
 	case ready < all:
 		m.reportProgress(progressCopying)
 	default:
@@ -424,16 +423,17 @@ func (p *pass) advanceVolumeMove(m *volumeMove) {
 // targetNodeBlocker returns why the target node cannot run the services of a move, or "" if the
 // node can run them.
 func (p *pass) targetNodeBlocker(m *volumeMove) string {
-	at := p.nodeAt[m.to]
+	at := p.nodes.at[m.to]
 	for _, s := range m.services {
-		q := p.request(s, s.spec)
+		q := p.nodes.request(s, s.spec)
 		if q.eligible != nil && !q.eligible[at] {
-			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s", s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes[at]), 1))
+			return fmt.Sprintf("the placement rules of service %s exclude that node, which %s",
+				s.key.Service, describeRefusal(s.spec, fixedRefusal(s.spec, &p.nodes.all[at]), 1))
 		}
-		if r := capacityRefusal(q, &p.nodes[at]); r.kind != fits {
+		if r := capacityRefusal(q, &p.nodes.all[at]); r.kind != fits {
 			return fmt.Sprintf("service %s does not fit on that node, which %s", s.key.Service, describeRefusal(s.spec, r, 1))
 		}
-		if why := p.targetImageWait(s, m.to); why != "" {
+		if why := p.images.targetImageWait(s, m.to); why != "" {
 			return why
 		}
 	}
@@ -449,8 +449,60 @@ func (p *pass) startFinalPass(m *volumeMove) {
 	for _, s := range m.services {
 		for i := range s.slots {
 			if sl := &s.slots[i]; sl.home != nil {
-				sl.waits, sl.why = true, p.finalPassReason(sl.data)
+				sl.waits, sl.why = true, p.volumes.finalPassReason(sl.data)
 			}
 		}
 	}
+}
+
+// moveWaitsForJob reports whether a job is using the data of a move that is ready for its final
+// pass. The final pass cannot finish while the job writes, so the services keep running until the
+// job ends. No new run starts meanwhile, because overlapping runs could postpone the move
+// indefinitely.
+func (p *pass) moveWaitsForJob(m *volumeMove) bool {
+	run := cmp.Or(p.runUsing(m.sources), p.migrations.migrationUsing(m.services))
+	if run == nil {
+		return false
+	}
+	m.reportProgress(fmt.Sprintf("waiting for job %s/%s to finish on node %s; services keep running, and no new run starts",
+		run.Deployment, run.Service, run.Node))
+	for _, s := range m.services {
+		for i := range s.slots {
+			if sl := &s.slots[i]; s.spec.Job && !sl.waits && sl.running() == nil && (s.triggered() || !s.completed(sl)) {
+				sl.waits, sl.why = true, s.reasons[reasonVolume]
+			}
+		}
+	}
+	return true
+}
+
+// runUsing returns an unfinished run of a job that mounts one of the volumes, or nil.
+func (p *pass) runUsing(sets []*volumeCopy) *cluster.Replica {
+	for _, s := range p.services.all {
+		for _, r := range s.replicas {
+			spec := s.likelySpecOf(r)
+			if !active(r) || r.Due.IsZero() && (spec == nil || !spec.Job) {
+				continue
+			}
+			engines := p.in.View.EngineVolumes(r)
+			if slices.ContainsFunc(sets, func(d *volumeCopy) bool {
+				return d.Node == r.Node && (slices.Contains(engines, d.DockerName) || d.Unnamed() && s.owns(d))
+			}) {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// migrationUsing returns an unfinished migration that works with one of the services, or nil.
+func (ms *migrations) migrationUsing(services []*service) *cluster.Replica {
+	for _, s := range services {
+		for _, m := range ms.running[s.key.Deployment] {
+			if slices.Contains(m.uses, s.key.Service) && ms.nodes.isReady(m.run.Node) {
+				return m.run
+			}
+		}
+	}
+	return nil
 }

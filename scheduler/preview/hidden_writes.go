@@ -28,10 +28,7 @@ type HiddenWrites struct {
 // liveCopies returns the volume copies that services use, by cluster.VolumeKey. These are the
 // copies that jaco status volumes shows as live.
 func liveCopies(in scheduler.Input) map[string]cluster.Volume {
-	records := map[string]cluster.Volume{}
-	for _, v := range in.Volumes {
-		records[cluster.VolumeKey(v.Node, v.DockerName)] = v
-	}
+	records := volumesByKey(in.Volumes)
 	live := map[string]cluster.Volume{}
 	for _, s := range volumeStatuses(in) {
 		if key := cluster.VolumeKey(s.Node, s.Engine); s.Live && records[key].DockerName != "" {
@@ -63,11 +60,12 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 			before[key] = v
 		}
 	}
+	records := volumesByKey(end.Volumes)
 	warned := map[string]bool{} // by Docker volume name
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		old := before[key]
-		if _, stays := after[key]; stays || w.records.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
-			return v.DockerName == old.DockerName && v.Branch == w.records.volumes[key].Branch
+		if _, stays := after[key]; stays || w.moved[key] && slices.ContainsFunc(slices.Collect(maps.Values(after)), func(v cluster.Volume) bool {
+			return v.DockerName == old.DockerName && v.Branch == records[key].Branch
 		}) {
 			continue
 		}
@@ -78,7 +76,7 @@ func (p *planner) hiddenWrites(view *verified.View, settled map[string]cluster.V
 		hidden := HiddenWrites{Deployment: old.Deployment, Volume: old.Name, Engine: old.DockerName, Node: old.Node, Since: p.divergence(view, &old, next)}
 		p.plan.HiddenWrites = append(p.plan.HiddenWrites, hidden)
 		if p.existing(&old) != nil && (next != nil || p.startsOtherData(&old, before, after)) { // a copy that is only planned has no writes yet
-			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, next))
+			p.warn(p.describeHidden(hidden, next))
 			warned[old.DockerName] = true
 		}
 	}
@@ -111,13 +109,14 @@ func (p *planner) warnOfNewerCopies(before, after map[string]cluster.Volume, war
 func (p *planner) warnOfIdleCopies(w *simulation, warned map[string]bool) {
 	for _, left := range p.plan.Volumes {
 		old := cluster.LiveCopy(p.State.Volumes, left.Engine)
-		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || w.statuses[left.Deployment].RolledBack == p.Tree.Root || warned[left.Engine] {
+		status, _ := w.state.DeploymentStatus(left.Deployment)
+		if old == nil || left.Action != VolumeKeep && left.Action != VolumePrune || status.RolledBack == p.Tree.Root || warned[left.Engine] {
 			continue
 		}
 		if slices.ContainsFunc(p.plan.Volumes, func(v Volume) bool {
 			return v.Action == VolumeMake && (v.Deployment == left.Deployment || p.removed(left.Deployment) && p.old[v.Deployment] == nil && v.Name != left.Name)
 		}) {
-			p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
+			p.warn(p.describeHidden(HiddenWrites{Deployment: left.Deployment, Volume: left.Name, Engine: old.DockerName, Node: old.Node}, nil))
 		}
 	}
 }
@@ -133,7 +132,8 @@ func (p *planner) copiesBeingReplaced() map[string]cluster.Volume {
 		var last *cluster.Volume
 		for i := range p.State.Volumes {
 			v := &p.State.Volumes[i]
-			if v.State == cluster.VolumePresent && desired.BaseVolume(v.DockerName) == desired.BaseVolume(planned.DockerName) && (last == nil || v.UsedAt.After(last.UsedAt)) {
+			if v.State == cluster.VolumePresent && desired.BaseVolume(v.DockerName) == desired.BaseVolume(planned.DockerName) &&
+				(last == nil || v.UsedAt.After(last.UsedAt)) {
 				last = v
 			}
 		}
@@ -278,9 +278,11 @@ func (p *planner) describeHidden(h HiddenWrites, next *cluster.Volume) string {
 // heldRevisions warns of each new revision that the scheduler would roll back at once.
 func (p *planner) heldRevisions(w *simulation) {
 	for name := range p.next {
-		if status := w.statuses[name]; status.RolledBack == p.Tree.Root {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure))
-			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool { return v.Deployment == name && v.Action != VolumeLeave && v.Action != VolumePrune })
+		if status, _ := w.state.DeploymentStatus(name); status.RolledBack == p.Tree.Root {
+			p.warnf("the new revision of %s would be held, and the previous revision would keep running: %s", name, status.Failure)
+			p.plan.Volumes = slices.DeleteFunc(p.plan.Volumes, func(v Volume) bool {
+				return v.Deployment == name && v.Action != VolumeLeave && v.Action != VolumePrune
+			})
 		}
 	}
 }

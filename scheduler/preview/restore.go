@@ -38,10 +38,9 @@ func (p *planner) restores(view *verified.View) {
 			// The simulation reports why a service waits. A wait for a password may end when the target is read again.
 			case w.Objection(name, v) != "" && w.RestoreAdvice(name, v.Name).Locked == "":
 			case isUnlisted(w, name, v):
-				p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(
-					"volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text))
+				p.warnf("volume %s/%s will be restored; from which backup was not checked: %s", name, v.Name, w.RestoreAdvice(name, v.Name).Text)
 			default:
-				p.plan.Warnings = append(p.plan.Warnings, p.describeRestore(view, name, v))
+				p.warn(p.describeRestore(view, name, v))
 			}
 		}
 	}
@@ -60,7 +59,8 @@ func (p *planner) describeRestore(view *verified.View, deployment string, v *des
 	}
 	record, chosen, err := p.chooseBackup(view, deployment, v)
 	if err != nil {
-		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); the restore fails unless the backup target has one", name, err)
+		return fmt.Sprintf("volume %s will be restored, but the cluster has no record of a matching backup (%v); "+
+			"the restore fails unless the backup target has one", name, err)
 	}
 	text := fmt.Sprintf("volume %s will be restored into the new volume %s from the backup of %s, which is %s old", name, v.Engine,
 		chosen.At.UTC().Format(time.RFC3339), p.Now.Sub(chosen.At).Round(time.Second))

@@ -52,7 +52,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 				continue
 			}
 			if key.EarlierUnknown {
-				p.plan.Warnings = append(p.plan.Warnings, file+": "+wrongRecipient(name, file, key.Recipient))
+				p.warn(file + ": " + wrongRecipient(name, file, key.Recipient))
 				continue
 			}
 			p.refuseSecret(name, file, key.Recipient)
@@ -65,7 +65,7 @@ func (p *planner) checkSecrets(ctx context.Context) {
 func (p *planner) key(ctx context.Context, unit string) (Key, bool) {
 	key, err := p.Key(ctx, unit)
 	if err != nil {
-		p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("the recipients of the secrets of %s were not checked: %v", unit, err))
+		p.warnf("the recipients of the secrets of %s were not checked: %v", unit, err)
 	}
 	return key, err == nil
 }
@@ -81,8 +81,8 @@ func (p *planner) checkSecretsOffline(name string, files map[string][]string) {
 		}
 		users := p.recipientUsers()[strings.Join(files[file], ",")]
 		if i := slices.IndexFunc(users, func(other string) bool { return other != name && !p.usesSecret(other, file) }); i >= 0 {
-			p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
-				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name))
+			p.warnf("%s has the same recipients as a secret of deployment %s, but each deployment has its own recipient\n"+
+				"Run the plan without --offline to check that deployment %s can decrypt the file.", file, users[i], name)
 		}
 	}
 }
@@ -123,7 +123,8 @@ func (p *planner) refuseSecret(name, file, recipient string) {
 
 func wrongRecipient(name, file, recipient string) string {
 	return fmt.Sprintf("the file is not encrypted to the recipient of deployment %s, so the cluster cannot decrypt it\n"+
-		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s", name, recipient, status.ShellQuote(file))
+		"If you can decrypt the file, add the recipient. Otherwise, encrypt the secret again.\n  sops rotate --in-place --add-age %s %s",
+		name, recipient, status.ShellQuote(file))
 }
 
 // recipientsByFile returns the sorted age recipients of each encrypted file that d uses.
@@ -165,7 +166,7 @@ func (p *planner) warnPlaintextFiles(name string) {
 			continue // the change removes the file
 		}
 		if _, err := sops.Parse(relative, data); errors.Is(err, sops.ErrNotEncrypted) {
-			p.plan.Warnings = append(p.plan.Warnings, file+" is not encrypted, although its name suggests it; do not commit secrets in plaintext")
+			p.warn(file + " is not encrypted, although its name suggests it; do not commit secrets in plaintext")
 		}
 	}
 }
@@ -181,14 +182,15 @@ func (p *planner) checkClusterValues(ctx context.Context) {
 		return
 	}
 	if key.Opens == nil {
-		p.plan.Warnings = append(p.plan.Warnings, "the encrypted values of cluster.yaml were not checked, because this node is not a voter")
+		p.warn("the encrypted values of cluster.yaml were not checked, because this node is not a voter")
 		return
 	}
 	for _, value := range p.clusterValues {
 		if !key.Opens(value.Armored) {
 			p.plan.Refused = append(p.plan.Refused, Refusal{
 				Unit: signing.ClusterUnit, File: p.clusterFile(), Field: value.Field, Reason: reasonRecipient,
-				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " + key.Recipient,
+				Message: "the value is not encrypted to the cluster's recipient, so the cluster cannot decrypt it\nEncrypt it with: age --armor --recipient " +
+					key.Recipient,
 			})
 		}
 	}
