@@ -72,7 +72,7 @@ func TestFormatOfEveryField(t *testing.T) {
 				if enum := path[len(path)-1].Enum(); enum != nil {
 					want = max(want, fieldFormats()[fieldName(enum.Values().ByNumber(value.Enum()))])
 				}
-				if got := FormatOf(entry.Command); got != want && proto.Size(written) >= proto.Size(entryWith(path, value)) {
+				if got := FormatOf(entry.Command); got != want && isSet(written.ProtoReflect(), path) {
 					t.Errorf("%s: FormatOf returns %d, but the entry needs format %d", name, got, want)
 					break
 				}
@@ -149,4 +149,16 @@ func entryWith(path []protoreflect.FieldDescriptor, value protoreflect.Value) *j
 		m.Set(leaf, value)
 	}
 	return entry
+}
+
+// isSet reports whether the field at path is set in m. It follows the first element of each list.
+func isSet(m protoreflect.Message, path []protoreflect.FieldDescriptor) bool {
+	switch field := path[0]; {
+	case len(path) == 1 || !m.Has(field):
+		return m.Has(field)
+	case field.IsList():
+		return isSet(m.Get(field).List().Get(0).Message(), path[1:])
+	default:
+		return isSet(m.Get(field).Message(), path[1:])
+	}
 }

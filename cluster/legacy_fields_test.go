@@ -26,12 +26,12 @@ func legacyEvents() []Event {
 // TestEventFieldsInEveryFormat checks that readers get the same typed fields before and after
 // formatTypedReasons.
 func TestEventFieldsInEveryFormat(t *testing.T) {
-	for _, format := range []uint32{FormatRelease1, formatRevocation, formatTypedReasons} {
+	for _, format := range []uint32{FormatRelease1, FormatRelease2, FormatRelease3} {
 		r := initialized(t)
 		r.must(&SetFormat{Format: format})
 		written := &RecordEvents{Events: legacyEvents()}
 		command := r.state.Downgrade(written)
-		if got, want := FormatOf(command) == formatTypedReasons, format == formatTypedReasons; got != want {
+		if got, want := FormatOf(command) == formatTypedReasons, format == FormatRelease3; got != want {
 			t.Errorf("in format %d the command needs format %d", format, FormatOf(command))
 		}
 		if diff := cmp.Diff(legacyEvents(), written.Events); diff != "" {

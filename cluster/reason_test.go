@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	untypedFormat = formatTypedReasons - 1
+	untypedFormat = FormatRelease2
 	reworded      = "a sentence that no release has written"
 )
 
@@ -40,12 +40,12 @@ func TestServiceReasonCodes(t *testing.T) {
 		if code == "" {
 			continue
 		}
-		for _, format := range []uint32{untypedFormat, formatTypedReasons} {
+		for _, format := range []uint32{untypedFormat, FormatRelease3} {
 			if got := (Service{Reason: reworded, ReasonCode: code}).ForFormat(format); got.Code() != code {
 				t.Errorf("format %d: %q has code %q, want %q", format, got.Reason, got.Code(), code)
 			}
 		}
-		if got := (Service{Reason: text, ReasonCode: ServiceOther}).ForFormat(formatTypedReasons); got.Code() != ServiceOther {
+		if got := (Service{Reason: text, ReasonCode: ServiceOther}).ForFormat(FormatRelease3); got.Code() != ServiceOther {
 			t.Errorf("the text %q overrides the code", text)
 		}
 	}
@@ -68,12 +68,12 @@ func TestReplicaReasonCodes(t *testing.T) {
 		if code == "" {
 			continue
 		}
-		for _, format := range []uint32{untypedFormat, formatTypedReasons} {
+		for _, format := range []uint32{untypedFormat, FormatRelease3} {
 			if got := stored(ReplicaReport{Reason: reworded, ReasonCode: code}, format); got.Code() != code {
 				t.Errorf("format %d: %q has code %q, want %q", format, got.Reason, got.Code(), code)
 			}
 		}
-		if got := stored(ReplicaReport{Reason: text}, formatTypedReasons); got.Code() != ReplicaOther {
+		if got := stored(ReplicaReport{Reason: text}, FormatRelease3); got.Code() != ReplicaOther {
 			t.Errorf("the text %q decides the code of a new report: %q", text, got.Code())
 		}
 	}
@@ -112,7 +112,7 @@ func TestFailedService(t *testing.T) {
 func TestSlotMoveIgnoresWording(t *testing.T) {
 	want := SlotMove{State: Moving, Slot: 2, From: "n1", To: "n2", Why: reworded, ForPressure: true}
 	s := Service{Rollout: Rollout{State: RolloutProgressing, Reason: reworded, SlotMove: want}}
-	typed := s.ForFormat(formatTypedReasons)
+	typed := s.ForFormat(FormatRelease3)
 	if diff := cmp.Diff(&want, typed.Rollout.Move()); diff != "" {
 		t.Errorf("typed move (-want +got):\n%s", diff)
 	}

@@ -66,7 +66,7 @@ func TestFormatOfFailover(t *testing.T) {
 		want   uint32
 	}{
 		"planned":  {Volume{State: VolumePlanned}, formatVolumes},
-		"a copy":   {Volume{State: VolumeCopying}, formatCopies},
+		"a copy":   {Volume{State: VolumeCopying, VolumeCopy: VolumeCopy{Generation: 1}}, formatCopies},
 		"fenced":   {Volume{State: VolumePresent, Fenced: true}, FormatRelease2},
 		"restored": {restored, FormatRelease2},
 	} {
