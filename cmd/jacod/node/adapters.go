@@ -13,33 +13,10 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
-
-// maxChunkBytes and maxChunkObjects limit the data size and the number of objects in one PutObjects
-// command. An object larger than maxChunkBytes gets its own command.
-const (
-	maxChunkBytes   = 256 << 10
-	maxChunkObjects = 1000
-)
-
-// chunkObjects splits objects into one batch per command, preserving their order.
-func chunkObjects(objects []cluster.StoredObject) [][]cluster.StoredObject {
-	var chunks [][]cluster.StoredObject
-	start, size := 0, 0
-	for i, o := range objects {
-		if i > start && (size+len(o.Data) > maxChunkBytes || i-start == maxChunkObjects) {
-			chunks = append(chunks, objects[start:i])
-			start, size = i, 0
-		}
-		size += len(o.Data)
-	}
-	if start < len(objects) {
-		chunks = append(chunks, objects[start:])
-	}
-	return chunks
-}
 
 // syncEvaluator adapts this node's verifier to gitsync.Judge.
 type syncEvaluator struct {
@@ -136,10 +113,8 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	for i, o := range advance.Objects {
 		objects[i] = cluster.StoredObject{ID: o.ID, Object: o.Object}
 	}
-	for _, chunk := range chunkObjects(objects) {
-		if err := m.propose(ctx, &cluster.PutObjects{Objects: chunk}); err != nil {
-			return fmt.Errorf("write git objects to the raft log: %w", err)
-		}
+	if err := m.raftLog.PutObjects(ctx, objects); err != nil {
+		return err
 	}
 	if evaluation.Rules != m.verifier.Rules() { // every node would refuse the claim
 		return errors.New("the approval rules changed with the log format; the commit will be verified again")
@@ -150,7 +125,7 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 		Number: last.Number + 1, From: advance.Evaluation.From, Commit: advance.Evaluation.To, Digest: evaluation.Digest,
 		Tags: evaluation.Tags(),
 	}
-	if err := m.propose(ctx, &cluster.AdvanceRevision{Claim: claim}); err != nil {
+	if err := m.raftLog.Propose(ctx, &cluster.AdvanceRevision{Claim: claim}); err != nil {
 		return fmt.Errorf("propose commit %s: %w", claim.Commit.Short(), err)
 	}
 	if err := m.waitClaimVerified(ctx, claim.Number); err != nil {
@@ -160,7 +135,7 @@ func (l *syncLog) Advance(ctx context.Context, advance gitsync.Advance) error {
 	if after.Refusal != nil && after.Claim == claim.Number {
 		return fmt.Errorf("this node proposed commit %s, but then failed to verify it: %s", claim.Commit.Short(), after.Refusal.Detail)
 	}
-	return m.recordEvents(ctx, newEvents(&before, &after))
+	return m.raftLog.RecordEvents(ctx, newEvents(&before, &after))
 }
 
 // waitClaimVerified waits until this node has accepted or refused the claim with the given number.
@@ -226,21 +201,9 @@ func outdatedEvents(before, after *verifier.Record) []cluster.Event {
 	return events
 }
 
-func (m *member) recordEvents(ctx context.Context, events []cluster.Event) error {
-	if len(events) == 0 {
-		return nil
-	}
-	for i := range events {
-		if events[i].Node == "" {
-			events[i].Node = m.info.Node
-		}
-	}
-	return m.propose(ctx, &cluster.RecordEvents{Events: events})
-}
-
 // Refuse implements gitsync.Log.
 func (l *syncLog) Refuse(ctx context.Context, r gitsync.Refusal) error {
-	return l.member.propose(ctx, &cluster.RecordRefusal{Refusal: cluster.Refusal{
+	return l.member.raftLog.Propose(ctx, &cluster.RecordRefusal{Refusal: cluster.Refusal{
 		Head: r.Head, Commit: r.Commit, Reason: r.Reason, Detail: r.Detail, Advice: r.Advice,
 	}})
 }
@@ -253,11 +216,11 @@ func (l *syncLog) Transition(ctx context.Context, t gitsync.Transition) error {
 	if command.Repeats(recorded) {
 		return nil
 	}
-	err := l.member.propose(ctx, command)
+	err := l.member.raftLog.Propose(ctx, command)
 	if err != nil || t.WaitsFor == nil || recorded.WaitsFor != nil && recorded.WaitsFor.Revision == t.WaitsFor.Revision {
 		return err
 	}
-	return l.member.recordEvents(ctx, []cluster.Event{{
+	return l.member.raftLog.RecordEvents(ctx, []cluster.Event{{
 		Type: cluster.EventAwaitingApproval, Deployment: t.WaitsFor.Unit, Revision: t.WaitsFor.Revision, Message: t.WaitsFor.Reason,
 	}})
 }
@@ -269,7 +232,7 @@ type proposer struct {
 
 // Propose implements scheduler.Proposer.
 func (p proposer) Propose(ctx context.Context, command cluster.Command) error {
-	return p.member.proposeAsLeader(ctx, command)
+	return p.member.raftLog.ProposeAsLeader(ctx, command)
 }
 
 // reporter writes the agent's reports to the raft log.
@@ -281,8 +244,8 @@ type reporter struct {
 func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) error {
 	// Update this node's DNS records immediately, even if there is no leader.
 	forget := r.member.feed.AddPending(report.Reports)
-	err := r.member.propose(ctx, report)
-	if err == nil || ctx.Err() == nil && !isTransient(err) {
+	err := r.member.raftLog.Propose(ctx, report)
+	if err == nil || ctx.Err() == nil && !raftlog.IsTransient(err) {
 		forget() // the report was applied, or never will be
 	}
 	return err
@@ -291,10 +254,10 @@ func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) e
 // Record implements agent.Reporter.
 func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
 	// The log rejects all entries until the cluster is initialized.
-	if err := r.member.waitInitialized(ctx); err != nil {
+	if err := r.member.raftLog.WaitInitialized(ctx); err != nil {
 		return err
 	}
-	return r.member.recordEvents(ctx, events)
+	return r.member.raftLog.RecordEvents(ctx, events)
 }
 
 // Volumes implements agent.Reporter. It drops the report while the cluster's log format does not
@@ -303,27 +266,27 @@ func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) e
 	if r.member.state.Permits(report) != nil {
 		return nil
 	}
-	return r.member.propose(ctx, report)
+	return r.member.raftLog.Propose(ctx, report)
 }
 
 // Backup implements agent.Reporter.
 func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) error {
-	return r.member.propose(ctx, report)
+	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupList implements agent.Reporter.
 func (r *reporter) BackupList(ctx context.Context, report *cluster.ReportBackupList) error {
-	return r.member.propose(ctx, report)
+	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupChoice implements agent.Reporter.
 func (r *reporter) BackupChoice(ctx context.Context, report *cluster.ReportBackupChoice) error {
-	return r.member.propose(ctx, report)
+	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupResult implements agent.Reporter.
 func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
-	return r.member.propose(ctx, report)
+	return r.member.raftLog.Propose(ctx, report)
 }
 
 // NodeState implements agent.Reporter. The status is sent with heartbeats, and the leader derives
@@ -340,4 +303,14 @@ func (m *member) recordBadAssignment(event cluster.Event) {
 	if err := m.verifier.NoteMisbehaviour(event); err != nil {
 		m.logger.Error("cannot write a refused replica assignment to the journal", "replica", event.Replica, "error", err)
 	}
+}
+
+// Fencing implements agent.Reporter.
+func (r *reporter) Fencing(ctx context.Context, report *cluster.ReportFencing) error {
+	return r.member.raftLog.Propose(ctx, report)
+}
+
+// Copy implements agent.Reporter.
+func (r *reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
+	return r.member.raftLog.Propose(ctx, report)
 }

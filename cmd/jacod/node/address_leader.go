@@ -109,7 +109,7 @@ func (m *member) changeAddress(ctx context.Context, name string, address netip.A
 	}
 	old := node.Address
 	node.Address = address.String()
-	if err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex}); err != nil {
+	if err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex}); err != nil {
 		return err
 	}
 	m.logger.Info("changed the address of a node", "node", name, "from", old, "to", node.Address)

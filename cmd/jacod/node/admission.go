@@ -52,7 +52,7 @@ func (d admissionService) Join(ctx context.Context, request *rpc.JoinRequest) (*
 		return nil, fmt.Errorf("cannot add a node while the cluster has no leader: %w", err)
 	}
 	if leader == m.info.Node {
-		return nil, m.notLeader()
+		return nil, m.raftLog.NotLeader()
 	}
 	return m.peers.Join(ctx, leader, request)
 }
@@ -102,7 +102,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	if err != nil {
 		return nil, err
 	}
-	err = m.proposeAsLeader(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
+	err = m.raftLog.ProposeAsLeader(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
 		Name: request.Name, Address: request.Address, CertificateKey: key, SealKey: request.SealKey,
 		State: cluster.NodeNotReady, Reason: "joining", Version: request.Version,
 	}})

@@ -11,6 +11,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -100,7 +101,7 @@ func (a *archiver) locate(ctx context.Context, t *desired.BackupTarget, name age
 		passwords, err = a.Secrets.RepositoryPasswords(ctx, t, name.Deployment, refresh)
 	}
 	switch {
-	case errors.Is(err, errNoVoter):
+	case errors.Is(err, raftlog.ErrNoVoter):
 		return nil, markedError{fmt.Errorf("get the secrets of target %s: %w", t.Name, err), agent.ErrTargetUnavailable}
 	case err != nil && !errors.Is(err, errVotersOnly):
 		return nil, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -223,7 +224,7 @@ func (f *attackFixture) allObjects() []cluster.StoredObject {
 // evidence, every tag, and a claim with a made-up digest.
 func (f *attackFixture) claimAnyway(last attackStep) {
 	f.t.Helper()
-	for _, chunk := range chunkObjects(f.allObjects()) {
+	for _, chunk := range raftlog.ChunkObjects(f.allObjects()) {
 		f.log.apply(&cluster.PutObjects{Objects: chunk})
 	}
 	var tags []signing.Hash
@@ -398,7 +399,7 @@ func (l *attackLog) Advance(ctx context.Context, advance gitsync.Advance) error 
 	for i, o := range advance.Objects {
 		objects[i] = cluster.StoredObject{ID: o.ID, Object: o.Object}
 	}
-	for _, chunk := range chunkObjects(objects) {
+	for _, chunk := range raftlog.ChunkObjects(objects) {
 		if err := l.propose(&cluster.PutObjects{Objects: chunk}); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ func (f *signedFleet) reportWrongTime(claim cluster.Claim) {
 		{Type: cluster.EventLeaderMisbehaviour, Node: "worker", Revision: claim.Commit, Timing: timing, Message: timing.Message()},
 	}}
 	check(f.t, f.member().permit("worker", command))
-	check(f.t, f.member().propose(f.t.Context(), command))
+	check(f.t, f.member().raftLog.Propose(f.t.Context(), command))
 }
 
 func (f *signedFleet) newestClaim() cluster.Claim {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 // backupPasswords returns the default passwords of backup targets, newest first. The list includes
@@ -22,9 +23,9 @@ func (m *member) reportBackupKeyRead(ctx context.Context, s *cluster.Snapshot) {
 	if meta == nil || !meta.Keys.Secret.BackupKeyUnread {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, raftlog.ApplyTimeout)
 	defer cancel()
-	if err := m.propose(ctx, &cluster.ReportBackupKeyRead{Generation: meta.Keys.Secret.Generation}); err != nil {
+	if err := m.raftLog.Propose(ctx, &cluster.ReportBackupKeyRead{Generation: meta.Keys.Secret.Generation}); err != nil {
 		m.logger.Warn("cannot record that the backup passwords were read", "error", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
@@ -278,12 +279,12 @@ func (g *genesis) propose(ctx context.Context, m *member) error {
 	// SetFormat must precede the first claim, because verifier.PinAnchor has pinned the approval
 	// rules of the newest log format.
 	commands := []cluster.Command{&cluster.InitCluster{Meta: g.meta, Node: g.node}, &cluster.SetFormat{Format: cluster.FormatNewest}}
-	for _, chunk := range chunkObjects(g.evidence) {
+	for _, chunk := range raftlog.ChunkObjects(g.evidence) {
 		commands = append(commands, &cluster.PutObjects{Objects: chunk})
 	}
 	commands = append(commands, &cluster.PutSealed{Items: items})
 	for _, command := range commands {
-		if err := m.propose(ctx, command); err != nil {
+		if err := m.raftLog.Propose(ctx, command); err != nil {
 			return fmt.Errorf("initialize the raft log: %s: %w", command.Kind(), err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -325,7 +326,7 @@ func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
 				}, nil
 			}
 		}
-		if !wait.Sleep(ctx, leaderRetryDelay) {
+		if !wait.Sleep(ctx, raftlog.RetryDelay) {
 			return nil, errors.New("the cluster state was restored to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
 		}
 	}

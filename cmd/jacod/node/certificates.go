@@ -15,7 +15,7 @@ func (m *member) openCertificates() {
 	m.certificates = certstore.New(certstore.Deps{
 		Node: m.info.Node, Socket: m.config.Edge.Socket, Serve: m.machine.Certificates, State: m.state, ViewChanged: m.verifier.Changed, Open: m.identity.Open,
 		Recipients: m.ingressKeys, UserCertificate: m.userCertificate, PasswordFile: m.passwordFile,
-		Secret: m.ingressSecret, Propose: m.propose, ReadIndex: m.readIndex, ReadTimeout: certstore.DefaultReadTimeout,
+		Secret: m.ingressSecret, Propose: m.raftLog.Propose, ReadIndex: m.raftLog.ReadIndex, ReadTimeout: certstore.DefaultReadTimeout,
 		Random: func(b []byte) error { _, err := rand.Read(b); return err },
 		Clock:  m.clock, Jitter: m.machine.Random, Logger: m.logger.With("component", "certificates"),
 	})
@@ -56,45 +56,4 @@ func (m *member) ingressSecret(ctx context.Context, secret string) ([]byte, erro
 		return nil, fmt.Errorf("read %s: %w", field, err)
 	}
 	return value, nil
-}
-
-// readIndex gets a read index from the leader. It retries until ctx ends.
-func (m *member) readIndex(ctx context.Context) (uint64, error) {
-	retry := m.newLeaderRetry()
-	for {
-		leader, _, err := m.consensus.WaitLeader(ctx)
-		if err != nil {
-			return 0, err
-		}
-		var index uint64
-		if leader == m.info.Node {
-			index, err = peerLogService{m}.ReadIndex(ctx)
-		} else {
-			index, err = m.peers.ReadIndex(ctx, leader)
-		}
-		if !isTransient(err) {
-			return index, err
-		}
-		if !retry.pause(ctx) {
-			return 0, fmt.Errorf("%w: %w", err, context.Cause(ctx))
-		}
-	}
-}
-
-// ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set
-// only after all entries of earlier terms are applied.
-func (n peerLogService) ReadIndex(ctx context.Context) (uint64, error) {
-	m := n.member
-	t := m.term.Load()
-	if t == nil {
-		return 0, m.notLeader()
-	}
-	index := m.state.Read().Index() // must be read before the leadership is verified
-	if err := m.consensus.VerifyLeader(ctx); err != nil {
-		return 0, m.toRPCError(err)
-	}
-	if m.term.Load() != t { // another node may have led in between
-		return 0, m.notLeader()
-	}
-	return index, nil
 }

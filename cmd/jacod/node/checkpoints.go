@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
@@ -69,12 +68,10 @@ func (c *checkpoints) issue(ctx context.Context, checkpoint []byte, requestToken
 func (c *checkpoints) awaitToken(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, tokenRequestTimeout)
 	defer cancel()
-	found := false
-	c.member.awaitState(ctx, func(snapshot *cluster.Snapshot) bool {
-		_, found = snapshot.Token(id)
+	if !c.member.raftLog.AwaitState(ctx, func(snapshot *cluster.Snapshot) bool {
+		_, found := snapshot.Token(id)
 		return found
-	})
-	if !found {
+	}) {
 		return fmt.Errorf("node %s lags behind the leader, so token %s is unusable: create a token on another voter", c.member.info.Node, id)
 	}
 	return nil
@@ -85,7 +82,7 @@ func (c *checkpoints) awaitToken(ctx context.Context, id string) error {
 // while this node runs, and the voters keep trying.
 func (c *checkpoints) replicate(ctx context.Context, id string) {
 	m := c.member
-	voters := consensus.Voters(m.consensus.Servers())
+	voters := m.raftLog.Voters()
 	ctx, cancel := context.WithTimeout(ctx, checkpointCopyTimeout)
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -138,7 +135,7 @@ func (c *checkpoints) sources(token *cluster.Token) []string {
 	m := c.member
 	snapshot := m.state.Read()
 	var ready, others []string
-	for i, name := range append([]string{token.Node}, consensus.Voters(m.consensus.Servers())...) {
+	for i, name := range append([]string{token.Node}, m.raftLog.Voters()...) {
 		switch node, found := snapshot.Node(name); {
 		case !found || name == m.info.Node || i > 0 && name == token.Node:
 		case node.State == cluster.NodeReady:
@@ -166,7 +163,7 @@ type checkpointDuty struct {
 
 func (c *checkpoints) duty() checkpointDuty {
 	m, tokens := c.member, c.activeTokens()
-	return checkpointDuty{tokens: tokens, voter: len(tokens) > 0 && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)}
+	return checkpointDuty{tokens: tokens, voter: len(tokens) > 0 && m.raftLog.IsVoter(m.info.Node)}
 }
 
 func (d checkpointDuty) equal(other checkpointDuty) bool {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +45,7 @@ func (n *testNode) tryJoin(t *testing.T, name string, token rpc.Token) (*testNod
 
 func (n *testNode) isVoter() bool {
 	m := n.daemon.member.Load()
-	return m != nil && slices.Contains(consensus.Voters(m.consensus.Servers()), n.config.Name)
+	return m != nil && m.raftLog.IsVoter(n.config.Name)
 }
 
 // The leader issues a token and is lost immediately afterwards.

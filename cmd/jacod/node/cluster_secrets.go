@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
@@ -92,7 +91,7 @@ func (s *clusterSecrets) Decrypt(ctx context.Context, encrypted string) ([]byte,
 	if cached {
 		return slices.Clone(plaintext), nil
 	}
-	err = s.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+	err = s.member.raftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
 		plaintext, err = s.member.peers.Decrypt(ctx, voter, encrypted)
 		return err
 	})
@@ -195,7 +194,7 @@ func (s *clusterSecrets) RepositoryPasswords(ctx context.Context, t *desired.Bac
 		return cached, nil
 	}
 	var passwords []string
-	err = s.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+	err = s.member.raftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
 		passwords, err = s.member.peers.RepositoryPasswords(ctx, voter, repository)
 		return err
 	})
@@ -263,7 +262,7 @@ func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc
 		passwords, err := m.secrets.TargetPasswords(ctx, t)
 		if errors.Is(err, errVotersOnly) {
 			return nil, fmt.Errorf("node %s is not a voter and does not have the backup passwords; run this command on one of: %s",
-				m.info.Node, strings.Join(consensus.Voters(m.consensus.Servers()), ", "))
+				m.info.Node, strings.Join(m.raftLog.Voters(), ", "))
 		}
 		if err != nil {
 			keys = append(keys, rpc.BackupKey{Target: t.Name, Problem: err.Error()})

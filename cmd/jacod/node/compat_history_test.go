@@ -73,16 +73,16 @@ func sealReleasedAudit(t *testing.T, n *testNode) {
 	for range 32 {
 		proposers.Go(func() (err error) {
 			for err == nil && m.state.Read().LastSegment(cluster.AuditSegment).Last == 0 {
-				err = m.proposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack, Node: "node-1"}}})
+				err = m.raftLog.ProposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventEngineBack, Node: "node-1"}}})
 			}
 			return err
 		})
 	}
 	check(t, proposers.Wait())
 	if m.state.Read().Format() < cluster.FormatRelease2 {
-		check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatRelease2}))
+		check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatRelease2}))
 	}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.MoveRepo{URL: filepath.Join(n.config.DataDir, "repo.git")}))
 	if files := plainSegments(t, n); m.state.Read().Format() < cluster.FormatRelease3 && len(files) != 1 {
 		t.Fatalf("uncompressed segments: %q", files)
 	}

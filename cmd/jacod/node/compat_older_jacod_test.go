@@ -111,7 +111,7 @@ func TestOlderJacodRefusesNewerData(t *testing.T) {
 	}
 
 	m, stop := openStores(t, data)
-	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	stop()
 	before := calls.Load()
 	out, err := start(func() bool { return false })

@@ -166,12 +166,12 @@ func checkVolumes(t *testing.T, m *member) {
 	if volumes := before.Volumes(); before.Format() != cluster.FormatRelease1 || len(volumes) != 0 {
 		t.Errorf("format %d with volumes %+v", before.Format(), volumes)
 	}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	result := scheduler.Compute(scheduler.InputOf(m.state.Read(), m.verifier.View(), compatTime()))
 	if result.Plan == nil || len(result.Plan.Create)+len(result.Plan.Stop)+len(result.Plan.Lose) > 0 {
 		t.Fatalf("running containers were changed:\n%s", result)
 	}
-	check(t, m.proposeAsLeader(t.Context(), result.Plan))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), result.Plan))
 	volumes := m.state.Read().Volumes()
 	if len(volumes) != 1 {
 		t.Fatalf("volumes %+v", volumes)
@@ -241,7 +241,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 			if len(plan.Create)+len(plan.Stop)+len(plan.Lose) > 0 {
 				t.Fatalf("the scheduler changes running replicas:\n%s", result)
 			}
-			check(t, m.proposeAsLeader(t.Context(), plan))
+			check(t, m.raftLog.ProposeAsLeader(t.Context(), plan))
 		}
 		volumes := m.state.Read().Volumes()
 		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.PinsService() {
@@ -257,7 +257,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
 	if releasedFormat >= cluster.FormatRelease3 {
 		backups[0].DockerName = "jaco_store_data"
 	}
@@ -265,7 +265,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 
 	m, stop = open()
 	verify(m, releasedFormat)
-	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	verify(m, cluster.FormatNewest)
 	stop()
 

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/wait"
 )
@@ -9,7 +8,7 @@ import (
 // findDiverged compares the nodes' audit chains, and stores the result for the leader's status.
 func (t *term) findDiverged() liveness.Divergence {
 	m := t.member
-	diverged := liveness.Diverged(m.info.Node, m.state.Read(), consensus.Voters(m.consensus.Servers()), t.soft())
+	diverged := liveness.Diverged(m.info.Node, m.state.Read(), m.raftLog.Voters(), t.soft())
 	t.diverged.Store(&diverged)
 	return diverged
 }

@@ -17,14 +17,14 @@ func TestProposalsFitTheFormat(t *testing.T) {
 	timing := cluster.ClaimTiming{Claim: 1, Timely: true}
 	sent := cluster.Notification{Receiver: "ops", Subject: "drift", Value: "1"}
 	for _, format := range []uint32{cluster.FormatRelease1, cluster.FormatRelease3} {
-		check(t, m.proposeAsLeader(ctx, &cluster.SetFormat{Format: format}))
+		check(t, m.raftLog.ProposeAsLeader(ctx, &cluster.SetFormat{Format: format}))
 		before := m.state.Read().AuditHead().Number
 
 		node, _ := m.state.Read().Node(m.info.Node)
 		node.Cause = cluster.NodeStopping
-		check(t, m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node}))
-		check(t, m.recordEvents(ctx, []cluster.Event{{Type: cluster.EventLeaderMisbehaviour, Timing: timing, Message: timing.Message()}}))
-		_, err := m.recordAsLeader(ctx, []cluster.Event{{Type: cluster.EventNotified, Notification: sent, Message: sent.Message()}})
+		check(t, m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node}))
+		check(t, m.raftLog.RecordEvents(ctx, []cluster.Event{{Type: cluster.EventLeaderMisbehaviour, Timing: timing, Message: timing.Message()}}))
+		_, err := m.raftLog.RecordAsLeader(ctx, []cluster.Event{{Type: cluster.EventNotified, Notification: sent, Message: sent.Message()}})
 		check(t, err)
 		for range 2 { // the second call finds the event of the first
 			check(t, m.recordRecovered(ctx, &datadir.Recovery{Epoch: uint64(format), Operator: "root"}, nil))

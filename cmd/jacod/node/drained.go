@@ -39,7 +39,7 @@ func (t *term) recordDrained(ctx context.Context) error {
 		if len(draining) == 0 {
 			state = nil // wait only for a new view
 		} else if events := drainedEvents(scheduler.Drains(scheduler.InputOf(snapshot, view, m.clock())), draining, revision); len(events) > 0 {
-			if err := m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
+			if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
 				m.logger.Warn("cannot write the audit event for a drained node", "error", err)
 			} else {
 				for _, e := range events {

@@ -46,10 +46,10 @@ func (m *member) feedDeps() edgefeed.Deps {
 		MeshNode:    func() (cluster.MeshNode, bool) { return m.state.Read().MeshNode(m.info.Node) },
 		ReportMesh: func(ctx context.Context, r cluster.ReportMesh) error {
 			// The log rejects all entries until the cluster is initialized.
-			if err := m.waitInitialized(ctx); err != nil {
+			if err := m.raftLog.WaitInitialized(ctx); err != nil {
 				return err
 			}
-			return m.propose(ctx, &r)
+			return m.raftLog.Propose(ctx, &r)
 		},
 		Record: (&reporter{member: m}).Record, Recorded: m.isRecorded, Beat: m.triggerHeartbeat,
 		OnTrial: func() bool { return m.upgradeStatus().OnTrial() },

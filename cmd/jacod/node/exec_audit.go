@@ -33,5 +33,5 @@ func (m *member) recordExecs(ctx context.Context, events []cluster.Event) error 
 	if m.state.Read().Format() < cluster.FormatRelease3 {
 		return fmt.Errorf("%w: the events wait until all nodes are upgraded", cluster.ErrFormat)
 	}
-	return m.recordEvents(ctx, events)
+	return m.raftLog.RecordEvents(ctx, events)
 }

@@ -120,7 +120,7 @@ func (g *grantService) AccessBackups(ctx context.Context, node string, request *
 func (m *member) askVotersForBackups(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
 	var final error
 	out := &trackingWriter{Writer: w}
-	err := m.askVoters(ctx, func(ctx context.Context, voter string) error {
+	err := m.raftLog.AskVoters(ctx, func(ctx context.Context, voter string) error {
 		err := m.peers.AccessBackups(ctx, voter, request, out)
 		if _, damaged := errors.AsType[*rpc.DamagedBackupError](err); damaged || out.used {
 			final = err

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 )
 
 const (
@@ -72,7 +72,7 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 		latest.Reset(maxHeartbeatInterval)
 		p.send(ctx)
 		p.probeDiskIfStuck(now)
-		p.member.contact.wakeIfOverdue()
+		p.member.contact.WakeIfOverdue()
 		p.member.trackContinuity()
 		select {
 		case <-ctx.Done():
@@ -114,12 +114,12 @@ func (p *heartbeatSender) send(ctx context.Context) {
 	if term := m.consensus.Term(); leader != p.sentLeader || term != p.sentTerm {
 		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
-	hb, sent := m.heartbeat(p.sentRound), m.contact.sendTime()
+	hb, sent := m.heartbeat(p.sentRound), m.contact.SendTime()
 	if leader == m.info.Node {
 		if t := m.term.Load(); t != nil {
 			t.handleHeartbeat(hb)
 			p.sentRound = hb.Mesh.PeersAt
-			m.contact.confirm(ctx, leader, sent)
+			m.contact.Confirm(ctx, leader, sent)
 			m.repairIfListed(t.findDiverged())
 		}
 		return
@@ -132,7 +132,7 @@ func (p *heartbeatSender) send(ctx context.Context) {
 			return
 		}
 		p.sentRound = hb.Mesh.PeersAt
-		m.contact.confirm(ctx, leader, sent)
+		m.contact.Confirm(ctx, leader, sent)
 	}
 	p.fetchLeaderIndex(ctx, leader)
 }
@@ -147,7 +147,7 @@ func (p *heartbeatSender) sendToAnyLeader(ctx context.Context, known string) boo
 	hb := m.heartbeat(noRound)
 	var accepted atomic.Bool
 	var calls sync.WaitGroup
-	for _, voter := range consensus.Voters(m.consensus.Servers()) {
+	for _, voter := range m.raftLog.Voters() {
 		if voter != m.info.Node && voter != known {
 			calls.Go(func() {
 				if _, err := m.peers.Heartbeat(ctx, voter, hb); err == nil {
@@ -254,7 +254,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
 		hb.CPU, hb.Memory, hb.DiskFull = status.Info.CPU, status.Info.Memory, status.DiskFull
 	}
-	if m.reserve.check() && !hb.DiskFull {
+	if m.reserve.Check() && !hb.DiskFull {
 		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
 			"almost no space left on device, so the node takes no new replicas: "+diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
 	}
@@ -277,8 +277,8 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 		m.logger.Debug("cannot read the machine's CPU and memory pressure", "error", err)
 	}
 	hb.History.Missing, hb.History.Damaged = m.backfill.Gaps()
-	hb.DiskUsed = diskUsed(m.config.DataDir)
-	hb.Resources = m.resources.read(m.machine.Proc, m.config.DataDir, time.Now())
+	hb.DiskUsed = resources.DiskUsed(m.config.DataDir)
+	hb.Resources = m.resources.Read(m.machine.Proc, m.config.DataDir, time.Now())
 	return hb
 }
 

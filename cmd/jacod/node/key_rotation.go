@@ -20,7 +20,7 @@ func (t *term) rotateKeys(ctx context.Context, voters []string) (bool, error) {
 	m := t.member
 	command, err := t.keyCommand(m.state.Read(), m.verifier.View(), voters)
 	if err == nil && command != nil {
-		err = m.proposeAsLeader(ctx, command)
+		err = m.raftLog.ProposeAsLeader(ctx, command)
 	}
 	if err != nil {
 		return false, fmt.Errorf("rotate the cluster's keys: %w", err)

@@ -110,7 +110,7 @@ func (m *member) catchUpWithLeader(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	if err := m.waitApplied(ctx, status.Index); err != nil {
+	if err := m.raftLog.WaitApplied(ctx, status.Index); err != nil {
 		m.logger.Debug("this node lags behind the leader", "error", err)
 	}
 }

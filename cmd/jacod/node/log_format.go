@@ -21,7 +21,7 @@ const formatWarningDelay = time.Minute
 // member that cannot would halt at the first entry in the new format.
 func (t *term) raiseFormat(ctx context.Context) error {
 	m := t.member
-	if err := m.waitInitialized(ctx); err != nil {
+	if err := m.raftLog.WaitInitialized(ctx); err != nil {
 		return nil // the term ended first
 	}
 	for m.state.Read().Format() < cluster.FormatNewest {
@@ -47,7 +47,7 @@ func (t *term) tryRaiseFormat(ctx context.Context) error {
 	if m.upgradeStatus().OnTrial() || len(olderMembers(m.state.Read().Nodes(), t.soft(), m.info.Node)) > 0 {
 		return nil
 	}
-	return m.proposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
+	return m.raftLog.ProposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
 }
 
 // olderMembers returns the members that have not reported support for the newest format in this

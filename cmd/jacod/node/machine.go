@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
@@ -64,7 +65,7 @@ type Machine struct {
 	// LogDisk is consensus.Config.Disk.
 	LogDisk func() error
 	// Reserve returns the disk reserve in a data directory. If it is nil, no space is reserved.
-	Reserve func(directory string) Reserve
+	Reserve func(directory string) resources.Reserve
 	// Process describes the running jacod for self-upgrades, and Replace ends it so that another
 	// version can take over. If Process is nil, the node does not upgrade itself.
 	Process *upgrade.Process
@@ -93,7 +94,7 @@ func ThisMachine() Machine {
 		Archive:      newArchiver,
 		Repositories: newRepositoryReader,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
-		Reserve:      func(directory string) Reserve { return datadir.Reserve{Directory: directory} },
+		Reserve:      func(directory string) resources.Reserve { return datadir.Reserve{Directory: directory} },
 		Random:       rand.Float64,
 		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"), ShuttingDown: host.MachineStops,
 		Check: func(ctx context.Context, node preflight.Node) []preflight.Finding {

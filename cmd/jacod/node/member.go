@@ -9,14 +9,17 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/checkout"
+	"github.com/jaco-sh/jaco/agent/credhelper"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/backfill"
@@ -29,10 +32,15 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/fence"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/logs"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -56,6 +64,7 @@ type member struct {
 	state     *cluster.State
 	guard     *stateGuard // shields the agent, edge and scheduler from a bad cluster state
 	consensus *consensus.Consensus
+	raftLog   *raftlog.Client
 	verifier  *verifier.Verifier
 	agent     *agent.Agent
 	engine    Engine
@@ -86,7 +95,7 @@ type member struct {
 	// term is set while this node is the leader and has applied all entries of earlier terms.
 	term atomic.Pointer[term]
 	// quotas limits what other nodes add to the log while this node leads.
-	quotas quotas
+	quotas quota.Tracker
 	// alerts and upgradeTurn cache parts of the soft state while this node leads.
 	alerts      summary[map[string]liveness.LastHeartbeat]
 	upgradeTurn summary[*liveness.UpgradeTurn]
@@ -95,14 +104,14 @@ type member struct {
 	// prefetch is the agent's latest report on image prefetching.
 	prefetch  atomic.Pointer[liveness.PrefetchStatus]
 	pressure  agent.PressureGauge
-	resources resourceGauge
-	reserve   *reserveKeeper
+	resources resources.Gauge
+	reserve   *resources.ReserveKeeper
 	beatNow   chan struct{}             // triggers an immediate heartbeat
 	beatAt    atomic.Pointer[time.Time] // time of the last heartbeat
 	stopping  atomic.Bool
 	shutdown  atomic.Bool // jacod is stopping because the machine is shutting down
 	catchUp   catchUp
-	contact   *contact
+	contact   *fence.Contact
 	pokes     chan struct{}
 	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
 	// were committed when this node started. Until then, no container is started or removed as a
@@ -131,15 +140,19 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
 		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
+		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), alone: make(chan struct{}), original: make(chan struct{}),
+		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
 	}
-	m.leaderBack, m.metricsSources = make(chan struct{}, 1), d.metricsSources()
 	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
-	m.contact, m.admitting = newContact(m), make(chan struct{}, 1)
+	m.contact = fence.NewContact(fence.Deps{
+		Cluster: info.Cluster, Node: info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc, Beat: m.triggerHeartbeat, Logger: m.logger,
+		// m.open sets m.state and m.raftLog later.
+		State:     func() *cluster.Snapshot { return m.state.Read() },
+		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
+	})
 	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
 	m.secrets = newClusterSecrets(m)
 	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
-	m.instance, m.alone = uint32(m.machine.Random()*math.MaxUint32)|1, make(chan struct{})
-	m.original = make(chan struct{})
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -174,6 +187,7 @@ func (m *member) open(port net.Listener) (err error) {
 	if err := m.openConsensus(dir(datadir.RaftDirectory)); err != nil {
 		return err
 	}
+	m.openServices()
 	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
 	m.openUpgrader()
 	if err := m.openFeed(); err != nil {
@@ -181,6 +195,14 @@ func (m *member) open(port net.Listener) (err error) {
 	}
 	m.openCertificates()
 	return m.openAgent()
+}
+
+// openServices creates the components that write to the raft log on this node's behalf.
+func (m *member) openServices() {
+	m.raftLog = &raftlog.Client{Deps: raftlog.Deps{
+		Node: m.info.Node, State: m.state, Consensus: m.consensus, Peers: m.peers, Leading: func() bool { return m.term.Load() != nil },
+		Permit: m.permit, OwnReadIndex: peerLogService{m}.ReadIndex, Clock: m.clock, Random: m.machine.Random, Logger: m.logger,
+	}}
 }
 
 func (m *member) openConsensus(directory string) (err error) {
@@ -217,14 +239,15 @@ func (m *member) openAgent() (err error) {
 		return err
 	}
 	syncMarks, _ := m.engine.(engine.SyncMarks)
+	digests, _ := m.engine.(engine.Digests)
 	m.agent, err = agent.New(agent.Deps{
 		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
-		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
-		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
+		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
+		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir}, ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
+		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()
@@ -260,7 +283,7 @@ func (m *member) Run(ctx context.Context) error {
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
 		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
 		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
-		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.run,
+		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.Run,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}
@@ -323,4 +346,28 @@ func (m *member) notReady() string {
 func newUptime() func() time.Duration {
 	begun := time.Now()
 	return func() time.Duration { return time.Since(begun) }
+}
+
+// credentialHelpers returns the Docker credential helpers that jacod.yaml names.
+func (m *member) credentialHelpers() credhelper.Helpers {
+	return credhelper.Helpers{Names: m.config.CredentialHelpers, Home: filepath.Join(m.config.DataDir, "credential-helpers"), Timeout: credhelper.DefaultTimeout}
+}
+
+// newReserveKeeper returns the keeper of a member's reserve.
+func newReserveKeeper(m *member) *resources.ReserveKeeper {
+	deps := resources.ReserveDeps{Fault: m.diskFault, Logger: m.logger}
+	if m.machine.Reserve != nil {
+		deps.Reserve = m.machine.Reserve(m.config.DataDir)
+	}
+	var seen cluster.Version
+	var sending bool
+	deps.Wanted = func() bool {
+		if snapshot := m.state.Read(); snapshot.VolumesVersion() != seen {
+			seen = snapshot.VolumesVersion()
+			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.IsFollowing() && v.Source == m.info.Node })
+		}
+		syncer, engine := m.syncer.Load(), m.engineStatus.Load()
+		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
+	}
+	return resources.NewReserveKeeper(deps)
 }

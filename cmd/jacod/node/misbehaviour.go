@@ -87,5 +87,5 @@ func (m *member) reportAll(ctx context.Context) (left int, err error) {
 func (m *member) reportEvent(ctx context.Context, event cluster.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, misbehaviourReportTimeout)
 	defer cancel()
-	return m.recordEvents(ctx, []cluster.Event{event})
+	return m.raftLog.RecordEvents(ctx, []cluster.Event{event})
 }

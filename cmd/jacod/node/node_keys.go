@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 const (
@@ -112,7 +112,7 @@ func (k ownKeys) rotate(ctx context.Context, s *cluster.Snapshot) error {
 	if err != nil || report == nil {
 		return err
 	}
-	return m.propose(ctx, report)
+	return m.raftLog.Propose(ctx, report)
 }
 
 // renewIfDue renews the certificate if it expires soon, and returns the time until the next check.
@@ -136,7 +136,7 @@ func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
 	if certificate, err := m.identity.Certify(m.state.Read(), m.info.Node, key, m.clock(), rand.Reader); err == nil {
 		return k.store.Replace(m.identity, certificate)
 	}
-	errs := []error{errNoVoter}
+	errs := []error{raftlog.ErrNoVoter}
 	for _, peer := range m.votersFirst() {
 		certificate, err := m.joinClient(peer.Address).Renew(ctx, m.identity, key)
 		if err == nil {
@@ -154,7 +154,7 @@ func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
 // up to maxWorkerIssuers others. The others vary between calls, so that retries reach all members.
 func (m *member) votersFirst() []rpc.MemberKey {
 	leader, _ := m.consensus.Leader()
-	voters := consensus.Voters(m.consensus.Servers())
+	voters := m.raftLog.Voters()
 	rank := func(peer rpc.MemberKey) int {
 		switch {
 		case peer.Name == leader:

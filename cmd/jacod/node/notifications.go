@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/jaco-sh/jaco/agent"
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/notify"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
@@ -17,7 +16,7 @@ import (
 func (t *term) sendNotifications(ctx context.Context) error {
 	m := t.member
 	return notify.New(notify.Config{
-		State: m.state, Views: m.verifier, Status: (&controlService{member: m}).Status, Record: m.recordAsLeader, Content: m.contentAtTip,
+		State: m.state, Views: m.verifier, Status: (&controlService{member: m}).Status, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
 		Secrets: secretResolver{m.config.SecretFiles, m.units}, Transport: notify.NewTransport(), Now: m.clock,
 		Logger: m.logger.With("component", "notify"),
 	}).Run(ctx)
@@ -41,16 +40,6 @@ func contentOf(unit signing.Unit) string {
 		return unit.Waits.String()
 	}
 	return unit.Tree.String()
-}
-
-// recordAsLeader records events without forwarding them to another leader, and returns the index of
-// their entry.
-func (m *member) recordAsLeader(ctx context.Context, events []cluster.Event) (uint64, error) {
-	for i := range events {
-		events[i].Node = m.info.Node
-	}
-	result, err := m.consensus.Propose(ctx, m.actor(), &cluster.RecordEvents{Events: events})
-	return result.Index, err
 }
 
 // secretResolver resolves the secrets that cluster.yaml uses for notifications and the ACME

@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/gitsync"
@@ -45,54 +46,42 @@ func (m *member) serveMembers(ctx context.Context) error {
 func (n peerLogService) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	m := n.member
 	if m.term.Load() == nil {
-		return cluster.Result{}, m.notLeader()
+		return cluster.Result{}, m.raftLog.NotLeader()
 	}
 	if err := m.permit(node, entry.Command); err != nil {
 		return cluster.Result{}, err
 	}
 	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: node}, entry.Command)
-	return result, m.toRPCError(err)
-}
-
-// toRPCError converts a transient consensus error to an rpc error that makes the calling node
-// retry. Other errors are returned unchanged.
-func (m *member) toRPCError(err error) error {
-	switch {
-	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrDisk), errors.Is(err, consensus.ErrNotRunning):
-		return m.notLeader()
-	case errors.Is(err, consensus.ErrUncertain), errors.Is(err, consensus.ErrBusy):
-		return fmt.Errorf("%w: %w", rpc.ErrUnreachable, err)
-	}
-	return err
+	return result, m.raftLog.ToRPCError(err)
 }
 
 // IssueToken implements rpc.PeerLog.
 func (n peerLogService) IssueToken(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
 	if n.member.term.Load() == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	if err := n.member.permitToken(node, &request); err != nil {
 		return nil, err
 	}
 	issued, err := n.member.issue(ctx, node, request)
-	return issued, n.member.toRPCError(err)
+	return issued, n.member.raftLog.ToRPCError(err)
 }
 
 // Join implements rpc.PeerLog.
 func (n peerLogService) Join(ctx context.Context, _ string, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	admission, err := t.admit(ctx, request)
-	return admission, n.member.toRPCError(err)
+	return admission, n.member.raftLog.ToRPCError(err)
 }
 
 // Heartbeat implements rpc.PeerLiveness.
 func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (time.Time, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return time.Time{}, n.member.notLeader()
+		return time.Time{}, n.member.raftLog.NotLeader()
 	}
 	if beat.AddressChange != nil {
 		t.handleAddressChange(ctx, beat.Node, *beat.AddressChange)
@@ -108,7 +97,7 @@ func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (ti
 func (n peerService) Soft(_ context.Context, query liveness.StatusQuery) (*liveness.LeaderStatus, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	return t.answer(query), nil
 }
@@ -119,7 +108,7 @@ func (n peerService) Soft(_ context.Context, query liveness.StatusQuery) (*liven
 func (n peerService) Release(ctx context.Context, q liveness.ReleaseRequest) error {
 	t := n.member.term.Load()
 	if t == nil {
-		return n.member.notLeader()
+		return n.member.raftLog.NotLeader()
 	}
 	if applied := n.member.state.Read().Index(); q.Index > applied {
 		return fmt.Errorf("%w: release at index %d, but the leader has applied only %d", cluster.ErrConflict, q.Index, applied)
@@ -159,4 +148,42 @@ func (n peerService) Refresh(ctx context.Context, revision string) (string, bool
 // Logs implements rpc.PeerData.
 func (n peerService) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	return n.member.nodeLogs(request).Read(ctx, request, each)
+}
+
+// raftConfig returns the TLS configuration for a raft connection to the member at address.
+func (m *member) raftConfig(address string) (*tls.Config, error) {
+	for _, peer := range m.knownMembers() {
+		if peer.Address == address {
+			return m.identity.ClientConfig(peer.Name, identity.ProtocolRaft, m.memberName), nil
+		}
+	}
+	return nil, fmt.Errorf("dial %s: no member has this address", address)
+}
+
+// peerConfig returns the address and TLS configuration for a gRPC connection to a member.
+func (m *member) peerConfig(node string) (address string, config *tls.Config, err error) {
+	for _, peer := range m.knownMembers() {
+		if peer.Name == node {
+			return peer.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, m.memberName), nil
+		}
+	}
+	return "", nil, fmt.Errorf("node %s: %w", node, identity.ErrNotMember)
+}
+
+// ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set
+// only after all entries of earlier terms are applied.
+func (n peerLogService) ReadIndex(ctx context.Context) (uint64, error) {
+	m := n.member
+	t := m.term.Load()
+	if t == nil {
+		return 0, m.raftLog.NotLeader()
+	}
+	index := m.state.Read().Index() // must be read before the leadership is verified
+	if err := m.consensus.VerifyLeader(ctx); err != nil {
+		return 0, m.raftLog.ToRPCError(err)
+	}
+	if m.term.Load() != t { // another node may have led in between
+		return 0, m.raftLog.NotLeader()
+	}
+	return index, nil
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -39,7 +38,7 @@ func (m *member) permit(node string, command cluster.Command) error {
 		if err != nil {
 			return err
 		}
-		if err := m.quotas.charge(node, command.Kind(), len(data), m.clock()); err != nil {
+		if err := m.quotas.Charge(node, command.Kind(), len(data), m.clock()); err != nil {
 			return err
 		}
 	}
@@ -53,20 +52,20 @@ func (m *member) permit(node string, command cluster.Command) error {
 		return m.permitEvents(node, c.Events)
 	case *cluster.ReportVolumes:
 		if err := snapshot.CheckVolumeRoom(c); err != nil {
-			return m.quotas.exceed(node, c.Kind(), m.clock(), err)
+			return m.quotas.Exceed(node, c.Kind(), m.clock(), err)
 		}
 	case *cluster.ReportBackup:
 		if c.Backup.Deployment != cluster.StateBackup {
 			return permitBackup(snapshot, view, node, c.DockerName, cluster.DataName{Deployment: c.Backup.Deployment, Volume: c.Backup.Volume})
 		}
 	case *cluster.ReportBackupList:
-		if !verified.MayListBackups(snapshot, view, c, slices.Contains(consensus.Voters(m.consensus.Servers()), node)) {
+		if !verified.MayListBackups(snapshot, view, c, m.raftLog.IsVoter(node)) {
 			return fmt.Errorf("%w: node %s may not report the backups of %s", rpc.ErrForbidden, node, c.Name)
 		}
 	case *cluster.ReportBackupResult:
 		return permitBackup(snapshot, view, node, c.DockerName, c.Result.DataName)
 	case *cluster.ReportBackupKeyRead:
-		if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
+		if !m.raftLog.IsVoter(node) {
 			return fmt.Errorf("%w: node %s is not a voter and cannot have shown the backup passwords", rpc.ErrForbidden, node)
 		}
 	case *cluster.LockCertificates:
@@ -151,7 +150,7 @@ func permitCertificates(view *verified.View, c *cluster.WriteCertificates) error
 // are for voters only: a worker could otherwise add machines until one of them becomes a voter,
 // which gets the CA key and all secrets.
 func (m *member) permitToken(node string, request *rpc.IssueTokenRequest) error {
-	if voters := consensus.Voters(m.consensus.Servers()); !slices.Contains(voters, node) {
+	if voters := m.raftLog.Voters(); !slices.Contains(voters, node) {
 		if request.Kind == cluster.TokenJoin {
 			return fmt.Errorf("%w: node %s is not a voter and cannot issue join tokens: run the command on %s", rpc.ErrForbidden, node, strings.Join(voters, " or "))
 		}
@@ -159,7 +158,7 @@ func (m *member) permitToken(node string, request *rpc.IssueTokenRequest) error 
 			return fmt.Errorf("%w: the cluster has %d tokens: run the command on %s", rpc.ErrForbidden, cluster.MaxWorkerTokens, strings.Join(voters, " or "))
 		}
 	}
-	return m.quotas.charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), m.clock())
+	return m.quotas.Charge(node, cluster.KindPutToken, len(request.Checkpoint)+len(request.Operator), m.clock())
 }
 
 // permitNodeUpdate reports whether the leader may write a node's record now. An update caused by
@@ -169,5 +168,5 @@ func (m *member) permitNodeUpdate(node *cluster.Node) bool {
 	if node.Name == m.info.Node || node.State == cluster.NodeDown || node.State == cluster.NodeSuspect {
 		return true
 	}
-	return m.quotas.charge(node.Name, cluster.KindUpdateNode, len(node.Reason)+len(node.Version), m.clock()) == nil
+	return m.quotas.Charge(node.Name, cluster.KindUpdateNode, len(node.Reason)+len(node.Version), m.clock()) == nil
 }

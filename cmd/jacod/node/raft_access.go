@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
@@ -37,7 +36,7 @@ func (m *member) authorizeRaft(ctx context.Context, conn net.Conn) (final bool, 
 	if !ok {
 		return false, fmt.Errorf("raft connection of type %T: want a TLS connection", conn)
 	}
-	sender, voters := identity.PeerNode(secured.ConnectionState()), consensus.Voters(m.consensus.Servers())
+	sender, voters := identity.PeerNode(secured.ConnectionState()), m.raftLog.Voters()
 	switch {
 	case slices.Contains(voters, sender):
 		return true, nil

@@ -64,12 +64,7 @@ func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 		}
 		objects = append(objects, cluster.StoredObject{ID: id, Object: object})
 	}
-	for _, chunk := range chunkObjects(objects) {
-		if err := m.propose(ctx, &cluster.PutObjects{Objects: chunk}); err != nil {
-			return fmt.Errorf("write git objects to the raft log: %w", err)
-		}
-	}
-	return nil
+	return m.raftLog.PutObjects(ctx, objects)
 }
 
 // sourceChain looks up an object in each source in turn.

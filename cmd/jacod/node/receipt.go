@@ -34,9 +34,9 @@ func (d *Node) Receipt(ctx context.Context, name string) (string, error) {
 func (m *member) signReceipt(ctx context.Context, name string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, receiptLeaderTimeout)
 	defer cancel()
-	index, err := m.readIndex(ctx)
+	index, err := m.raftLog.ReadIndex(ctx)
 	if err == nil {
-		err = m.waitApplied(ctx, index)
+		err = m.raftLog.WaitApplied(ctx, index)
 	}
 	if err != nil {
 		return "", fmt.Errorf("node %s cannot get the current state from the leader: %w", m.info.Node, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 const (
@@ -203,7 +204,7 @@ func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*r
 				}}, nil
 			}
 		}
-		if !wait.Sleep(ctx, leaderRetryDelay) {
+		if !wait.Sleep(ctx, raftlog.RetryDelay) {
 			return nil, errors.New("the recovery was saved to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
 		}
 	}
@@ -232,7 +233,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	}
 	if len(order.Passwords) > 0 {
 		item := cluster.SealedItem{Name: cluster.SealedRestorePasswords, Recipients: []string{m.info.Node}, Ciphertext: order.Passwords}
-		if err := m.proposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
 			return fmt.Errorf("store the passwords of the backup target: %w", err)
 		}
 	}
@@ -245,7 +246,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	}
 	for _, name := range lost {
 		reason := fmt.Sprintf("the cluster was recovered on %s without this node", m.info.Node)
-		if err := m.proposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
@@ -266,7 +267,7 @@ func (m *member) recordAddress(ctx context.Context) error {
 	}
 	expect := node.ModifyIndex
 	node.Address = m.info.Address
-	if err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
+	if err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
 		return fmt.Errorf("record the address of this node: %w", err)
 	}
 	return nil

@@ -83,7 +83,7 @@ func (m *member) confirmContinuity(ctx context.Context) error {
 // continuity). The voter named by the parameter except is not asked.
 func (m *member) hasSteadyVoter(ctx context.Context, except string) bool {
 	epoch := consensus.EpochOf(m.consensus.Term())
-	voters := slices.DeleteFunc(consensus.Voters(m.consensus.Servers()), func(name string) bool { return name == m.info.Node || name == except })
+	voters := slices.DeleteFunc(m.raftLog.Voters(), func(name string) bool { return name == m.info.Node || name == except })
 	return anyNode(ctx, voters, surveyTimeout, func(ctx context.Context, voter string) bool {
 		state, _, err := m.peers.LogEnd(ctx, voter)
 		return err == nil && state.Steady && state.Epoch == epoch

@@ -121,7 +121,7 @@ func (n peerService) CutOff(ctx context.Context, node string, epoch uint64, at t
 	if saved.CutOff != nil {
 		return nil
 	}
-	if !slices.Contains(consensus.Voters(m.consensus.Servers()), node) {
+	if !m.raftLog.IsVoter(node) {
 		return fmt.Errorf("%w: node %s is not a voter and cannot have recovered the cluster", rpc.ErrForbidden, node)
 	}
 	if have := consensus.EpochOf(m.consensus.Term()); epoch <= have {

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
@@ -27,7 +26,7 @@ func (a *controlService) MoveRepository(ctx context.Context, operator string, re
 		return nil, fmt.Errorf("only the leader can change the repository: run the command on node %s", leader)
 	}
 	if m.term.Load() == nil {
-		return nil, m.notLeader()
+		return nil, m.raftLog.NotLeader()
 	}
 	snapshot := m.state.Read()
 	repository, err := m.requestedRepository(snapshot, request)
@@ -44,7 +43,7 @@ func (a *controlService) MoveRepository(ctx context.Context, operator string, re
 		return nil, err
 	}
 	if credential != nil {
-		item, err := identity.Seal(sealedCredential, credential, identity.SealKeys(snapshot, consensus.Voters(m.consensus.Servers())))
+		item, err := identity.Seal(sealedCredential, credential, identity.SealKeys(snapshot, m.raftLog.Voters()))
 		if err != nil {
 			return nil, err
 		}

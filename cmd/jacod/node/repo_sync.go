@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -40,13 +41,13 @@ func (m *member) syncOwn(ctx context.Context) error {
 // times. The owner is the node that holds the embedded repository, or "" for a remote repository.
 // runSync restarts the polling when the repository's location or credential changes.
 func (m *member) runSync(ctx context.Context, owner string) error {
-	if err := m.waitInitialized(ctx); err != nil {
+	if err := m.raftLog.WaitInitialized(ctx); err != nil {
 		return nil // ctx ended first
 	}
 	for ctx.Err() == nil {
 		snapshot := m.state.Read()
 		if snapshot.Meta().Repo.Owner != owner {
-			m.awaitState(ctx, func(now *cluster.Snapshot) bool { return now.Meta().Repo.Owner == owner })
+			m.raftLog.AwaitState(ctx, func(now *cluster.Snapshot) bool { return now.Meta().Repo.Owner == owner })
 			continue
 		}
 		repository, err := m.repository(snapshot)
@@ -57,7 +58,7 @@ func (m *member) runSync(ctx context.Context, owner string) error {
 		var watch sync.WaitGroup
 		watch.Go(func() {
 			defer leave()
-			m.awaitState(here, m.repositoryChanged(snapshot, repository))
+			m.raftLog.AwaitState(here, m.repositoryChanged(snapshot, repository))
 		})
 		err = m.syncRepository(here, repository)
 		leave()
@@ -67,21 +68,6 @@ func (m *member) runSync(ctx context.Context, owner string) error {
 		}
 	}
 	return nil
-}
-
-// awaitState waits until the state satisfies the predicate or ctx ends.
-func (m *member) awaitState(ctx context.Context, such func(*cluster.Snapshot) bool) {
-	for {
-		changed := m.state.Changed()
-		if such(m.state.Read()) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
-	}
 }
 
 // repositoryChanged returns a predicate that reports whether the repository's location or
@@ -150,7 +136,7 @@ func (m *member) syncRepository(ctx context.Context, repository gitsync.Reposito
 	})
 	group.Go(func() error { // new rules may accept tags or commits that the old rules did not
 		for rules < cluster.RulesOf(cluster.FormatNewest) && ctx.Err() == nil {
-			m.awaitState(ctx, func(now *cluster.Snapshot) bool { return cluster.RulesOf(now.Format()) > rules })
+			m.raftLog.AwaitState(ctx, func(now *cluster.Snapshot) bool { return cluster.RulesOf(now.Format()) > rules })
 			rules = cluster.RulesOf(m.state.Read().Format())
 			syncer.Rejudge()
 		}
@@ -186,23 +172,6 @@ func (m *member) syncInterval() time.Duration {
 		return view.Cluster.SyncInterval
 	}
 	return 0
-}
-
-// waitInitialized waits until the last log entry of init has been applied. That entry follows the
-// first election, and stores the secrets that the repository sync needs.
-func (m *member) waitInitialized(ctx context.Context) error {
-	for {
-		changed := m.state.Changed()
-		snapshot := m.state.Read()
-		if _, sealed := snapshot.Sealed(cluster.SealedCAKey); sealed && snapshot.Meta() != nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		}
-	}
 }
 
 // syncNode returns the node that polls the repository, or "".
@@ -243,7 +212,7 @@ func (m *member) forwardPokes(ctx context.Context) error {
 func (m *member) forwardPoke(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pokeTimeout)
 	defer cancel()
-	retry := m.newLeaderRetry()
+	retry := m.raftLog.NewRetry()
 	for {
 		if syncer := m.syncer.Load(); syncer != nil {
 			syncer.Poke()
@@ -256,7 +225,7 @@ func (m *member) forwardPoke(ctx context.Context) {
 			}
 			m.logger.Debug("cannot ask the node that polls the repository to fetch now", "node", node, "error", err)
 		}
-		if !retry.pause(ctx) {
+		if !retry.Pause(ctx) {
 			return
 		}
 	}
@@ -265,7 +234,7 @@ func (m *member) forwardPoke(ctx context.Context) {
 // refresh makes the node that polls the repository fetch now. It retries until ctx is done, because
 // no node polls during a change of leader.
 func (m *member) refresh(ctx context.Context, revision string) (head string, contains bool, err error) {
-	retry := m.newLeaderRetry()
+	retry := m.raftLog.NewRetry()
 	for {
 		node := m.syncNode()
 		switch node {
@@ -276,10 +245,10 @@ func (m *member) refresh(ctx context.Context, revision string) (head string, con
 		default:
 			head, contains, err = m.peers.Refresh(ctx, node, revision)
 		}
-		if !isTransient(err) && !errors.Is(err, errNoSync) && !errors.Is(err, gitsync.ErrNotRunning) {
+		if !raftlog.IsTransient(err) && !errors.Is(err, errNoSync) && !errors.Is(err, gitsync.ErrNotRunning) {
 			return head, contains, err
 		}
-		if !retry.pause(ctx) {
+		if !retry.Pause(ctx) {
 			return "", false, fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
@@ -333,5 +302,5 @@ func (m *member) notLeaderOrOwner() error {
 	if m.syncNode() == m.info.Node {
 		return errNoSync // the sync is about to start
 	}
-	return m.notLeader()
+	return m.raftLog.NotLeader()
 }

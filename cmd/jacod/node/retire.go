@@ -57,7 +57,7 @@ func (t *term) proposeRetirements(ctx context.Context, snapshot *cluster.Snapsho
 	}
 	planned, _ := snapshot.LastClaim()
 	for _, command := range commands {
-		if err := m.proposeAsLeader(ctx, command); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, command); err != nil {
 			return false, err
 		}
 		if last, _ := m.state.Read().LastClaim(); last.Number != planned.Number {

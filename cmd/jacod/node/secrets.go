@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 // secretsDirectory returns the directory for decrypted files. It is next to the socket, which is
@@ -51,37 +50,6 @@ func secretGeneration(s *cluster.Snapshot) uint32 {
 // cluster secret.
 func lacksClusterSecret(err error) bool {
 	return errors.Is(err, identity.ErrNotRecipient) || errors.Is(err, identity.ErrNoUnitSecret)
-}
-
-// errNoVoter is returned if no voter provides the requested secret or service.
-var errNoVoter = errors.New("no voter could serve the request")
-
-// askVoters runs the callback for each other voter, starting with the leader, until a call
-// succeeds. If all calls fail, it returns errNoVoter with each voter's error.
-func (m *member) askVoters(ctx context.Context, ask func(ctx context.Context, voter string) error) error {
-	leader, _ := m.consensus.Leader()
-	voters := consensus.Voters(m.consensus.Servers())
-	slices.SortStableFunc(voters, func(a, b string) int {
-		switch leader {
-		case a:
-			return -1
-		case b:
-			return 1
-		}
-		return 0
-	})
-	reasons := ""
-	for _, voter := range voters {
-		if voter == m.info.Node {
-			continue
-		}
-		err := ask(ctx, voter)
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		reasons += "; " + err.Error() // a single line, because it is shown as a reason in status
-	}
-	return fmt.Errorf("%w%s", errNoVoter, reasons)
 }
 
 // unitKeys caches the decryption keys of the units (deployments and cluster.yaml) that this node
@@ -126,14 +94,14 @@ func (u *unitKeys) key(ctx context.Context, unit string) (*identity.UnitKey, err
 	}
 	key, err := m.deriveUnitKey(unit)
 	if lacksClusterSecret(err) {
-		err = m.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+		err = m.raftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
 			if key, err = m.peers.UnitKey(ctx, voter, unit); err == nil && key.Generation < generation {
 				return fmt.Errorf("node %s does not have the new cluster secret yet", voter)
 			}
 			return err
 		})
 	}
-	if errors.Is(err, errNoVoter) && cached != nil {
+	if errors.Is(err, raftlog.ErrNoVoter) && cached != nil {
 		return cached, nil
 	}
 	if err != nil {
@@ -193,7 +161,7 @@ func (a *controlService) Recipient(ctx context.Context, unit string) (recipient 
 	if !lacksClusterSecret(err) {
 		return "", err
 	}
-	err = a.member.askVoters(ctx, func(ctx context.Context, voter string) (err error) {
+	err = a.member.raftLog.AskVoters(ctx, func(ctx context.Context, voter string) (err error) {
 		recipient, err = a.member.peers.Recipient(ctx, voter, unit)
 		return err
 	})

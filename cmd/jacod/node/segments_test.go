@@ -34,7 +34,7 @@ func (n *testNode) fillSegments(t *testing.T, count int) {
 				for s.AuditHead().Number < 900 && len(event.Message) < 500 {
 					event.Message += rand.Text()
 				}
-				err = m.proposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{event}})
+				err = m.raftLog.ProposeAsLeader(t.Context(), &cluster.RecordEvents{Events: []cluster.Event{event}})
 			}
 			return err
 		})

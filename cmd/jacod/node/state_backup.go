@@ -13,7 +13,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
@@ -59,7 +58,7 @@ var _ agent.ClusterState = stateKeeper{}
 func (k stateKeeper) Complete() bool {
 	m := k.member
 	key, found := m.state.Read().Sealed(cluster.SealedCAKey)
-	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
+	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && m.raftLog.IsVoter(m.info.Node)
 }
 
 // Keys implements agent.ClusterState.

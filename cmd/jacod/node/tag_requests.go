@@ -64,7 +64,7 @@ func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, err
 	} else {
 		request.Content = ref.Content
 	}
-	err = m.propose(ctx, &cluster.RequestRun{Request: request})
+	err = m.raftLog.Propose(ctx, &cluster.RequestRun{Request: request})
 	if errors.Is(err, cluster.ErrInvalid) || errors.Is(err, rpc.ErrForbidden) { // must not block other tags
 		m.logger.Warn("the leader rejected a tag", "tag", tag.Name, "error", err)
 		return false, nil

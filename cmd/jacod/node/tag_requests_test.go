@@ -235,7 +235,7 @@ func TestTagsFromBeforeARecoveryHaveNoEffect(t *testing.T) {
 	f.tagAt("alice", "run/shop/bill/lost", head, time.Now())
 	f.restartAt(time.Hour)
 	recovered := &cluster.RecordEvents{Events: []cluster.Event{{Type: cluster.EventRecovered, Node: "n1", Epoch: 1}}}
-	check(t, f.member().proposeAsLeader(t.Context(), recovered))
+	check(t, f.member().raftLog.ProposeAsLeader(t.Context(), recovered))
 	f.push()
 	if all := f.requests(); len(all) != 2 || slices.ContainsFunc(all, func(q cluster.TagRequest) bool { return !strings.Contains(q.Refused, "recover") }) {
 		t.Errorf("requests %+v", all)

@@ -143,7 +143,7 @@ func (t *term) status() *liveness.LeaderStatus {
 	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
 	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
 	status.Diverged = t.lastDiverged()
-	status.OverQuota = m.quotas.recentlyExceeded(m.clock())
+	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	return status
 }
@@ -224,14 +224,14 @@ func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []livene
 		if !m.permitNodeUpdate(&node) {
 			continue // the next assessment returns it again
 		}
-		err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
+		err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
 		if err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return next, nil, fmt.Errorf("record the state of node %s: %w", node.Name, err)
 		}
 		m.logger.Info("node state updated", "node", node.Name, "state", string(node.State), "reason", node.Reason)
 	}
 	if len(found.Events) > 0 {
-		if err := m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
 			return next, nil, fmt.Errorf("record events: %w", err)
 		}
 	}

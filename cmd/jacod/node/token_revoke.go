@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
@@ -20,7 +19,7 @@ func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID st
 	defer cancel()
 	operator += "@" + m.info.Node
 	var revoked *rpc.RevokedToken
-	err := m.askLeader(ctx, "revoke a token", func(leader string) (err error) {
+	err := m.raftLog.AskLeader(ctx, "revoke a token", func(leader string) (err error) {
 		switch {
 		case m.state.Read().Format() < cluster.FormatRelease3:
 			return errTokenFormat
@@ -34,13 +33,13 @@ func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID st
 	if err != nil {
 		return nil, err
 	}
-	return revoked, m.waitApplied(ctx, revoked.Index)
+	return revoked, m.raftLog.WaitApplied(ctx, revoked.Index)
 }
 
 // RevokeToken implements rpc.PeerLog.
 func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
 	revoked, err := n.member.revoke(ctx, node, operator, nameOrID)
-	return revoked, n.member.toRPCError(err)
+	return revoked, n.member.raftLog.ToRPCError(err)
 }
 
 // revoke revokes a token on the leader, for an operator of the given node. Through a voter, any
@@ -48,14 +47,14 @@ func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrI
 // revoked. Each token causes at most one log entry.
 func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
 	if m.term.Load() == nil {
-		return nil, m.notLeader()
+		return nil, m.raftLog.NotLeader()
 	}
 	token := m.state.Read().FindToken(nameOrID)
 	if token == nil {
 		return nil, fmt.Errorf("token %.140q %w: `jaco status tokens` lists the names and IDs", nameOrID, cluster.ErrNotFound)
 	}
 	revoked := &rpc.RevokedToken{ID: token.ID, Name: token.DisplayName(), Kind: token.Kind, Index: token.ModifyIndex}
-	switch voters := consensus.Voters(m.consensus.Servers()); {
+	switch voters := m.raftLog.Voters(); {
 	case token.Node != node && !slices.Contains(voters, node):
 		return nil, fmt.Errorf("%w: node %s is not a voter, so it can revoke only the tokens issued through it: run the command on %s",
 			rpc.ErrForbidden, node, strings.Join(voters, " or "))
@@ -85,7 +84,7 @@ func (t *term) recordRevocations(ctx context.Context) error {
 	for {
 		state, view := m.state.Changed(), m.verifier.Changed()
 		for _, command := range verified.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
-			if err := m.proposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
+			if err := m.raftLog.ProposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
 				return fmt.Errorf("record the revocation of token %s: %w", command.ID, err)
 			}
 		}

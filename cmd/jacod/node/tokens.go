@@ -15,6 +15,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 // tokenRequestTimeout is how long issuing or revoking a token waits for a leader. It is longer
@@ -24,20 +25,6 @@ const tokenRequestTimeout = 10 * time.Second
 // errTokenFormat is returned while a cluster is being upgraded from a version without named tokens.
 var errTokenFormat = fmt.Errorf("token names, owners and revocation need log format %d, and %w: "+
 	"upgrade all nodes first (`jaco status nodes` shows their versions)", cluster.FormatRelease3, cluster.ErrFormat)
-
-// askLeader passes the leader's name to the callback, and retries while the leadership changes.
-func (m *member) askLeader(ctx context.Context, action string, request func(leader string) error) error {
-	retry := m.newLeaderRetry()
-	for {
-		leader, _, err := m.consensus.WaitLeader(ctx)
-		if err != nil {
-			return fmt.Errorf("cannot %s: the cluster has no leader; see `jaco status`", action)
-		}
-		if err := request(leader); !isTransient(err) || !retry.pause(ctx) {
-			return err
-		}
-	}
-}
 
 // IssueToken implements rpc.TokenIssuer. A join token contains the hash of a checkpoint, the
 // verified state that the joining node will trust. This node uses its own checkpoint, and not the
@@ -72,7 +59,7 @@ func (m *member) requestToken(ctx context.Context, request rpc.IssueTokenRequest
 	defer cancel()
 	owner := request.Owner
 	var issued *rpc.IssuedToken
-	err := m.askLeader(ctx, "issue a token", func(leader string) (err error) {
+	err := m.raftLog.AskLeader(ctx, "issue a token", func(leader string) (err error) {
 		// An older leader would silently ignore the name and the owner.
 		switch named := m.state.Read().Format() >= cluster.FormatRelease3; {
 		case !named && request.Name+owner != "":
@@ -129,7 +116,7 @@ func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 	defer cancel()
 	for {
 		data, err := m.verifier.Checkpoint(m.state.Read())
-		if !errors.Is(err, verifier.ErrUnsettled) || !wait.Sleep(ctx, leaderRetryDelay) {
+		if !errors.Is(err, verifier.ErrUnsettled) || !wait.Sleep(ctx, raftlog.RetryDelay) {
 			return data, err
 		}
 	}
@@ -139,7 +126,7 @@ func (m *member) checkpoint(ctx context.Context) ([]byte, error) {
 // or the name in the certificate of the peer that sent the request.
 func (m *member) issue(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
 	if m.term.Load() == nil || m.verifier.View() == nil {
-		return nil, m.notLeader()
+		return nil, m.raftLog.NotLeader()
 	}
 	signers := m.signers()
 	if _, listed := signers[request.Owner]; !listed && request.Owner != "" {

@@ -40,7 +40,7 @@ func (t *term) release(ctx context.Context, q liveness.ReleaseRequest) error {
 		case <-ctx.Done():
 			return fmt.Errorf("wait for nodes %v: %w", answer.Waits, ctx.Err())
 		case <-t.done:
-			return t.member.notLeader()
+			return t.member.raftLog.NotLeader()
 		case <-changed:
 		case <-reported:
 		case <-late:
@@ -62,7 +62,7 @@ func (t *term) recordUnconfirmed(ctx context.Context, nodes []string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), liveness.ReleaseTimeout)
 	defer cancel()
-	if err := t.member.proposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
+	if err := t.member.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
 		t.member.logger.Warn("cannot write the audit event for nodes that did not confirm a traffic change; replicas are stopped without waiting for them", "nodes", nodes, "error", err)
 	}
 }
@@ -78,7 +78,7 @@ var _ agent.Traffic = releaser{}
 // Release implements agent.Traffic.
 func (r releaser) Release(ctx context.Context, q liveness.ReleaseRequest) error {
 	m := r.member
-	retry := m.newLeaderRetry()
+	retry := m.raftLog.NewRetry()
 	for {
 		err := errNoLeader
 		leader, _ := m.consensus.Leader()
@@ -87,7 +87,7 @@ func (r releaser) Release(ctx context.Context, q liveness.ReleaseRequest) error 
 		} else if leader != "" && leader != m.info.Node {
 			err = m.peers.Release(ctx, leader, q)
 		}
-		if err == nil || !retry.pause(ctx) {
+		if err == nil || !retry.Pause(ctx) {
 			return err
 		}
 	}

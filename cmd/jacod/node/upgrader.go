@@ -67,13 +67,7 @@ func (m *member) upgradeSituation(context.Context) upgrade.Situation {
 
 // situationWith adds this node's list of nodes and voters to the leader's status, which may be nil.
 func (m *member) situationWith(leader *liveness.LeaderStatus) upgrade.Situation {
-	now := upgrade.Situation{Nodes: m.state.Read().Nodes(), Leader: leader}
-	for _, server := range m.consensus.Servers() {
-		if server.Voter {
-			now.Voters = append(now.Voters, server.Name)
-		}
-	}
-	return now
+	return upgrade.Situation{Nodes: m.state.Read().Nodes(), Voters: m.raftLog.Voters(), Leader: leader}
 }
 
 // healthProblem returns why this node is not Ready or lags behind the leader, or "".

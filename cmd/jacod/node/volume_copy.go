@@ -8,7 +8,6 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/transfer"
-	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 )
@@ -57,9 +56,4 @@ func explainLag(node string, fault, refusal error) error {
 		return fmt.Errorf("node %s is behind the cluster because its disk is full: %w", node, fault)
 	}
 	return fmt.Errorf("node %s is behind the cluster: %w", node, fault)
-}
-
-// Copy implements agent.Reporter.
-func (r *reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
-	return r.member.propose(ctx, report)
 }

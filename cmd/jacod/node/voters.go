@@ -36,7 +36,7 @@ func (t *term) reconcileStep(ctx context.Context) (again bool, err error) {
 	if !found {
 		return t.rotateKeys(ctx, consensus.Voters(servers))
 	}
-	err = m.proposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: "marked as removed in cluster.yaml at commit " + view.Commit.Short()})
+	err = m.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: "marked as removed in cluster.yaml at commit " + view.Commit.Short()})
 	if err != nil {
 		return false, fmt.Errorf("remove node %s: %w", name, err)
 	}
@@ -61,7 +61,7 @@ func (t *term) applyChange(ctx context.Context, servers []consensus.Server, chan
 	if change.Kind == consensus.ChangeTransfer {
 		return nil
 	}
-	return m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: []cluster.Event{{
+	return m.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: []cluster.Event{{
 		Type: cluster.EventVoters, Node: change.Node, Message: change.String(),
 	}}})
 }
@@ -87,7 +87,7 @@ func (t *term) encryptToVoters(ctx context.Context, voters []string) error {
 	if len(items) == 0 {
 		return nil
 	}
-	return m.proposeAsLeader(ctx, &cluster.PutSealed{Items: items})
+	return m.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: items})
 }
 
 // removeFromRaft removes a node from the raft configuration after the node has lost its log. If the

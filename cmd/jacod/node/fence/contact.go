@@ -1,10 +1,12 @@
-package node
+// Package fence tracks this node's contact with the leader. The agent uses it to stop writing to a
+// volume before the leader starts that volume's failover on another node.
+package fence
 
 import (
 	"context"
 	"fmt"
 	"io/fs"
-	"path/filepath"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,11 +41,24 @@ type contactRecord struct {
 	Late    bool          `json:"late"`    // restartGracePeriod was used
 }
 
-// contact tracks when a leader with a quorum last received this node's heartbeat. If that was too
+// Deps holds the dependencies of a Contact.
+type Deps struct {
+	Cluster, Node string
+	Directory     string // holds the contact file
+	Proc          fs.FS  // the /proc file system
+	State         func() *cluster.Snapshot
+	// ReadIndex asks the named leader for a read index. It fails unless the leader has a quorum.
+	ReadIndex func(ctx context.Context, leader string) (uint64, error)
+	Beat      func() // triggers an immediate heartbeat
+	Logger    *slog.Logger
+}
+
+// Contact tracks when a leader with a quorum last received this node's heartbeat. If that was too
 // long ago, the agent fences the volumes with failover enabled: it stops the containers that write
-// to them. On a node without such volumes, contact sends no requests.
-type contact struct {
-	member  *member
+// to them. On a node without such volumes, Contact sends no requests.
+type Contact struct {
+	Deps
+	file    string // the name of the contact file
 	changed wait.Signal
 
 	mu        sync.Mutex // guards the fields below
@@ -52,35 +67,30 @@ type contact struct {
 	confirmed bool   // a leader has confirmed contact with this process
 }
 
-var _ agent.Contact = (*contact)(nil)
+var _ agent.Contact = (*Contact)(nil)
 
-func newContact(m *member) *contact {
-	c := &contact{member: m}
+// NewContact loads the time of the last contact that an earlier process saved.
+func NewContact(deps Deps) *Contact {
+	c := &Contact{Deps: deps, file: fmt.Sprintf("%s.%s.%s.json", contactFile, deps.Cluster, deps.Node)}
 	var err error
-	if c.record, err = datadir.LoadNote[contactRecord](c.directory(), c.file()); err != nil {
-		m.logger.Warn("cannot read the time of the last contact with the leader; the fencing timer starts now", "error", err)
+	if c.record, err = datadir.LoadNote[contactRecord](c.Directory, c.file); err != nil {
+		c.Logger.Warn("cannot read the time of the last contact with the leader; the fencing timer starts now", "error", err)
 	}
 	if now := c.uptime(); c.record.Heard == 0 || c.record.Heard > now { // no file, or one from an earlier boot
 		c.record.Heard = now
 	} else if len(c.record.Volumes) > 0 && now-c.record.Heard >= desired.FenceAfter && !c.record.Late {
 		note := contactRecord{Heard: now - desired.FenceAfter + restartGracePeriod, Volumes: c.record.Volumes, Late: true}
-		if err := datadir.SaveNote(c.directory(), c.file(), note); err == nil { // grant the grace period only if its use is saved for the next process
+		if err := datadir.SaveNote(c.Directory, c.file, note); err == nil { // grant the grace period only if its use is saved for the next process
 			c.record = note
 		}
 	}
 	return c
 }
 
-func (c *contact) directory() string { return filepath.Dir(c.member.config.Socket) }
-
-func (c *contact) file() string {
-	return fmt.Sprintf("%s.%s.%s.json", contactFile, c.member.info.Cluster, c.member.info.Node)
-}
-
 // uptime returns the time since boot, which includes suspend and is unaffected by clock changes.
 // Without /proc/uptime it falls back to the wall clock.
-func (c *contact) uptime() time.Duration {
-	text, err := fs.ReadFile(c.member.machine.Proc, "uptime")
+func (c *Contact) uptime() time.Duration {
+	text, err := fs.ReadFile(c.Proc, "uptime")
 	if err == nil {
 		first, _, _ := strings.Cut(string(text), " ")
 		if seconds, err := strconv.ParseFloat(first, 64); err == nil {
@@ -91,7 +101,7 @@ func (c *contact) uptime() time.Duration {
 }
 
 // SetFencedVolumes implements agent.Contact.
-func (c *contact) SetFencedVolumes(volumes []string) error {
+func (c *Contact) SetFencedVolumes(volumes []string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	note := contactRecord{Heard: c.record.Heard, Volumes: volumes, Late: c.record.Late}
@@ -99,19 +109,19 @@ func (c *contact) SetFencedVolumes(volumes []string) error {
 		note.Heard, c.confirmed = c.uptime(), false
 	}
 	c.record = note
-	c.member.triggerHeartbeat()
-	return datadir.SaveNote(c.directory(), c.file(), note)
+	c.Beat()
+	return datadir.SaveNote(c.Directory, c.file, note)
 }
 
 // FencedVolumes implements agent.Contact.
-func (c *contact) FencedVolumes() []string {
+func (c *Contact) FencedVolumes() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record.Volumes
 }
 
 // Silence implements agent.Contact.
-func (c *contact) Silence() time.Duration {
+func (c *Contact) Silence() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return max(0, c.uptime()-c.record.Heard)
@@ -123,21 +133,21 @@ func (c *contact) Silence() time.Duration {
 //   - The state has reached that leader's read index.
 //   - The state does not show this node as Down. A leader starts a failover only while the node is
 //     Down, so this condition covers failovers that started after the read index.
-func (c *contact) Current() bool {
+func (c *Contact) Current() bool {
 	c.mu.Lock()
 	index, known := c.index, c.confirmed
 	c.mu.Unlock()
-	snapshot := c.member.state.Read()
-	node, found := snapshot.Node(c.member.info.Node)
+	snapshot := c.State()
+	node, found := snapshot.Node(c.Node)
 	return known && c.Silence() < desired.FenceAfter && snapshot.Index() >= index && found && node.State != cluster.NodeDown
 }
 
 // Changed implements agent.Contact.
-func (c *contact) Changed() <-chan struct{} { return c.changed.Changed() }
+func (c *Contact) Changed() <-chan struct{} { return c.changed.Changed() }
 
-// sendTime returns the timestamp for a heartbeat that is about to be sent. Pass the timestamp to
-// contact.confirm afterwards. sendTime returns 0 if no volumes are watched.
-func (c *contact) sendTime() time.Duration {
+// SendTime returns the timestamp for a heartbeat that is about to be sent. Pass the timestamp to
+// Confirm afterwards. SendTime returns 0 if no volumes are watched.
+func (c *Contact) SendTime() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.record.Volumes) == 0 {
@@ -146,49 +156,37 @@ func (c *contact) sendTime() time.Duration {
 	return c.uptime()
 }
 
-// confirm is called after the leader has accepted a heartbeat. The parameter sent is the
-// heartbeat's timestamp from sendTime. If a confirmation is due, confirm verifies that the leader
+// Confirm is called after the leader has accepted a heartbeat. The parameter sent is the
+// heartbeat's timestamp from SendTime. If a confirmation is due, Confirm verifies that the leader
 // has a quorum, and records the contact. The heartbeat alone is no proof, because a deposed leader
 // accepts heartbeats until it notices that it is deposed.
-func (c *contact) confirm(ctx context.Context, leader string, sent time.Duration) {
+func (c *Contact) Confirm(ctx context.Context, leader string, sent time.Duration) {
 	c.mu.Lock()
 	due := sent > 0 && len(c.record.Volumes) > 0 && (!c.confirmed || sent-c.record.Heard >= quorumConfirmInterval)
 	c.mu.Unlock()
 	if !due {
 		return
 	}
-	m := c.member
-	var index uint64
-	var err error
-	if leader == m.info.Node {
-		index, err = peerLogService{m}.ReadIndex(ctx)
-	} else {
-		index, err = m.peers.ReadIndex(ctx, leader)
-	}
+	index, err := c.ReadIndex(ctx, leader)
 	if err != nil {
-		m.logger.Debug("cannot confirm that the leader has a quorum", "leader", leader, "error", err)
+		c.Logger.Debug("cannot confirm that the leader has a quorum", "leader", leader, "error", err)
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.record.Heard, c.record.Late, c.index, c.confirmed = sent, false, index, true
-	if err := datadir.SaveNote(c.directory(), c.file(), c.record); err != nil { // the next process would only fence sooner
-		m.logger.Warn("cannot save the time of the last contact with the leader", "error", err)
+	if err := datadir.SaveNote(c.Directory, c.file, c.record); err != nil { // the next process would only fence sooner
+		c.Logger.Warn("cannot save the time of the last contact with the leader", "error", err)
 	}
 	c.changed.Broadcast()
 }
 
-// wakeIfOverdue wakes the agent if the fence deadline has passed. A timer is not enough, because
+// WakeIfOverdue wakes the agent if the fence deadline has passed. A timer is not enough, because
 // timers do not count time in suspend.
-func (c *contact) wakeIfOverdue() {
+func (c *Contact) WakeIfOverdue() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.record.Volumes) > 0 && c.uptime()-c.record.Heard >= desired.FenceAfter {
 		c.changed.Broadcast()
 	}
-}
-
-// Fencing implements agent.Reporter.
-func (r *reporter) Fencing(ctx context.Context, report *cluster.ReportFencing) error {
-	return r.member.propose(ctx, report)
 }

@@ -1,4 +1,4 @@
-package node
+package raftlog
 
 import (
 	"slices"
@@ -12,10 +12,10 @@ import (
 func TestLeaderRetry(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var leader wait.Signal
-		retry := &leaderRetry{backoff: wait.Backoff{Min: time.Second, Max: time.Minute}, watch: leader.Changed, changed: leader.Changed()}
+		retry := &Retry{backoff: wait.Backoff{Min: time.Second, Max: time.Minute}, watch: leader.Changed, changed: leader.Changed()}
 		time.AfterFunc(4*time.Second, leader.Broadcast)
 		var got []float64
-		for began := time.Now(); len(got) < 5 && retry.pause(t.Context()); {
+		for began := time.Now(); len(got) < 5 && retry.Pause(t.Context()); {
 			got = append(got, time.Since(began).Seconds())
 		}
 		if want := []float64{1, 3, 4, 5, 7}; !slices.Equal(got, want) {

@@ -1,4 +1,4 @@
-package node
+package resources
 
 import (
 	"encoding/json"
@@ -25,7 +25,7 @@ func procWith(columns string) fstest.MapFS {
 func TestResourceGauge(t *testing.T) {
 	memory := &liveness.Amount[int64]{Used: 2 << 30, Total: 8 << 30}
 	cores := func(used float64) *liveness.Amount[float64] { return &liveness.Amount[float64]{Used: used, Total: 2} }
-	var gauge resourceGauge
+	var gauge Gauge
 	now := time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 	for _, step := range []struct {
 		name  string
@@ -41,15 +41,15 @@ func TestResourceGauge(t *testing.T) {
 		{"no files", resourcesCacheTTL, nil, liveness.Resources{}},
 	} {
 		now = now.Add(step.after)
-		if diff := cmp.Diff(step.want, gauge.read(step.proc, "", now)); diff != "" {
+		if diff := cmp.Diff(step.want, gauge.Read(step.proc, "", now)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", step.name, diff)
 		}
 	}
 }
 
 func TestResourcesOfThisMachine(t *testing.T) {
-	var gauge resourceGauge
-	got := gauge.read(os.DirFS("/proc"), t.TempDir(), time.Now())
+	var gauge Gauge
+	got := gauge.Read(os.DirFS("/proc"), t.TempDir(), time.Now())
 	for name, amount := range map[string]*liveness.Amount[int64]{"memory": got.Memory, "disk": got.Disk} {
 		if amount == nil || amount.Total < 1<<20 || amount.Used > amount.Total {
 			t.Errorf("%s: %+v", name, amount)

@@ -1,32 +1,27 @@
-package node
+package fence
 
 import (
 	"log/slog"
-	"path/filepath"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cmd/jacod/config"
-	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// contactRig is a member with a fake uptime.
+// contactRig holds the dependencies of a Contact, with a fake uptime.
 type contactRig struct {
-	*member
-	proc fstest.MapFS
+	deps  Deps
+	state *cluster.State
+	proc  fstest.MapFS
 }
 
 func newContactRig(t *testing.T) *contactRig {
 	t.Helper()
 	state := cluster.NewState(cluster.NewMemoryObjects(), cluster.NewMemorySegments())
-	r := &contactRig{proc: fstest.MapFS{}}
-	r.member = &member{
-		config: config.Config{Socket: filepath.Join(t.TempDir(), "jacod.sock")}, info: datadir.Membership{Node: "n1"}, logger: slog.New(slog.DiscardHandler),
-		state: state, machine: Machine{Proc: r.proc}, beatNow: make(chan struct{}, 1),
-	}
+	r := &contactRig{state: state, proc: fstest.MapFS{}}
+	r.deps = Deps{Node: "n1", Directory: t.TempDir(), Proc: r.proc, State: state.Read, Beat: func() {}, Logger: slog.New(slog.DiscardHandler)}
 	return r
 }
 
@@ -39,8 +34,8 @@ func (r *contactRig) up(uptime string) {
 func TestContactSurvivesRestart(t *testing.T) {
 	r := newContactRig(t)
 	r.up("1000.00")
-	c := newContact(r.member)
-	if c.sendTime() != 0 || len(c.FencedVolumes()) != 0 {
+	c := NewContact(r.deps)
+	if c.SendTime() != 0 || len(c.FencedVolumes()) != 0 {
 		t.Error("contact is tracked although no volume is watched")
 	}
 	r.up("2000.00")
@@ -49,12 +44,12 @@ func TestContactSurvivesRestart(t *testing.T) {
 		t.Errorf("the initial silence is %s", silence)
 	}
 	r.up("2030.50")
-	if c = newContact(r.member); c.Silence() != 30500*time.Millisecond || len(c.FencedVolumes()) != 1 {
+	if c = NewContact(r.deps); c.Silence() != 30500*time.Millisecond || len(c.FencedVolumes()) != 1 {
 		t.Errorf("after a restart: %s, %v", c.Silence(), c.FencedVolumes())
 	}
 	r.up("2061.00")
 	changed := c.Changed()
-	c.wakeIfOverdue()
+	c.WakeIfOverdue()
 	select {
 	case <-changed:
 	default:
@@ -63,17 +58,17 @@ func TestContactSurvivesRestart(t *testing.T) {
 	// After jacod was down for long, the next process gets one grace period to find a leader.
 	r.up("2500.00")
 	for _, left := range []time.Duration{10 * time.Second, 4 * time.Second} {
-		if c = newContact(r.member); c.Silence() != desired.FenceAfter-left {
+		if c = NewContact(r.deps); c.Silence() != desired.FenceAfter-left {
 			t.Errorf("the node has %s to find a leader, want %s", desired.FenceAfter-c.Silence(), left)
 		}
 		r.up("2506.00")
 	}
 	r.up("2600.00")
-	if c = newContact(r.member); c.Silence() < desired.FenceAfter {
+	if c = NewContact(r.deps); c.Silence() < desired.FenceAfter {
 		t.Errorf("the grace period was granted again: %s", desired.FenceAfter-c.Silence())
 	}
 	r.up("5.00")
-	if c = newContact(r.member); c.Silence() != 0 {
+	if c = NewContact(r.deps); c.Silence() != 0 {
 		t.Errorf("after a reboot: %s", c.Silence())
 	}
 }
@@ -83,7 +78,7 @@ func TestContactSurvivesRestart(t *testing.T) {
 func TestContactIsCurrent(t *testing.T) {
 	r := newContactRig(t)
 	r.up("1000.00")
-	c := newContact(r.member)
+	c := NewContact(r.deps)
 	check(t, c.SetFencedVolumes([]string{"jaco_shop_data"}))
 	apply := func(command cluster.Command) {
 		t.Helper()
@@ -111,5 +106,12 @@ func TestContactIsCurrent(t *testing.T) {
 	r.up("1060.00")
 	if want("the contact is lost", false); c.Silence() < desired.FenceAfter {
 		t.Errorf("silent for %s", c.Silence())
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

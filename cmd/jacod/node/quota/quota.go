@@ -1,4 +1,6 @@
-package node
+// Package quota limits how many raft log entries, and how many bytes, each node may cause. The leader
+// charges an entry before it appends the entry, so that one faulty node cannot fill every disk.
+package quota
 
 import (
 	"fmt"
@@ -52,9 +54,9 @@ func quotaOf(kind cluster.CommandKind) quota {
 // quotaWarningDuration is how long status names a node after it last exceeded a quota.
 const quotaWarningDuration = 10 * time.Minute
 
-// quotas tracks how much of each quota every node has used. The counts outlive the leader's term,
+// Tracker tracks how much of each quota every node has used. The counts outlive the leader's term,
 // so an election does not reset them. The zero value is ready to use.
-type quotas struct {
+type Tracker struct {
 	mu       sync.Mutex // guards the fields below
 	budgets  map[quotaKey]*budget
 	exceeded map[string]exceededQuota // by node
@@ -72,23 +74,23 @@ type exceededQuota struct {
 	at   time.Time
 }
 
-// charge deducts one entry of the given size from the node's quota. If the node must wait for the
+// Charge deducts one entry of the given size from the node's quota. If the node must wait for the
 // quota to refill, the error wraps rpc.ErrQuota. If the entry is too large to ever fit, the error
 // wraps cluster.ErrInvalid.
-func (q *quotas) charge(node string, kind cluster.CommandKind, size int, now time.Time) error {
+func (q *Tracker) Charge(node string, kind cluster.CommandKind, size int, now time.Time) error {
 	limit := quotaOf(kind)
 	if size > limit.maxSize {
-		return q.exceed(node, kind, now, fmt.Errorf("%w: node %s sent a %s entry of %d bytes; the limit is %d", cluster.ErrInvalid, node, kind, size, limit.maxSize))
+		return q.Exceed(node, kind, now, fmt.Errorf("%w: node %s sent a %s entry of %d bytes; the limit is %d", cluster.ErrInvalid, node, kind, size, limit.maxSize))
 	}
 	if !q.take(quotaKey{node, kind}, limit, size, now) {
-		return q.exceed(node, kind, now, fmt.Errorf("%w: node %s sends too many %s entries; try again later", rpc.ErrQuota, node, kind))
+		return q.Exceed(node, kind, now, fmt.Errorf("%w: node %s sends too many %s entries; try again later", rpc.ErrQuota, node, kind))
 	}
 	return nil
 }
 
 // take deducts one entry and its size from a node's budget, and reports whether both fit. If either
 // does not fit, nothing is deducted.
-func (q *quotas) take(key quotaKey, limit quota, size int, now time.Time) bool {
+func (q *Tracker) take(key quotaKey, limit quota, size int, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := q.budgets[key]
@@ -102,8 +104,8 @@ func (q *quotas) take(key quotaKey, limit quota, size int, now time.Time) bool {
 	return b.entries.TokensAt(now) >= 1 && b.bytes.AllowN(now, size) && b.entries.AllowN(now, 1)
 }
 
-// exceed records for status that a node exceeded a limit, and returns err.
-func (q *quotas) exceed(node string, kind cluster.CommandKind, now time.Time, err error) error {
+// Exceed records for status that a node exceeded a limit, and returns err.
+func (q *Tracker) Exceed(node string, kind cluster.CommandKind, now time.Time, err error) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.exceeded == nil {
@@ -113,9 +115,9 @@ func (q *quotas) exceed(node string, kind cluster.CommandKind, now time.Time, er
 	return err
 }
 
-// recentlyExceeded returns, by node, the kind of entry that was last refused within
+// RecentlyExceeded returns, by node, the kind of entry that was last refused within
 // quotaWarningDuration.
-func (q *quotas) recentlyExceeded(now time.Time) map[string]cluster.CommandKind {
+func (q *Tracker) RecentlyExceeded(now time.Time) map[string]cluster.CommandKind {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.exceeded, func(_ string, e exceededQuota) bool { return now.Sub(e.at) > quotaWarningDuration })

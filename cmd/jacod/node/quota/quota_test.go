@@ -1,8 +1,9 @@
-package node
+package quota
 
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -11,57 +12,58 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 var quotaStart = time.Date(2026, 12, 27, 12, 0, 0, 0, time.UTC)
 
 func TestQuotaLimitsEntriesPerNodeAndKind(t *testing.T) {
-	var q quotas
+	var q Tracker
 	const kind = cluster.KindRecordEvents
 	for range quotaOf(kind).entryBurst {
-		check(t, q.charge("n1", kind, 1, quotaStart))
+		check(t, q.Charge("n1", kind, 1, quotaStart))
 	}
-	if err := q.charge("n1", kind, 1, quotaStart); !errors.Is(err, rpc.ErrQuota) || !isTransient(err) {
+	if err := q.Charge("n1", kind, 1, quotaStart); !errors.Is(err, rpc.ErrQuota) || !raftlog.IsTransient(err) {
 		t.Errorf("entry beyond the burst: %v, want an error that is retried", err)
 	}
-	check(t, q.charge("n2", kind, 1, quotaStart))
-	check(t, q.charge("n1", cluster.KindReportReplicas, 1, quotaStart))
-	check(t, q.charge("n1", kind, 1, quotaStart.Add(time.Second)))
+	check(t, q.Charge("n2", kind, 1, quotaStart))
+	check(t, q.Charge("n1", cluster.KindReportReplicas, 1, quotaStart))
+	check(t, q.Charge("n1", kind, 1, quotaStart.Add(time.Second)))
 
-	if diff := cmp.Diff(map[string]cluster.CommandKind{"n1": kind}, q.recentlyExceeded(quotaStart.Add(quotaWarningDuration))); diff != "" {
+	if diff := cmp.Diff(map[string]cluster.CommandKind{"n1": kind}, q.RecentlyExceeded(quotaStart.Add(quotaWarningDuration))); diff != "" {
 		t.Errorf("nodes in the warning (-want +got):\n%s", diff)
 	}
-	if got := q.recentlyExceeded(quotaStart.Add(quotaWarningDuration + time.Second)); len(got) != 0 {
+	if got := q.RecentlyExceeded(quotaStart.Add(quotaWarningDuration + time.Second)); len(got) != 0 {
 		t.Errorf("the warning does not end: %v", got)
 	}
 }
 
 func TestQuotaLimitsBytes(t *testing.T) {
-	var q quotas
+	var q Tracker
 	const kind = cluster.CommandKind("a-kind-without-its-own-quota")
 	limit := quotaOf(kind)
-	if err := q.charge("n1", kind, limit.maxSize+1, quotaStart); !errors.Is(err, cluster.ErrInvalid) || isTransient(err) {
+	if err := q.Charge("n1", kind, limit.maxSize+1, quotaStart); !errors.Is(err, cluster.ErrInvalid) || raftlog.IsTransient(err) {
 		t.Errorf("oversized entry: %v, want an error that is not retried", err)
 	}
 	for range limit.byteBurst / limit.maxSize {
-		check(t, q.charge("n1", kind, limit.maxSize, quotaStart))
+		check(t, q.Charge("n1", kind, limit.maxSize, quotaStart))
 	}
 	for range limit.entryBurst { // refused attempts must not use up the entries
-		if err := q.charge("n1", kind, limit.maxSize, quotaStart); !errors.Is(err, rpc.ErrQuota) {
+		if err := q.Charge("n1", kind, limit.maxSize, quotaStart); !errors.Is(err, rpc.ErrQuota) {
 			t.Fatalf("bytes beyond the burst: %v", err)
 		}
 	}
-	check(t, q.charge("n1", kind, int(limit.byteRate), quotaStart.Add(time.Second)))
+	check(t, q.Charge("n1", kind, int(limit.byteRate), quotaStart.Add(time.Second)))
 }
 
 // TestHonestNodeStaysWithinQuotas charges the heaviest honest workloads without any refill.
 func TestHonestNodeStaysWithinQuotas(t *testing.T) {
-	var q quotas
+	var q Tracker
 	charge := func(command cluster.Command) {
 		t.Helper()
 		data, err := cluster.Encode(cluster.Entry{Time: quotaStart, Actor: cluster.Actor{Kind: cluster.ActorNode, Name: "n1"}, Command: command})
 		check(t, err)
-		check(t, q.charge("n1", command.Kind(), len(data), quotaStart))
+		check(t, q.Charge("n1", command.Kind(), len(data), quotaStart))
 	}
 	name := strings.Repeat("n", 63)
 	inventory := &cluster.ReportVolumes{Node: "n1", Complete: true}
@@ -85,4 +87,41 @@ func TestHonestNodeStaysWithinQuotas(t *testing.T) {
 		}
 	}
 	charge(all)
+}
+
+// TestQuotasAreDocumented compares the table of quotas in docs/reference/limits.md with quotaOf.
+func TestQuotasAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/reference/limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	size := func(bytes int) string {
+		if bytes >= mib {
+			return fmt.Sprintf("%g MiB", float64(bytes)/mib)
+		}
+		return fmt.Sprintf("%g KiB", float64(bytes)/kib)
+	}
+	for name, kind := range map[string]cluster.CommandKind{
+		"Replica reports":                          cluster.KindReportReplicas,
+		"Volume and fencing reports":               cluster.KindReportVolumes,
+		"Backup and move reports":                  cluster.KindReportBackup,
+		"Events":                                   cluster.KindRecordEvents,
+		"Certificates and their locks":             cluster.KindWriteCertificates,
+		"Git objects from the embedded repository": cluster.KindPutObjects,
+		"Tokens":     cluster.KindPutToken,
+		"All others": cluster.KindUpdateNode,
+	} {
+		q := quotaOf(kind)
+		row := fmt.Sprintf("| %s | %s | %d | %s | %g | %s |", name, size(q.maxSize), q.entryBurst, size(q.byteBurst), q.entryRate, size(int(q.byteRate)))
+		if !strings.Contains(strings.ReplaceAll(string(page), ",", ""), row) {
+			t.Errorf("docs/reference/limits.md lacks the row %s", row)
+		}
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,4 +1,6 @@
-package node
+// Package resources measures the machine's CPU, memory and disk use for heartbeats, and manages the
+// disk space that is reserved so that jacod can keep writing on a full disk.
+package resources
 
 import (
 	"io/fs"
@@ -17,18 +19,18 @@ import (
 // period over which CPU use is averaged.
 const resourcesCacheTTL = 10 * time.Second
 
-// resourceGauge measures the machine's CPU, memory and disk use for heartbeats. It has no timer, so
+// Gauge measures the machine's CPU, memory and disk use for heartbeats. It has no timer, so
 // it never wakes an idle node. The zero value is ready to use.
-type resourceGauge struct {
+type Gauge struct {
 	mu     sync.Mutex // guards the fields below
 	readAt time.Time
 	cpu    cpuTimes
 	last   liveness.Resources
 }
 
-// read returns the machine's resource use, which may be resourcesCacheTTL old. proc is the /proc
+// Read returns the machine's resource use, which may be resourcesCacheTTL old. proc is the /proc
 // file system. CPU use is unknown until the second reading.
-func (g *resourceGauge) read(proc fs.FS, dataDir string, now time.Time) liveness.Resources {
+func (g *Gauge) Read(proc fs.FS, dataDir string, now time.Time) liveness.Resources {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.readAt.IsZero() && now.Sub(g.readAt) < resourcesCacheTTL {
@@ -122,8 +124,8 @@ func diskUse(directory string) *liveness.Amount[int64] {
 	return &liveness.Amount[int64]{Used: used, Total: used + bytesOf(stat.Bavail)}
 }
 
-// diskUsed returns the result of diskUse in whole percent, rounded up.
-func diskUsed(directory string) *float64 {
+// DiskUsed returns the result of diskUse in whole percent, rounded up.
+func DiskUsed(directory string) *float64 {
 	use := diskUse(directory)
 	if use == nil {
 		return nil

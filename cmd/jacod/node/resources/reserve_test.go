@@ -1,4 +1,4 @@
-package node
+package resources
 
 import (
 	"context"
@@ -60,18 +60,18 @@ func TestReserveIsReleasedAndRefilled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		reserve, current := &fakeReserve{}, steps[0]
 		current.wanted = false
-		k := &reserveKeeper{
-			reserve: reserve, fault: func() error { return current.fault }, wanted: func() bool { return current.wanted },
-			logger: slog.New(slog.DiscardHandler), tick: make(chan struct{}, 1),
-		}
+		k := NewReserveKeeper(ReserveDeps{
+			Reserve: reserve, Fault: func() error { return current.fault }, Wanted: func() bool { return current.wanted },
+			Logger: slog.New(slog.DiscardHandler),
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- k.run(ctx) }()
+		go func() { ended <- k.Run(ctx) }()
 		synctest.Wait()
 		for _, current = range steps {
 			reserve.diskFull = current.diskFull
 			<-time.After(current.after)
-			k.check()
+			k.Check()
 			synctest.Wait()
 			if reserve.parts != current.parts || k.inUse.Load() != (current.parts < fakeReserveParts) {
 				t.Errorf("%s: %d parts are left, want %d; reported as full: %t", current.name, reserve.parts, current.parts, k.inUse.Load())
@@ -83,4 +83,11 @@ func TestReserveIsReleasedAndRefilled(t *testing.T) {
 		cancel()
 		check(t, <-ended)
 	})
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

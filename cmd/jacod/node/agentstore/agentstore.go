@@ -1,0 +1,56 @@
+// Package agentstore keeps the agent's small records in JSON files of the data directory, so that they
+// survive a restart of jacod. Each type implements the interface of the same name in package agent.
+package agentstore
+
+import (
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+)
+
+// startedCommandsFile is the file in the data directory that lists the one-off commands that this
+// node has started.
+const startedCommandsFile = "commands.json"
+
+// StartedCommands reads and writes startedCommandsFile.
+type StartedCommands struct{ DataDir string }
+
+// startedCommandsList is the content of startedCommandsFile.
+type startedCommandsList struct {
+	Commands []agent.StartedCommand `json:"commands"`
+}
+
+// Load implements agent.StartedCommands.
+func (s StartedCommands) Load() ([]agent.StartedCommand, error) {
+	list, err := datadir.LoadNote[startedCommandsList](s.DataDir, startedCommandsFile)
+	return list.Commands, err
+}
+
+// Save implements agent.StartedCommands.
+func (s StartedCommands) Save(commands []agent.StartedCommand) error {
+	return datadir.SaveNote(s.DataDir, startedCommandsFile, startedCommandsList{commands})
+}
+
+// confirmedCopiesFile is the file in the data directory that lists the volumes that this node has
+// compared with their backups after a recovery.
+const confirmedCopiesFile = "confirmed-copies.json"
+
+// ConfirmedCopies reads and writes confirmedCopiesFile.
+type ConfirmedCopies struct{ DataDir string }
+
+// confirmedCopiesList is the content of confirmedCopiesFile.
+type confirmedCopiesList struct {
+	Volumes map[string]time.Time `json:"volumes"`
+}
+
+// Load implements agent.ConfirmedCopies.
+func (c ConfirmedCopies) Load() (map[string]time.Time, error) {
+	list, err := datadir.LoadNote[confirmedCopiesList](c.DataDir, confirmedCopiesFile)
+	return list.Volumes, err
+}
+
+// Save implements agent.ConfirmedCopies.
+func (c ConfirmedCopies) Save(volumes map[string]time.Time) error {
+	return datadir.SaveNote(c.DataDir, confirmedCopiesFile, confirmedCopiesList{volumes})
+}
