@@ -18,7 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cmd/jacod/node"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/desired"
 )
 
@@ -92,7 +92,7 @@ func (a *archive) addLocked(clusterID string, name agent.DataName, at time.Time,
 type saver struct {
 	*archive
 	engine *simEngine
-	config node.ArchiveConfig
+	config backupstore.Config
 }
 
 var (

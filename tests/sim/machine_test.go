@@ -22,6 +22,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
@@ -110,10 +111,10 @@ func (m *machine) jacod(process context.Context) *node.Node {
 			<-ctx.Done()
 			return nil
 		},
-		Archive: func(config node.ArchiveConfig) agent.Archive {
+		Archive: func(config backupstore.Config) agent.Archive {
 			return saver{m.world.archive, m.engine, config}
 		},
-		Repositories: func(string) node.RepositoryReader { return stateReader{m.world.archive} },
+		Repositories: func(string) backupstore.Reader { return stateReader{m.world.archive} },
 		Memory:       func(string) agent.LineFiles { return m.memory },
 		Routes:       func(netip.Prefix) ([]string, error) { return nil, nil },
 		Addresses:    func() ([]host.Address, error) { return []host.Address{{Interface: "eth0", Address: m.address}}, nil },

@@ -5,20 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/desired"
 )
@@ -32,10 +31,6 @@ type restoreJob struct {
 	notes     *[]string // preflight warnings; set before done receives a value
 	done      chan error
 }
-
-// newerBackupThreshold decides when a restore warns about newer backups: another backup must be
-// more than this much newer than the chosen backup.
-const newerBackupThreshold = 10 * time.Minute
 
 // Restore implements rpc.Initializer.
 func (d *Node) Restore(ctx context.Context, operator string, request *rpc.RestoreRequest) (*rpc.RestoreResult, error) {
@@ -53,16 +48,16 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if err != nil {
 			return err
 		}
-		found, err := stateRepositories(target)
+		found, err := backupstore.StateRepositories(target)
 		if err != nil {
 			return err
 		}
-		chosen, lines, err := d.fetchState(ctx, found, request, directory)
+		chosen, lines, err := found.FetchState(ctx, d.machine.Repositories(filepath.Join(d.config.DataDir, "backup")), d.config.Name, request, directory)
 		if errors.Is(err, archive.ErrPassword) {
-			err = fmt.Errorf("%w: %s", err, passwordAdvice)
+			err = fmt.Errorf("%w: %s", err, backupstore.PasswordAdvice)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", found.top, err)
+			return fmt.Errorf("%s: %w", found.Top, err)
 		}
 		about, err := readState(directory, d.clock)
 		if errors.Is(err, errBadState) {
@@ -75,7 +70,7 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.targetPasswords, notes: &notes, done: make(chan error, 1)}
+		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.TargetPasswords, notes: &notes, done: make(chan error, 1)}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -89,119 +84,6 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 	lines, err := d.awaitRestored(ctx)
 	result.Lines = slices.Concat(lines, notes)
 	return result, err
-}
-
-// stateRepositories returns the repositories that may hold backups of a cluster's state, for a
-// target whose secrets are in plaintext.
-func stateRepositories(t *desired.BackupTarget) (*repositories, error) {
-	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
-	if err != nil {
-		return nil, err
-	}
-	r := &repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, top: top}
-	r.targetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
-	passwords, err := new(backupTargetKeys).repositoryPasswords(r.targetPasswords, cluster.StateBackup)
-	r.setPasswords(passwords)
-	return r, err
-}
-
-// fetchState restores the requested backup into a directory. It also returns notes for the
-// operator.
-func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
-	client := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
-	var lines []string
-	all, err := r.list(ctx, client, r.keys())
-	var locked []agent.LockedRepository
-	if err == nil || errors.Is(err, archive.ErrPassword) {
-		var unlisted error
-		if locked, unlisted = r.locked(ctx, client); unlisted != nil {
-			err = unlisted
-		}
-	}
-	switch {
-	case len(all) == 0 && len(locked) > 0:
-		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s", describeLocked(locked), passwordAdvice)
-	case len(all) == 0 && err != nil:
-		return archive.Snapshot{}, nil, err
-	case len(all) == 0:
-		return archive.Snapshot{}, nil, errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
-	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
-		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
-	}
-	chosen, err := chooseState(all, d.config.Name, request)
-	locked = slices.DeleteFunc(locked, func(l agent.LockedRepository) bool { return l.Changed.Before(chosen.At) })
-	switch {
-	case err != nil && len(locked) > 0:
-		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), passwordAdvice)
-	case err != nil:
-		return chosen, nil, err
-	case len(locked) > 0:
-		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). Unless it belongs to another cluster, stop and %s.",
-			describeLocked(locked), passwordAdvice))
-	}
-	newer := map[string]time.Time{}
-	for _, s := range all {
-		if s.Source.Cluster == chosen.Source.Cluster && s.At.Sub(chosen.At) > newerBackupThreshold {
-			newer[s.Source.Volume] = s.At
-		}
-	}
-	for _, node := range slices.Sorted(maps.Keys(newer)) {
-		lines = append(lines, fmt.Sprintf("Node %s has a newer backup, from %s.", node, newer[node].UTC().Format(time.DateTime)))
-	}
-	id, err := parseBackupID(chosen.ID)
-	if err != nil {
-		return chosen, nil, err
-	}
-	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
-		return client.RestoreFiles(ctx, place, id.snapshot, directory)
-	})
-}
-
-// passwordAdvice is the remedy for a repository of state backups that the target file cannot open.
-const passwordAdvice = "add every password that `jaco bootstrap backup key` has printed to previous_passwords in the target file"
-
-func describeLocked(locked []agent.LockedRepository) string {
-	var texts []string
-	for _, l := range locked {
-		texts = append(texts, fmt.Sprintf("repository %s, last changed at %s", l.Folder, l.Changed.UTC().Format(time.DateTime)))
-	}
-	return strings.Join(texts, "; ")
-}
-
-// chooseState selects the requested backup from a list of state backups, which must be sorted by
-// time.
-func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreRequest) (chosen archive.Snapshot, err error) {
-	own, others := map[string]bool{}, map[string]bool{}
-	var first time.Time
-	for _, s := range all {
-		switch {
-		case request.Cluster != "" && s.Source.Cluster != request.Cluster:
-			continue
-		case s.Source.Volume != node:
-			others[s.Source.Volume] = true
-			continue
-		}
-		own[s.Source.Cluster] = true
-		if first.IsZero() {
-			first = s.At
-		}
-		if request.Backup == s.ID || request.Backup == "" && (request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))) {
-			chosen = s
-		}
-	}
-	switch {
-	case len(own) == 0 && len(others) == 0:
-		return chosen, errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
-	case len(own) == 0:
-		return chosen, fmt.Errorf("found no backup of node %s, only of %s: set name in jacod.yaml to one of those nodes, then restart jacod and jacod-edge", node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
-	case len(own) > 1:
-		return chosen, fmt.Errorf("several clusters have backups of a node named %s: choose one with --cluster %s", node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
-	case chosen.ID == "" && request.Backup != "":
-		return chosen, errors.New("the selected backup no longer exists: run the command again")
-	case chosen.ID == "":
-		return chosen, fmt.Errorf("found no backup of node %s at or before that time: the oldest is from %s", node, first.UTC().Format(time.DateTime))
-	}
-	return chosen, nil
 }
 
 // restoreLines describes the backup and the consequences of restoring it for the operator.

@@ -13,6 +13,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -29,7 +30,7 @@ func TestRestoreAfterRotation(t *testing.T) {
 		if len(keys) != 2 || keys[0].Target != "main" || !strings.Contains(keys[1].Problem, "backup.targets.broken.password") {
 			t.Fatalf("keys = %v, want the password of main and a problem for broken", keys)
 		}
-		passwords := rig.Must[[]string](t)(new(backupTargetKeys).repositoryPasswords([]string{keys[0].Password}, cluster.StateBackup))
+		passwords := rig.Must[[]string](t)(new(backupstore.TargetKeys).RepositoryPasswords([]string{keys[0].Password}, cluster.StateBackup))
 		repository = cluster.BackupFolder(cluster.StateBackup, passwords[0])
 		f.node.eventually(t, "a backup in "+repository, func() bool {
 			b, _ := f.member().state.Read().Backup(cluster.StateBackup, "n1")

@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -122,9 +123,9 @@ func TestRestoreRefuses(t *testing.T) {
 				c.change(request)
 			}
 			if c.spoil != nil {
-				found, err := stateRepositories(&desired.BackupTarget{Path: folder, Password: password})
+				found, err := backupstore.StateRepositories(&desired.BackupTarget{Path: folder, Password: password})
 				check(t, err)
-				request.Target = tamperedBackup(t, found.own[0], c.spoil)
+				request.Target = tamperedBackup(t, found.Own[0], c.spoil)
 			}
 			fresh.start(t)
 			if _, err := fresh.client.Restore(t.Context(), request); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -173,7 +174,7 @@ func TestRestoreChecksState(t *testing.T) {
 // tamperedBackup saves a modified copy of the backup in a new repository, and returns its target.
 func tamperedBackup(t *testing.T, from archive.Place, change func(string)) []byte {
 	t.Helper()
-	client := archive.New(thisProgram, t.TempDir(), archive.Config{})
+	client := archive.New("/proc/self/exe", t.TempDir(), archive.Config{})
 	all, err := client.Snapshots(t.Context(), from, archive.Source{Deployment: cluster.StateBackup})
 	check(t, err)
 	copied, to := t.TempDir(), archive.Place{Path: filepath.Join(t.TempDir(), "repository"), Password: "other"}
@@ -277,30 +278,4 @@ func (n *testNode) retireAnchor(t *testing.T, repo *rig.Repo, key *rig.Key, anch
 	}
 	id := rig.Must[signing.Hash](t)(signing.ParseHash(anchor))
 	n.eventually(t, "the deletion of the anchor commit", func() bool { return !rig.Must[bool](t)(m.objects.Has(id)) })
-}
-
-// TestRestoreChoosesBackup checks which backup a restore request selects.
-func TestRestoreChoosesBackup(t *testing.T) {
-	at := time.Date(2026, 12, 21, 3, 0, 30, 0, time.UTC)
-	saved := func(id, cluster, node string, hours int) archive.Snapshot {
-		return archive.Snapshot{ID: id, Source: archive.Source{Cluster: cluster, Deployment: "cluster", Volume: node}, At: at.Add(time.Duration(hours) * time.Hour)}
-	}
-	all := []archive.Snapshot{saved("a0", "a", "n1", 0), saved("b0", "b", "n2", 0), saved("a1", "a", "n1", 1), saved("a2", "a", "n2", 2), saved("b3", "b", "n2", 3)}
-	for name, c := range map[string]struct {
-		node    string
-		request rpc.RestoreRequest
-		want    string
-	}{
-		"the newest":             {"n1", rpc.RestoreRequest{}, "a1"},
-		"of that minute":         {"n1", rpc.RestoreRequest{Before: at.Truncate(time.Minute)}, "a0"},
-		"the one that was shown": {"n1", rpc.RestoreRequest{Backup: "a0"}, "a0"},
-		"of one cluster":         {"n2", rpc.RestoreRequest{Cluster: "a"}, "a2"},
-		"of several clusters":    {"n2", rpc.RestoreRequest{}, "choose one with --cluster a or b"},
-		"it is gone":             {"n1", rpc.RestoreRequest{Backup: "a9"}, "no longer exists: run the command again"},
-	} {
-		got, err := chooseState(all, c.node, &c.request)
-		if err == nil && got.ID != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %s, %v, want %s", name, got.ID, err, c.want)
-		}
-	}
 }

@@ -1,11 +1,8 @@
 package node
 
 import (
-	"context"
 	"crypto/rand"
-	"fmt"
 
-	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 )
@@ -14,8 +11,8 @@ import (
 func (m *member) openCertificates() {
 	m.certificates = certstore.New(certstore.Deps{
 		Node: m.info.Node, Socket: m.config.Edge.Socket, Serve: m.machine.Certificates, State: m.state, ViewChanged: m.verifier.Changed, Open: m.identity.Open,
-		Recipients: m.ingressKeys, UserCertificate: m.userCertificate, PasswordFile: m.passwordFile,
-		Secret: m.ingressSecret, Propose: m.raftLog.Propose, ReadIndex: m.raftLog.ReadIndex, ReadTimeout: certstore.DefaultReadTimeout,
+		Recipients: m.ingressKeys, UserCertificate: m.secrets.UserCertificate, PasswordFile: m.secrets.PasswordFile,
+		Secret: m.secrets.IngressSecret, Propose: m.raftLog.Propose, ReadIndex: m.raftLog.ReadIndex, ReadTimeout: certstore.DefaultReadTimeout,
 		Random: func(b []byte) error { _, err := rand.Read(b); return err },
 		Clock:  m.clock, Jitter: m.machine.Random, Logger: m.logger.With("component", "certificates"),
 	})
@@ -39,21 +36,4 @@ func (m *member) ingressKeys() map[string]string {
 // isIngress reports whether the view makes the named node an ingress node.
 func isIngress(view *verified.View, name string) bool {
 	return view != nil && view.Cluster.IngressNode(name)
-}
-
-// ingressSecret returns the plaintext of a secret in the ingress or oidc section of cluster.yaml. It refuses to
-// return any other secret, because the edge must not have access to the others.
-func (m *member) ingressSecret(ctx context.Context, secret string) ([]byte, error) {
-	field := ""
-	if view := m.verifier.View(); isIngress(view, m.info.Node) {
-		field = view.Cluster.Ingress.Secrets()[secret]
-	}
-	if field == "" {
-		return nil, fmt.Errorf("%w: the edge process may read only the secrets in the ingress and oidc sections of cluster.yaml, and only on an ingress node", rpc.ErrForbidden)
-	}
-	value, err := secretResolver{m.config.SecretFiles, m.units}.Secret(ctx, secret)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", field, err)
-	}
-	return value, nil
 }

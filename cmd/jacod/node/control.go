@@ -44,7 +44,7 @@ func (a *controlService) status(query liveness.StatusQuery) *status.Status {
 	input.Soft.FromLeader = m.queryLeader(leader, query)
 	input.Soft.AddressChange = m.addressChange.Load()
 	a.addProblems(&input.Soft)
-	input.Soft.Undecryptable = m.undecryptable.fields(m, snapshot, view)
+	input.Soft.Undecryptable = m.secrets.Undecryptable(snapshot, view)
 	if syncer := m.syncer.Load(); syncer != nil {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
@@ -147,4 +147,9 @@ func (a *controlService) Audit(ctx context.Context, filter cluster.AuditFilter, 
 		case <-changed:
 		}
 	}
+}
+
+// BackupKeys implements rpc.Member.
+func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
+	return a.member.secrets.BackupKeys(ctx, operator)
 }

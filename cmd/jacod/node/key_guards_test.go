@@ -9,6 +9,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 	"github.com/jaco-sh/jaco/tests/harness/stage"
 )
@@ -59,7 +60,7 @@ func TestNodeKeepsBackupSecretsFromRegistries(t *testing.T) {
 
 	m := n.daemon.member.Load()
 	for name, encrypted := range map[string]string{"password": password, "credential": credential} {
-		if _, err := m.units.Decrypt(t.Context(), encrypted); !errors.Is(err, errBackupSecretReused) {
+		if _, err := m.secrets.Units.Decrypt(t.Context(), encrypted); !errors.Is(err, secrets.ErrBackupSecretReused) {
 			t.Errorf("the target's %s as a registry password: error %v, want a refusal", name, err)
 		}
 	}
@@ -90,7 +91,7 @@ func TestNoStateBackupWhileSecretRotationIsDue(t *testing.T) {
 	}
 
 	worker.start(t)
-	voter.eventually(t, "the new secret", func() bool { return secretGeneration(m.state.Read()) == 2 })
+	voter.eventually(t, "the new secret", func() bool { return m.state.Read().Meta().Keys.Secret.Generation == 2 })
 	if err := save(); !keeper.Complete() || err != nil {
 		t.Errorf("after the rotation: backups are scheduled: %v, and saving returns %v", keeper.Complete(), err)
 	}

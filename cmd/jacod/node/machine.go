@@ -17,6 +17,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
@@ -47,9 +48,9 @@ type Machine struct {
 	// disconnects.
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	// Archive returns the store for backups.
-	Archive func(ArchiveConfig) agent.Archive
+	Archive func(backupstore.Config) agent.Archive
 	// Repositories returns the reader for `jaco bootstrap restore`, with its caches in a directory.
-	Repositories func(directory string) RepositoryReader
+	Repositories func(directory string) backupstore.Reader
 	// Memory returns a file store at path that is kept in memory and never written to disk.
 	Memory func(path string) agent.LineFiles
 	// Routes lists the host routes that overlap a prefix, except JACO's own.
@@ -91,8 +92,8 @@ func ThisMachine() Machine {
 		Engine:       func(address, cluster string) (Engine, error) { return docker.New(address, cluster) },
 		Edge:         edgefeed.Dial,
 		Certificates: rpc.ServeStorage,
-		Archive:      newArchiver,
-		Repositories: newRepositoryReader,
+		Archive:      backupstore.NewForAgent,
+		Repositories: backupstore.NewReader,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
 		Reserve:      func(directory string) resources.Reserve { return datadir.Reserve{Directory: directory} },
 		Random:       rand.Float64,

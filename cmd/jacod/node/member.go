@@ -33,6 +33,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/fence"
@@ -41,6 +42,7 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/scheduler"
@@ -72,16 +74,14 @@ type member struct {
 	usage     *logs.UsageRecord // resource usage of this node's replicas and routes
 	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
 	// certificates serves the certificate storage to the edge.
-	certificates  *certstore.Store
-	units         *unitKeys
-	checkpoints   *checkpoints
-	undecryptable undecryptableValues
-	secrets       *clusterSecrets
-	control       *rpc.Listener
-	peers         *rpc.Peers
-	operator      *rpc.Server // the local socket's server; its read-only part is also served remotely
-	machine       Machine
-	findings      *atomic.Pointer[string] // points to Node.findings
+	certificates *certstore.Store
+	checkpoints  *checkpoints
+	secrets      *secrets.Keeper
+	control      *rpc.Listener
+	peers        *rpc.Peers
+	operator     *rpc.Server // the local socket's server; its read-only part is also served remotely
+	machine      Machine
+	findings     *atomic.Pointer[string] // points to Node.findings
 
 	metricsSources metrics.Sources
 	metricsProblem atomic.Pointer[string] // why the metrics listener cannot start; nil or "" if there is no problem
@@ -150,8 +150,6 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		State:     func() *cluster.Snapshot { return m.state.Read() },
 		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
 	})
-	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
-	m.secrets = newClusterSecrets(m)
 	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
@@ -203,6 +201,10 @@ func (m *member) openServices() {
 		Node: m.info.Node, State: m.state, Consensus: m.consensus, Peers: m.peers, Leading: func() bool { return m.term.Load() != nil },
 		Permit: m.permit, OwnReadIndex: peerLogService{m}.ReadIndex, Clock: m.clock, Random: m.machine.Random, Logger: m.logger,
 	}}
+	m.secrets = secrets.New(secrets.Deps{
+		Node: m.info.Node, Files: m.config.SecretFiles, State: m.state, Objects: m.objects, Verifier: m.verifier, Identity: m.identity,
+		Peers: m.peers, RaftLog: m.raftLog, Clock: m.clock, Logger: m.logger,
+	})
 }
 
 func (m *member) openConsensus(directory string) (err error) {
@@ -242,8 +244,8 @@ func (m *member) openAgent() (err error) {
 	digests, _ := m.engine.(engine.Digests)
 	m.agent, err = agent.New(agent.Deps{
 		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
-		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
-		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
+		Keys: m.secrets.Units, SecretFiles: m.machine.Memory(m.runtimeDirectory("secrets")), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
+		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
 		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
 		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir}, ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
@@ -370,4 +372,18 @@ func newReserveKeeper(m *member) *resources.ReserveKeeper {
 		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
 	}
 	return resources.NewReserveKeeper(deps)
+}
+
+// runtimeDirectory returns this node's directory for one kind of file that must not reach the disk. It
+// is next to the socket, which is normally on the tmpfs at /run.
+func (m *member) runtimeDirectory(kind string) string {
+	return filepath.Join(filepath.Dir(m.config.Socket), kind, m.info.Cluster+"."+m.info.Node)
+}
+
+func (m *member) archiveConfig() backupstore.Config {
+	return backupstore.Config{
+		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
+		Secrets: m.secrets, Isolated: m.secrets.Isolated, AskVoters: m.secrets.AskVotersForBackups,
+		Records: func() []cluster.Backup { return m.guard.read().Backups() },
+	}
 }

@@ -243,7 +243,7 @@ func (d *Node) prepareBootstrap(ctx context.Context) (port net.Listener, notes [
 func (d *Node) attach(m *member) {
 	d.member.Store(m)
 	answers := &controlService{member: m}
-	d.control.Attach(answers, answers, admissionService{m}, answers)
+	d.control.Attach(answers, answers, admissionService{m}, m.secrets)
 }
 
 // Status returns the data for `jaco status`, or nil if the node belongs to no cluster.

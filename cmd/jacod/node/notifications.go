@@ -2,13 +2,8 @@ package node
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"os"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster/notify"
-	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -17,7 +12,7 @@ func (t *term) sendNotifications(ctx context.Context) error {
 	m := t.member
 	return notify.New(notify.Config{
 		State: m.state, Views: m.verifier, Status: (&controlService{member: m}).Status, Record: m.raftLog.RecordAsLeader, Content: m.contentAtTip,
-		Secrets: secretResolver{m.config.SecretFiles, m.units}, Transport: notify.NewTransport(), Now: m.clock,
+		Secrets: m.secrets, Transport: notify.NewTransport(), Now: m.clock,
 		Logger: m.logger.With("component", "notify"),
 	}).Run(ctx)
 }
@@ -40,46 +35,4 @@ func contentOf(unit signing.Unit) string {
 		return unit.Waits.String()
 	}
 	return unit.Tree.String()
-}
-
-// secretResolver resolves the secrets that cluster.yaml uses for notifications and the ACME
-// account.
-type secretResolver struct {
-	files secretFiles
-	units agent.Keys
-}
-
-var _ notify.Secrets = secretResolver{}
-
-// Secret implements notify.Secrets. The secret is an encrypted value, or a name from secret_files
-// in jacod.yaml.
-func (s secretResolver) Secret(ctx context.Context, secret string) ([]byte, error) {
-	if !desired.IsEncrypted(secret) {
-		return s.files.secret(secret)
-	}
-	return s.units.Decrypt(ctx, secret)
-}
-
-// secretFiles maps secret names to the paths of files on this node.
-type secretFiles map[string]string
-
-// maxSecretFile is the maximum number of bytes read from a secret file.
-const maxSecretFile = 64 << 10
-
-// secret reads the named file on every call, so that changing a secret needs no restart.
-func (s secretFiles) secret(name string) ([]byte, error) {
-	path := s[name]
-	if path == "" {
-		return nil, fmt.Errorf("this node has no secret with that name; set secret_files.%s in its jacod.yaml", name)
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("secret_files.%s: %w", name, err)
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxSecretFile))
-	if err != nil {
-		return nil, fmt.Errorf("secret_files.%s: %w", name, err)
-	}
-	return data, nil
 }

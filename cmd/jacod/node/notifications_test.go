@@ -26,29 +26,6 @@ import (
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
-// TestSecretFiles checks that a secret is read on every use, and that the error for a missing
-// secret names the setting.
-func TestSecretFiles(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "token")
-	secrets := secretFiles{"forge-token": path, "none": path + "-none"}
-	for _, want := range []string{"first\n", "second\n"} {
-		check(t, os.WriteFile(path, []byte(want), 0o600))
-		got, err := secrets.secret("forge-token")
-		if err != nil || string(got) != want {
-			t.Errorf("read %q, %v, want %q", got, err, want)
-		}
-	}
-	check(t, os.WriteFile(path, make([]byte, maxSecretFile+1), 0o600))
-	if got, err := secrets.secret("forge-token"); err != nil || len(got) != maxSecretFile {
-		t.Errorf("reading an endless file returned %d bytes, %v", len(got), err)
-	}
-	for name, want := range map[string]string{"other": "set secret_files.other in its jacod.yaml", "none": "secret_files.none: open"} {
-		if _, err := secrets.secret(name); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", name, err, want)
-		}
-	}
-}
-
 // TestContentOf checks that pending content keeps its hash when it is approved.
 func TestContentOf(t *testing.T) {
 	waits := signing.Unit{Tree: signing.Hash{1}, Waits: signing.Hash{2}, Vouched: []signing.Vouch{{Path: "a"}}}

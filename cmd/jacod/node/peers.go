@@ -11,6 +11,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/gitsync"
 )
 
@@ -29,16 +31,16 @@ var (
 	_ rpc.PeerLiveness = peerService{}
 	_ rpc.PeerSync     = peerService{}
 	_ rpc.PeerData     = peerService{}
-	_ rpc.PeerSecrets  = peerService{}
 	_ rpc.PeerRecovery = peerService{}
 )
 
 // serveMembers serves the gRPC services on the control port.
 func (m *member) serveMembers(ctx context.Context) error {
 	n, d := peerService{m}, admissionService{m}
+	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: peerLogService{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Grants: newGrantService(m), Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: n, Data: n, Secrets: grants, Grants: grants, Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 

@@ -60,9 +60,9 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 // planKey describes the decryption key of a unit. A node that is not a voter knows only the current
 // recipient.
 func (a *controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
-	private, err := a.member.deriveUnitKey(unit)
+	private, err := a.member.secrets.DeriveUnitKey(unit)
 	if err != nil {
-		recipient, err := a.Recipient(ctx, unit)
+		recipient, err := a.member.secrets.Recipient(ctx, unit)
 		meta := a.member.state.Read().Meta()
 		return preview.Key{Recipient: recipient, EarlierUnknown: meta != nil && meta.Keys.Secret.OldValid}, err
 	}

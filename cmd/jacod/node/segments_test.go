@@ -53,7 +53,7 @@ func (n *testNode) saveState(t *testing.T, to archive.Place) (saved archive.Snap
 	m := n.daemon.member.Load()
 	err = stateKeeper{m}.Save(t.Context(), func(directory string, gaps int) (err error) {
 		source := archive.Source{Cluster: m.info.Cluster, Deployment: cluster.StateBackup, Volume: m.info.Node}
-		saved, err = archive.New(thisProgram, t.TempDir(), archive.Config{}).Save(t.Context(), to, source, archive.Input{Directory: directory, Labels: archive.Labels{Gaps: gaps}})
+		saved, err = archive.New("/proc/self/exe", t.TempDir(), archive.Config{}).Save(t.Context(), to, source, archive.Input{Directory: directory, Labels: archive.Labels{Gaps: gaps}})
 		return err
 	})
 	return saved, err

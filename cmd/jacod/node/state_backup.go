@@ -14,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
@@ -272,4 +273,17 @@ func checkState(directory string, about savedState, clock func() time.Time) erro
 		return err
 	}
 	return cluster.CheckHistory(store, segments, about.Absent...)
+}
+
+// errSecretRotationDue is returned instead of a backup of the cluster's state that would store new
+// keys under a backup password that is about to be replaced.
+var errSecretRotationDue = errors.New("backups of the cluster state are paused until the key rotation has finished; see `jaco status keys`")
+
+// checkNoSecretRotationDue returns errSecretRotationDue between the commit that requests a new
+// cluster secret and the creation of that secret.
+func (m *member) checkNoSecretRotationDue(s *cluster.Snapshot) error {
+	if verified.SecretRotationDue(s, m.verifier.View()) {
+		return errSecretRotationDue
+	}
+	return nil
 }

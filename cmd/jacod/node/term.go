@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 )
 
 const (
@@ -36,7 +37,7 @@ type term struct {
 	tick       chan struct{}       // ticks with this node's own heartbeat, about once a second
 	assessing  chan struct{}       // semaphore held while a liveness assessment runs and writes its results
 	departures liveness.Departures // used only by the reconciler
-	stale      staleFinder         // used only by the reconciler
+	stale      secrets.StaleFinder // used only by the reconciler
 
 	done <-chan struct{} // closed when the term ends
 

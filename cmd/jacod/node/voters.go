@@ -2,13 +2,11 @@ package node
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
-	"github.com/jaco-sh/jaco/cluster/identity"
 )
 
 // reconcileStep makes at most one membership change, and reports whether another may be due.
@@ -29,12 +27,12 @@ func (t *term) reconcileStep(ctx context.Context) (again bool, err error) {
 	if found {
 		return true, t.applyChange(ctx, servers, change)
 	}
-	if err := t.encryptToVoters(ctx, consensus.Voters(servers)); err != nil {
+	if err := m.secrets.EncryptToVoters(ctx, consensus.Voters(servers)); err != nil {
 		return false, err
 	}
 	name, found := members.Dismissed(servers)
 	if !found {
-		return t.rotateKeys(ctx, consensus.Voters(servers))
+		return m.secrets.RotateKeys(ctx, &t.stale, consensus.Voters(servers))
 	}
 	err = m.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: "marked as removed in cluster.yaml at commit " + view.Commit.Short()})
 	if err != nil {
@@ -50,7 +48,7 @@ func (t *term) reconcileStep(ctx context.Context) (again bool, err error) {
 func (t *term) applyChange(ctx context.Context, servers []consensus.Server, change consensus.Change) error {
 	m := t.member
 	if change.Kind == consensus.ChangePromote {
-		if err := t.encryptToVoters(ctx, append(consensus.Voters(servers), change.Node)); err != nil {
+		if err := m.secrets.EncryptToVoters(ctx, append(consensus.Voters(servers), change.Node)); err != nil {
 			return err
 		}
 	}
@@ -64,30 +62,6 @@ func (t *term) applyChange(ctx context.Context, servers []consensus.Server, chan
 	return m.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: []cluster.Event{{
 		Type: cluster.EventVoters, Node: change.Node, Message: change.String(),
 	}}})
-}
-
-// encryptToVoters re-encrypts the voters' secrets to exactly the given voters. In a cluster from an
-// older version that has no cluster secret, it also creates that secret. The secret cannot be
-// created twice, because the leader has applied all earlier entries and a deposed leader cannot
-// commit.
-func (t *term) encryptToVoters(ctx context.Context, voters []string) error {
-	m, snapshot := t.member, t.member.state.Read()
-	recipients := identity.SealKeys(snapshot, voters)
-	items, err := m.identity.Reseal(snapshot.SealedItems(), recipients)
-	if err != nil {
-		return fmt.Errorf("encrypt the cluster's secrets to the voters %v: %w", voters, err)
-	}
-	if len(recipients) > 0 && identity.LacksUnitSecret(snapshot) {
-		item, err := identity.SealUnitSecret(rand.Reader, recipients)
-		if err != nil {
-			return err
-		}
-		items = append(items, item)
-	}
-	if len(items) == 0 {
-		return nil
-	}
-	return m.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: items})
 }
 
 // removeFromRaft removes a node from the raft configuration after the node has lost its log. If the

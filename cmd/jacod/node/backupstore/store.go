@@ -1,4 +1,7 @@
-package node
+// Package backupstore stores and reads backups for the agent. It finds the repositories of a volume in
+// a backup target, opens them with the right passwords, and asks a voter for the repositories that this
+// node may not open. Package agent/archive does the work inside one repository.
+package backupstore
 
 import (
 	"cmp"
@@ -21,12 +24,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// ArchiveConfig holds the node's settings and callbacks for the agent's backup store
+// Config holds the node's settings and callbacks for the agent's backup store
 // (agent.Archive).
-type ArchiveConfig struct {
+type Config struct {
 	Cluster   string // the cluster's ID
 	Directory string // holds the local caches of backup repositories
-	Secrets   BackupSecrets
+	Secrets   Secrets
 	// Isolated reports whether each deployment has its own backup repositories.
 	Isolated func() bool
 	// AskVoters sends a request to a voter, and writes the result to w.
@@ -35,33 +38,10 @@ type ArchiveConfig struct {
 	Records func() []cluster.Backup
 }
 
-// BackupSecrets provides the secrets of backup targets. Its methods may call other nodes.
-type BackupSecrets interface {
-	agent.ClusterSecrets
-	// TargetPasswords returns a target's passwords, starting with the current one. On a non-voter it
-	// returns errVotersOnly.
-	TargetPasswords(ctx context.Context, t *desired.BackupTarget) ([]string, error)
-	// RepositoryPasswords returns the passwords of a deployment's backup repositories, starting
-	// with the current password.
-	//
-	// A non-voter returns errVotersOnly for a deployment whose passwords it is not granted. For
-	// other deployments it prefers its cache. If refresh is true, it asks the voters first, and
-	// uses the cache only if that fails.
-	RepositoryPasswords(ctx context.Context, t *desired.BackupTarget, deployment string, refresh bool) ([]string, error)
-}
-
-func (m *member) archiveConfig() ArchiveConfig {
-	return ArchiveConfig{
-		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
-		Secrets: m.secrets, Isolated: m.isolatesSecrets, AskVoters: m.askVotersForBackups,
-		Records: func() []cluster.Backup { return m.guard.read().Backups() },
-	}
-}
-
-// archiver adapts archive.Client to agent.Archive. It finds the repositories of a volume and gets
+// Store adapts archive.Client to agent.Archive. It finds the repositories of a volume and gets
 // their secrets.
-type archiver struct {
-	ArchiveConfig
+type Store struct {
+	Config
 	client *archive.Client
 	fstab  string
 
@@ -69,24 +49,25 @@ type archiver struct {
 	maintained map[string]time.Time
 }
 
-var _ agent.Archive = (*archiver)(nil)
+var _ agent.Archive = (*Store)(nil)
 
-// newArchiver returns an archive that runs each operation in a child process of this program.
-func newArchiver(config ArchiveConfig) agent.Archive {
+// NewForAgent is like New, but first deletes the caches of interrupted restores.
+func NewForAgent(config Config) agent.Archive {
 	_ = os.RemoveAll(filepath.Join(config.Directory, "restore")) // left by an earlier process
-	return buildArchiver(config)
+	return New(config)
 }
 
-func buildArchiver(config ArchiveConfig) *archiver {
+// New returns a Store that runs each operation in a child process of this program.
+func New(config Config) *Store {
 	client := archive.New(thisProgram, config.Directory, archive.Config{})
-	return &archiver{ArchiveConfig: config, client: client, fstab: "/etc/fstab", maintained: map[string]time.Time{}}
+	return &Store{Config: config, client: client, fstab: "/etc/fstab", maintained: map[string]time.Time{}}
 }
 
 // thisProgram is the running executable, even if its file has been replaced.
 const thisProgram = "/proc/self/exe"
 
 // Save implements agent.Archive.
-func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from agent.Contents) (agent.BackupInfo, error) {
+func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of agent.DataName, from agent.Contents) (agent.BackupInfo, error) {
 	// If from.At is set, containers are paused during this save. The save must then use the cached
 	// passwords: it must not wait for a voter, and must write to the same repository as the draft
 	// that preceded it.
@@ -97,12 +78,12 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 	if err != nil {
 		return agent.BackupInfo{}, err
 	}
-	place := r.top
+	place := r.Top
 	switch {
-	case len(r.own) > 0:
-		place = r.own[0]
+	case len(r.Own) > 0:
+		place = r.Own[0]
 	case r.holds(sharedRepository):
-		place.Password = r.targetPasswords[0]
+		place.Password = r.TargetPasswords[0]
 	default:
 		return agent.BackupInfo{}, fmt.Errorf("target %s: this node does not hold the live copy of %s, so it has no password for its backups", to.Name, of)
 	}
@@ -121,7 +102,7 @@ func (a *archiver) Save(ctx context.Context, to *desired.BackupTarget, of agent.
 }
 
 // List implements agent.Archive.
-func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.BackupInfo, error) {
+func (a *Store) List(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.BackupInfo, error) {
 	r, err := a.locate(ctx, at, of, true)
 	if err != nil {
 		return nil, err
@@ -136,8 +117,8 @@ func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.
 	for i := range all {
 		out = append(out, savedData(&all[i]))
 	}
-	if errors.Is(err, archive.ErrUnreachable) && r.top.Path != "" {
-		if _, probed := a.client.Folders(ctx, r.top, "cluster"); errors.Is(probed, archive.ErrNoRepository) {
+	if errors.Is(err, archive.ErrUnreachable) && r.Top.Path != "" {
+		if _, probed := a.client.Folders(ctx, r.Top, "cluster"); errors.Is(probed, archive.ErrNoRepository) {
 			err = markedError{err, agent.ErrTargetUnused}
 		}
 	}
@@ -153,7 +134,7 @@ func (a *archiver) List(ctx context.Context, at *desired.BackupTarget, of agent.
 }
 
 // Locked implements agent.Archive.
-func (a *archiver) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.LockedRepository, error) {
+func (a *Store) Locked(ctx context.Context, at *desired.BackupTarget, of agent.DataName) ([]agent.LockedRepository, error) {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return nil, err
@@ -163,7 +144,7 @@ func (a *archiver) Locked(ctx context.Context, at *desired.BackupTarget, of agen
 }
 
 // find parses the ID of a backup, and returns the repositories of the backup's volume.
-func (a *archiver) find(ctx context.Context, at *desired.BackupTarget, text string) (*repositories, backupID, error) {
+func (a *Store) find(ctx context.Context, at *desired.BackupTarget, text string) (*Repositories, backupID, error) {
 	id, err := parseBackupID(text)
 	if err != nil {
 		return nil, id, err
@@ -173,7 +154,7 @@ func (a *archiver) find(ctx context.Context, at *desired.BackupTarget, text stri
 }
 
 // Restore implements agent.Archive.
-func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text string, to agent.Destination) error {
+func (a *Store) Restore(ctx context.Context, at *desired.BackupTarget, text string, to agent.Destination) error {
 	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
@@ -201,13 +182,13 @@ func (a *archiver) Restore(ctx context.Context, at *desired.BackupTarget, text s
 
 // Compare implements agent.Archive. It needs the repository's password, which a node has for the
 // backup that it has just made.
-func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, text, directory string) error {
+func (a *Store) Compare(ctx context.Context, at *desired.BackupTarget, text, directory string) error {
 	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
 	}
 	if !r.holds(id.repository) {
-		return fmt.Errorf("target %s: compare with backup %s: %w", at.Name, id, errVotersOnly)
+		return fmt.Errorf("target %s: compare with backup %s: %w", at.Name, id, ErrVotersOnly)
 	}
 	return targetError(at, r.open(ctx, a.client, id.repository, func(place archive.Place) error {
 		return a.client.Compare(ctx, place, id.snapshot, directory)
@@ -215,7 +196,7 @@ func (a *archiver) Compare(ctx context.Context, at *desired.BackupTarget, text, 
 }
 
 // SetVerification implements agent.Archive.
-func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget, text string, v cluster.Verification) error {
+func (a *Store) SetVerification(ctx context.Context, at *desired.BackupTarget, text string, v cluster.Verification) error {
 	r, id, err := a.find(ctx, at, text)
 	if err != nil {
 		return err
@@ -229,7 +210,7 @@ func (a *archiver) SetVerification(ctx context.Context, at *desired.BackupTarget
 }
 
 // Remove implements agent.Archive.
-func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, of agent.DataName, ids []string) error {
+func (a *Store) Remove(ctx context.Context, at *desired.BackupTarget, of agent.DataName, ids []string) error {
 	r, err := a.locate(ctx, at, of, false)
 	if err != nil {
 		return err
@@ -260,7 +241,7 @@ func (a *archiver) Remove(ctx context.Context, at *desired.BackupTarget, of agen
 // those repositories. The newest repository is always maintained. An older repository with no
 // backups to delete is maintained at most once per idleMaintenanceInterval, and its errors are
 // ignored here, because List reports them.
-func (a *archiver) removeLocal(ctx context.Context, r *repositories, keys []string, ids []backupID) error {
+func (a *Store) removeLocal(ctx context.Context, r *Repositories, keys []string, ids []backupID) error {
 	var failed error
 	for _, key := range keys {
 		var snapshots []string
@@ -286,7 +267,7 @@ func (a *archiver) removeLocal(ctx context.Context, r *repositories, keys []stri
 const idleMaintenanceInterval = time.Hour
 
 // maintenanceDue returns true at most once per idleMaintenanceInterval for each target and key.
-func (a *archiver) maintenanceDue(t *desired.BackupTarget, key string) bool {
+func (a *Store) maintenanceDue(t *desired.BackupTarget, key string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.maintained, func(_ string, at time.Time) bool { return time.Since(at) >= idleMaintenanceInterval })

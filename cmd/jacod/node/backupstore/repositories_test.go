@@ -1,9 +1,6 @@
 //go:build !race
 
-// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
-// them without it, and selects them by the prefix TestArchive.
-
-package node
+package backupstore
 
 import (
 	"context"
@@ -23,8 +20,11 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
+// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
+// them without it, and selects them by the prefix TestArchive.
+
 // testTargetKeys is shared by all tests, because stretching a password is slow.
-var testTargetKeys backupTargetKeys
+var testTargetKeys TargetKeys
 
 // fixtureSecrets are the secrets of a voter or, if runs is set, of a non-voter that runs that
 // deployment.
@@ -39,30 +39,30 @@ func (fixtureSecrets) Decrypt(_ context.Context, encrypted string) ([]byte, erro
 
 func (s fixtureSecrets) TargetPasswords(context.Context, *desired.BackupTarget) ([]string, error) {
 	if s.runs != "" {
-		return nil, errVotersOnly
+		return nil, ErrVotersOnly
 	}
 	return s.f.passwords, nil
 }
 
 func (s fixtureSecrets) RepositoryPasswords(_ context.Context, _ *desired.BackupTarget, deployment string, _ bool) ([]string, error) {
 	if s.runs != "" && s.runs != deployment {
-		return nil, errVotersOnly
+		return nil, ErrVotersOnly
 	}
-	return testTargetKeys.repositoryPasswords(s.f.passwords, deployment)
+	return testTargetKeys.RepositoryPasswords(s.f.passwords, deployment)
 }
 
-// worker returns the archiver of a non-voter, for which the fixture's own archiver is the voter.
-func (f *archiveFixture) worker(runs string) *archiver {
-	config := f.ArchiveConfig
+// worker returns the store of a non-voter, for which the fixture's own store is the voter.
+func (f *archiveFixture) worker(runs string) *Store {
+	config := f.Config
 	config.Directory, config.Secrets = f.t.TempDir(), fixtureSecrets{f, runs}
 	config.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
-		return f.serve(ctx, f.target, verified.BackupGrant{}, request, w)
+		return f.Serve(ctx, f.target, verified.BackupGrant{}, request, w)
 	}
-	return buildArchiver(config)
+	return New(config)
 }
 
 // saveFile backs up a directory with one file, and records the backup as the agent does.
-func (f *archiveFixture) saveFile(a *archiver, name agent.DataName, content string) agent.BackupInfo {
+func (f *archiveFixture) saveFile(a *Store, name agent.DataName, content string) agent.BackupInfo {
 	f.t.Helper()
 	directory := f.t.TempDir()
 	f.must(os.WriteFile(filepath.Join(directory, "file"), []byte(content), 0o600))
@@ -72,7 +72,7 @@ func (f *archiveFixture) saveFile(a *archiver, name agent.DataName, content stri
 	return saved
 }
 
-func (f *archiveFixture) wantFile(a *archiver, saved agent.BackupInfo, want string) {
+func (f *archiveFixture) wantFile(a *Store, saved agent.BackupInfo, want string) {
 	f.t.Helper()
 	directory := f.t.TempDir()
 	f.must(a.Restore(f.t.Context(), f.target, saved.ID, agent.Destination{Directory: directory}))
@@ -81,7 +81,7 @@ func (f *archiveFixture) wantFile(a *archiver, saved agent.BackupInfo, want stri
 	}
 }
 
-func (f *archiveFixture) wantListed(a *archiver, name agent.DataName, want ...agent.BackupInfo) []agent.BackupInfo {
+func (f *archiveFixture) wantListed(a *Store, name agent.DataName, want ...agent.BackupInfo) []agent.BackupInfo {
 	f.t.Helper()
 	listed, err := a.List(f.t.Context(), f.target, name)
 	if f.must(err); !slices.EqualFunc(listed, want, func(a, b agent.BackupInfo) bool { return a.ID == b.ID }) {
@@ -96,7 +96,7 @@ func TestArchiveRepositorySequence(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
-	shared := f.saveFile(f.archiver, archivedVolume, "shared")
+	shared := f.saveFile(f.Store, archivedVolume, "shared")
 	f.isolated = true
 	worker := f.worker("shop")
 	first := f.saveFile(worker, archivedVolume, "first password")
@@ -106,7 +106,7 @@ func TestArchiveRepositorySequence(t *testing.T) {
 	if shared.Folder != "" || first.Folder == "" || first.Folder == second.Folder || second.Repository != shared.Repository {
 		t.Errorf("saved %+v, %+v and %+v; want three repositories in one target", shared, first, second)
 	}
-	stolen, err := testTargetKeys.repositoryPasswords([]string{"first"}, "shop")
+	stolen, err := testTargetKeys.RepositoryPasswords([]string{"first"}, "shop")
 	f.must(err)
 	for _, folder := range []string{"", second.Folder} {
 		place := archive.Place{Path: f.target.Path, Folder: folder, Password: stolen[0]}
@@ -119,10 +119,10 @@ func TestArchiveRepositorySequence(t *testing.T) {
 		t.Errorf("the shared backup has verification %q", listed[0].Verification)
 	}
 	f.wantFile(worker, shared, "shared")
-	f.wantFile(f.archiver, shared, "shared")
+	f.wantFile(f.Store, shared, "shared")
 	f.wantFile(worker, first, "first password")
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{shared.ID, first.ID}))
-	f.wantListed(f.archiver, archivedVolume, second)
+	f.wantListed(f.Store, archivedVolume, second)
 }
 
 func TestArchiveAsWitness(t *testing.T) {
@@ -134,7 +134,7 @@ func TestArchiveAsWitness(t *testing.T) {
 	saved, err := f.Save(t.Context(), f.target, archivedVolume, agent.Contents{Stream: strings.NewReader("dump"), Pending: true})
 	f.must(err)
 	for _, want := range []cluster.Verification{cluster.VerificationPending, cluster.NotVerified} {
-		if got := f.wantListed(f.archiver, archivedVolume, saved)[0].Verification; got != want {
+		if got := f.wantListed(f.Store, archivedVolume, saved)[0].Verification; got != want {
 			t.Errorf("verification %q, want %q", got, want)
 		}
 		f.must(f.SetVerification(t.Context(), f.target, saved.ID, cluster.NotVerified))
@@ -154,7 +154,7 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 	f := newArchiveFixture(t)
 	f.isolated = false
 	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
-	secret := f.saveFile(f.archiver, state, "the CA's key")
+	secret := f.saveFile(f.Store, state, "the CA's key")
 	f.isolated = true
 	worker := f.worker("shop")
 	id, err := parseBackupID(secret.ID)
@@ -165,15 +165,15 @@ func TestArchiveVoterServesOneVolume(t *testing.T) {
 		t.Errorf("restore the state as a backup of shop: error %v, want ErrNotFound", err)
 	}
 	request := &rpc.BackupRequest{Action: rpc.BackupReadFiles, Series: verified.BackupSeries{Target: "nas", Name: archivedVolume}, IDs: []string{secret.ID}}
-	if err := f.serve(t.Context(), f.target, verified.BackupGrant{}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+	if err := f.Serve(t.Context(), f.target, verified.BackupGrant{}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("read the state in a request for shop: error %v, want ErrNotFound", err)
 	}
 	request.Series.Name = state
-	if err := f.serve(t.Context(), f.target, verified.BackupGrant{DockerName: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
+	if err := f.Serve(t.Context(), f.target, verified.BackupGrant{DockerName: "jaco_shop_data"}, request, io.Discard); !errors.Is(err, rpc.ErrNotFound) {
 		t.Errorf("read a backup of another engine volume: error %v, want ErrNotFound", err)
 	}
 	f.must(worker.Remove(t.Context(), f.target, archivedVolume, []string{id.String()}))
-	f.wantListed(f.archiver, state, secret)
+	f.wantListed(f.Store, state, secret)
 }
 
 // TestArchiveOtherDeploymentThroughVoter restores a dump of a deployment that the node does not
@@ -200,12 +200,12 @@ func TestArchiveListWithoutOlderRepository(t *testing.T) {
 	t.Parallel()
 	f := newArchiveFixture(t)
 	f.isolated = false
-	f.saveFile(f.archiver, archivedVolume, "shared")
+	f.saveFile(f.Store, archivedVolume, "shared")
 	f.isolated = true
 	worker := f.worker("shop")
 	saved := f.saveFile(worker, archivedVolume, "new")
 	worker.AskVoters = func(ctx context.Context, request *rpc.BackupRequest, w io.Writer) error {
-		return f.serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, verified.BackupGrant{}, request, w)
+		return f.Serve(ctx, &desired.BackupTarget{Name: "nas", Path: t.TempDir()}, verified.BackupGrant{}, request, w)
 	}
 	listed, err := worker.List(t.Context(), f.target, archivedVolume)
 	if len(listed) != 1 || listed[0].ID != saved.ID || !errors.Is(err, agent.ErrListIncomplete) || !errors.Is(err, agent.ErrTargetUnavailable) {
@@ -240,10 +240,10 @@ func TestArchiveStateRepositories(t *testing.T) {
 	f := newArchiveFixture(t)
 	state := agent.DataName{Deployment: cluster.StateBackup, Volume: "n1"}
 	f.isolated = false
-	f.saveFile(f.archiver, state, "shared")
+	f.saveFile(f.Store, state, "shared")
 	f.isolated = true
-	f.saveFile(f.archiver, state, "isolated")
-	r, err := stateRepositories(&desired.BackupTarget{Path: f.target.Path, Password: "first"})
+	f.saveFile(f.Store, state, "isolated")
+	r, err := StateRepositories(&desired.BackupTarget{Path: f.target.Path, Password: "first"})
 	f.must(err)
 	if all, err := r.list(t.Context(), f.client, r.keys()); len(all) != 2 || err != nil {
 		t.Errorf("listed %+v, error %v; want two backups", all, err)

@@ -1,4 +1,4 @@
-package node
+package backupstore
 
 import (
 	"bytes"
@@ -32,16 +32,16 @@ type remoteListing struct {
 // askVoter sends a voter a request about the repositories that this node cannot open. If a probe
 // shows that the target contains no such repository, askVoter returns archive.ErrNoRepository
 // without sending the request.
-func (a *archiver) askVoter(ctx context.Context, r *repositories, request rpc.BackupRequest, w io.Writer) error {
-	info, err := a.client.Probe(ctx, r.top)
+func (a *Store) askVoter(ctx context.Context, r *Repositories, request rpc.BackupRequest, w io.Writer) error {
+	info, err := a.client.Probe(ctx, r.Top)
 	if err != nil {
 		return err
 	}
-	request.Series, request.Identity, request.SharedOnly = verified.BackupSeries{Target: r.target.Name, Name: r.name}, info.Identity, len(r.own) > 0
+	request.Series, request.Identity, request.SharedOnly = verified.BackupSeries{Target: r.target.Name, Name: r.name}, info.Identity, len(r.Own) > 0
 	if info.Identity == "" || request.SharedOnly && info.Shared == "" {
 		return archive.ErrNoRepository
 	}
-	out := &trackingWriter{Writer: w}
+	out := &TrackingWriter{Writer: w}
 	err = a.AskVoters(ctx, &request, out)
 	if _, damaged := errors.AsType[*rpc.DamagedBackupError](err); damaged {
 		return markedError{err, agent.ErrBackupDamaged}
@@ -55,9 +55,9 @@ func (a *archiver) askVoter(ctx context.Context, r *repositories, request rpc.Ba
 	return nil
 }
 
-// listRemote is like repositories.list, but asks a voter to list the repositories that this node
+// listRemote is like Repositories.list, but asks a voter to list the repositories that this node
 // cannot open.
-func (a *archiver) listRemote(ctx context.Context, r *repositories) ([]archive.Snapshot, error) {
+func (a *Store) listRemote(ctx context.Context, r *Repositories) ([]archive.Snapshot, error) {
 	var data bytes.Buffer
 	if err := a.askVoter(ctx, r, rpc.BackupRequest{Action: rpc.BackupList}, &data); errors.Is(err, archive.ErrNoRepository) {
 		return nil, nil
@@ -75,7 +75,7 @@ func (a *archiver) listRemote(ctx context.Context, r *repositories) ([]archive.S
 }
 
 // restoreRemote restores a backup that a voter reads.
-func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backupID, to agent.Destination) error {
+func (a *Store) restoreRemote(ctx context.Context, r *Repositories, id backupID, to agent.Destination) error {
 	request := rpc.BackupRequest{Action: rpc.BackupReadStream, IDs: []string{id.String()}}
 	if to.Stream != nil {
 		return a.askVoter(ctx, r, request, to.Stream)
@@ -98,10 +98,10 @@ func (a *archiver) restoreRemote(ctx context.Context, r *repositories, id backup
 	return err
 }
 
-// serve runs another node's backup request on a voter. The caller has checked that the node may
-// access the volume. serve checks that each requested ID is a backup of that volume, and is covered
+// Serve runs another node's backup request on a voter. The caller has checked that the node may
+// access the volume. Serve checks that each requested ID is a backup of that volume, and is covered
 // by the grant.
-func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant verified.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
+func (a *Store) Serve(ctx context.Context, t *desired.BackupTarget, grant verified.BackupGrant, request *rpc.BackupRequest, w io.Writer) error {
 	if !a.Isolated() {
 		return fmt.Errorf("%w: this voter has not applied log format %d yet", cluster.ErrConflict, cluster.FormatRelease3)
 	}
@@ -111,7 +111,7 @@ func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant ver
 	}
 	// Check that this voter sees the same repository as the requesting node. Otherwise a voter on
 	// which the target is not mounted would report that no backups exist.
-	top := r.top
+	top := r.Top
 	top.Repository, top.Used = request.Identity, true
 	if _, err := a.client.Probe(ctx, top); err != nil {
 		return fmt.Errorf("target %s: %w", t.Name, err)
@@ -159,4 +159,17 @@ func (a *archiver) serve(ctx context.Context, t *desired.BackupTarget, grant ver
 			return a.client.SetVerification(ctx, place, ids[0].snapshot, storedVerification(request.Verification))
 		}
 	}))
+}
+
+// TrackingWriter records whether it was written to, and the error of a failed write.
+type TrackingWriter struct {
+	io.Writer
+	Used bool
+	err  error
+}
+
+func (w *TrackingWriter) Write(p []byte) (n int, err error) {
+	n, w.err = w.Writer.Write(p)
+	w.Used = true
+	return n, w.err
 }

@@ -1,4 +1,4 @@
-package node
+package secrets
 
 import (
 	"sync"
@@ -8,9 +8,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 )
 
-// undecryptableValues finds the values in cluster.yaml that the cluster cannot decrypt. A git
-// revert, for example, can bring back a value that is encrypted to a retired key. The result is
-// cached, because every status request needs it. The zero value is ready to use.
+// undecryptableValues caches the values in cluster.yaml that the cluster cannot decrypt. A git
+// revert, for example, can bring back a value that is encrypted to a retired key. Every status
+// request needs the result. The zero value is ready to use.
 type undecryptableValues struct {
 	mu     sync.Mutex // guards the fields below
 	view   *verified.View
@@ -18,21 +18,22 @@ type undecryptableValues struct {
 	found  []string
 }
 
-// fields returns the names of the cluster.yaml fields that cannot be decrypted. It returns nil on a
+// Undecryptable returns the names of the cluster.yaml fields that cannot be decrypted. It returns nil on a
 // node that is not a voter.
-func (u *undecryptableValues) fields(m *member, s *cluster.Snapshot, view *verified.View) []string {
-	item, _ := s.Sealed(cluster.SealedUnitSecret)
+func (s *Keeper) Undecryptable(snapshot *cluster.Snapshot, view *verified.View) []string {
+	u := &s.undecryptable
+	item, _ := snapshot.Sealed(cluster.SealedUnitSecret)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if view == nil || view == u.view && item.ModifyIndex == u.secret {
 		return u.found
 	}
 	u.view, u.secret, u.found = view, item.ModifyIndex, nil
-	values, err := m.encryptedValues()
+	values, err := s.encryptedValues()
 	if err != nil || len(values) == 0 {
 		return nil
 	}
-	key, err := m.identity.UnitKey(s, identity.ClusterUnit)
+	key, err := s.Identity.UnitKey(snapshot, identity.ClusterUnit)
 	if err != nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package node
+package secrets
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ func TestBackupSecretsStayInTheirSection(t *testing.T) {
 		"an older form":              encrypt("password\n"),
 	} {
 		view.GuardBackupSecrets = true
-		if err := useAsRegistryPassword(copied); !errors.Is(err, errBackupSecretReused) {
+		if err := useAsRegistryPassword(copied); !errors.Is(err, ErrBackupSecretReused) {
 			t.Errorf("%s: error %v, want a refusal", name, err)
 		}
 		view.GuardBackupSecrets = false

@@ -1,9 +1,6 @@
 //go:build !race
 
-// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
-// them without it, and selects them by the prefix TestArchive.
-
-package node
+package backupstore
 
 import (
 	"errors"
@@ -20,9 +17,12 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// archiveFixture is an archiver with a path target below the mount point nas.
+// These tests run kopia, which takes ten times as long under the race detector. "make unit" runs
+// them without it, and selects them by the prefix TestArchive.
+
+// archiveFixture is a Store with a path target below the mount point nas.
 type archiveFixture struct {
-	*archiver
+	*Store
 	t         *testing.T
 	nas       string
 	target    *desired.BackupTarget
@@ -37,10 +37,10 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()
 	f := &archiveFixture{t: t, nas: t.TempDir(), passwords: []string{"first"}, isolated: true}
 	f.target = &desired.BackupTarget{Name: "nas", Path: filepath.Join(f.nas, "jaco")}
-	f.archiver = newArchiver(ArchiveConfig{
+	f.Store = NewForAgent(Config{
 		Cluster: "c1", Directory: t.TempDir(), Records: func() []cluster.Backup { return f.records },
 		Secrets: fixtureSecrets{f: f}, Isolated: func() bool { return f.isolated },
-	}).(*archiver)
+	}).(*Store)
 	f.fstab = filepath.Join(t.TempDir(), "fstab")
 	return f
 }

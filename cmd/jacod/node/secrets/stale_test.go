@@ -1,4 +1,4 @@
-package node
+package secrets
 
 import (
 	"bytes"
@@ -34,7 +34,7 @@ func TestStaleFinder(t *testing.T) {
 		return &verified.Accepted{Name: "shop", Revision: signing.Hash{number}, Previous: previous, Desired: &desired.Deployment{Name: "shop", Services: []desired.Service{web}}}
 	}
 	s := newSealedState(t) // it has a replica of revision 1
-	var finder staleFinder
+	var finder StaleFinder
 	finder.reset(2, derive)
 	want := func(when string, a *verified.Accepted, clusterFile string, want cluster.StaleSecrets) {
 		t.Helper()

@@ -1,4 +1,4 @@
-package node
+package backupstore
 
 import (
 	"context"
@@ -51,62 +51,62 @@ func repositoryKey(place archive.Place) string {
 	return path.Base(place.Folder)
 }
 
-// RepositoryReader reads the repositories in a backup target. archive.Client implements it.
-type RepositoryReader interface {
+// Reader reads the repositories in a backup target. archive.Client implements it.
+type Reader interface {
 	Probe(ctx context.Context, place archive.Place) (archive.TargetInfo, error)
 	Folders(ctx context.Context, place archive.Place, parent string) ([]archive.Folder, error)
 	Snapshots(ctx context.Context, place archive.Place, source archive.Source) ([]archive.Snapshot, error)
 	RestoreFiles(ctx context.Context, place archive.Place, id, directory string) error
 }
 
-// newRepositoryReader returns a reader that keeps its caches in a directory.
-func newRepositoryReader(directory string) RepositoryReader {
+// NewReader returns a reader that keeps its caches in a directory.
+func NewReader(directory string) Reader {
 	return archive.New(thisProgram, directory, archive.Config{})
 }
 
-// repositories holds the locations and passwords with which this node opens the backup repositories
+// Repositories holds the locations and passwords with which this node opens the backup repositories
 // of one volume.
-type repositories struct {
+type Repositories struct {
 	name   agent.DataName
 	target *desired.BackupTarget
-	top    archive.Place // the target, without a password
-	// own holds the deployment's repositories, newest first. It is empty before log format 10. It
+	Top    archive.Place // the target, without a password
+	// Own holds the deployment's repositories, newest first. It is empty before log format 10. It
 	// is also empty on a non-voter that does not run the deployment.
-	own []archive.Place
-	// targetPasswords are the passwords to try on the shared repository. The list is empty on a
+	Own []archive.Place
+	// TargetPasswords are the passwords to try on the shared repository. The list is empty on a
 	// non-voter.
-	targetPasswords []string
+	TargetPasswords []string
 	// unknownFolder is the repository folder that holds the volume's last backup. It is set only if
 	// none of the known passwords belongs to that folder.
 	unknownFolder string
 }
 
-// locate resolves the repositories of a volume. See BackupSecrets.RepositoryPasswords for refresh.
-func (a *archiver) locate(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*repositories, error) {
-	r := &repositories{name: name, target: t}
+// locate resolves the repositories of a volume. See Secrets.RepositoryPasswords for refresh.
+func (a *Store) locate(ctx context.Context, t *desired.BackupTarget, name agent.DataName, refresh bool) (*Repositories, error) {
+	r := &Repositories{name: name, target: t}
 	isolated := a.Isolated()
 	var passwords []string
 	var err error
-	r.top, err = placeOf(t, func(field, secret string) (string, error) {
+	r.Top, err = placeOf(t, func(field, secret string) (string, error) {
 		plaintext, err := a.Secrets.Decrypt(ctx, secret)
 		if err != nil {
-			return "", targetFieldError(t, field, err)
+			return "", FieldError(t, field, err)
 		}
 		return string(plaintext), nil
 	})
 	if err == nil {
-		r.targetPasswords, err = a.Secrets.TargetPasswords(ctx, t)
+		r.TargetPasswords, err = a.Secrets.TargetPasswords(ctx, t)
 	}
-	if errors.Is(err, errVotersOnly) || err == nil && isolated {
+	if errors.Is(err, ErrVotersOnly) || err == nil && isolated {
 		passwords, err = a.Secrets.RepositoryPasswords(ctx, t, name.Deployment, refresh)
 	}
 	switch {
 	case errors.Is(err, raftlog.ErrNoVoter):
 		return nil, markedError{fmt.Errorf("get the secrets of target %s: %w", t.Name, err), agent.ErrTargetUnavailable}
-	case err != nil && !errors.Is(err, errVotersOnly):
+	case err != nil && !errors.Is(err, ErrVotersOnly):
 		return nil, err
 	}
-	if err := a.expect(ctx, t, &r.top); err != nil {
+	if err := a.expect(ctx, t, &r.Top); err != nil {
 		return nil, err
 	}
 	r.setPasswords(passwords)
@@ -114,12 +114,12 @@ func (a *archiver) locate(ctx context.Context, t *desired.BackupTarget, name age
 	return r, nil
 }
 
-// setPasswords adds one repository to r.own for each of the deployment's repository passwords.
-func (r *repositories) setPasswords(passwords []string) {
+// setPasswords adds one repository to r.Own for each of the deployment's repository passwords.
+func (r *Repositories) setPasswords(passwords []string) {
 	for _, password := range passwords {
-		place := r.top
+		place := r.Top
 		place.Folder, place.Password = cluster.BackupFolder(r.name.Deployment, password), password
-		r.own = append(r.own, place)
+		r.Own = append(r.Own, place)
 	}
 }
 
@@ -127,17 +127,17 @@ func (r *repositories) setPasswords(passwords []string) {
 // records:
 //   - the repository that holds this volume's last backup
 //   - the newest repository, if any volume of the deployment has used it
-func (r *repositories) expectFolders(records []cluster.Backup) {
+func (r *Repositories) expectFolders(records []cluster.Backup) {
 	fingerprint := r.target.Fingerprint()
 	for i := range records {
 		b := &records[i]
-		if len(r.own) == 0 || b.Deployment != r.name.Deployment || b.Folder == "" || b.Place != fingerprint {
+		if len(r.Own) == 0 || b.Deployment != r.name.Deployment || b.Folder == "" || b.Place != fingerprint {
 			continue
 		}
-		at := slices.IndexFunc(r.own, func(p archive.Place) bool { return p.Folder == b.Folder })
+		at := slices.IndexFunc(r.Own, func(p archive.Place) bool { return p.Folder == b.Folder })
 		switch sameVolume := b.Volume == r.name.Volume; {
 		case at == 0, at > 0 && sameVolume:
-			r.own[at].FolderUsed = true
+			r.Own[at].FolderUsed = true
 		case sameVolume:
 			r.unknownFolder = b.Folder
 		}
@@ -146,7 +146,7 @@ func (r *repositories) expectFolders(records []cluster.Backup) {
 
 // checkPasswords returns an error if the volume's last backup needs an old password that is missing
 // from the target's previous_passwords.
-func (r *repositories) checkPasswords() error {
+func (r *Repositories) checkPasswords() error {
 	if r.unknownFolder == "" {
 		return nil
 	}
@@ -155,25 +155,25 @@ func (r *repositories) checkPasswords() error {
 }
 
 // holds reports whether this node can open a repository itself.
-func (r *repositories) holds(key string) bool {
+func (r *Repositories) holds(key string) bool {
 	if key == sharedRepository {
-		return len(r.targetPasswords) > 0
+		return len(r.TargetPasswords) > 0
 	}
-	return len(r.own) > 0
+	return len(r.Own) > 0
 }
 
 // open passes the location and password of a repository to the callback. The repository must be one
 // that this node can open itself.
-func (r *repositories) open(ctx context.Context, client RepositoryReader, key string, use func(archive.Place) error) error {
+func (r *Repositories) open(ctx context.Context, client Reader, key string, use func(archive.Place) error) error {
 	if key != sharedRepository {
-		at := slices.IndexFunc(r.own, func(p archive.Place) bool { return repositoryKey(p) == key })
+		at := slices.IndexFunc(r.Own, func(p archive.Place) bool { return repositoryKey(p) == key })
 		if at < 0 {
 			return fmt.Errorf("%w: no configured password matches backup repository %q of deployment %s", archive.ErrNoRepository, key, r.name.Deployment)
 		}
-		return use(r.own[at])
+		return use(r.Own[at])
 	}
-	place := r.top
-	if len(r.own) > 0 { // the shared repository is optional
+	place := r.Top
+	if len(r.Own) > 0 { // the shared repository is optional
 		info, err := client.Probe(ctx, place)
 		if err != nil {
 			return err
@@ -183,7 +183,7 @@ func (r *repositories) open(ctx context.Context, client RepositoryReader, key st
 		}
 	}
 	var err error
-	for _, place.Password = range r.targetPasswords {
+	for _, place.Password = range r.TargetPasswords {
 		if err = use(place); !errors.Is(err, archive.ErrPassword) {
 			break
 		}
@@ -192,9 +192,9 @@ func (r *repositories) open(ctx context.Context, client RepositoryReader, key st
 }
 
 // keys returns the keys of the repositories that this node can open, newest first.
-func (r *repositories) keys() []string {
+func (r *Repositories) keys() []string {
 	var keys []string
-	for _, place := range r.own {
+	for _, place := range r.Own {
 		keys = append(keys, repositoryKey(place))
 	}
 	if r.holds(sharedRepository) {
@@ -205,7 +205,7 @@ func (r *repositories) keys() []string {
 
 // list returns the matching snapshots in the given repositories, oldest first and with IDs in the
 // form of backupID. If a repository cannot be read, it returns the others along with an error.
-func (r *repositories) list(ctx context.Context, client RepositoryReader, keys []string) ([]archive.Snapshot, error) {
+func (r *Repositories) list(ctx context.Context, client Reader, keys []string) ([]archive.Snapshot, error) {
 	var all []archive.Snapshot
 	var failed error
 	for _, key := range keys {
@@ -230,17 +230,17 @@ func (r *repositories) list(ctx context.Context, client RepositoryReader, keys [
 
 // locked returns the deployment's repositories that none of the passwords belongs to. It returns none if
 // this node has no passwords for the deployment.
-func (r *repositories) locked(ctx context.Context, client RepositoryReader) ([]agent.LockedRepository, error) {
-	if len(r.own) == 0 {
+func (r *Repositories) locked(ctx context.Context, client Reader) ([]agent.LockedRepository, error) {
+	if len(r.Own) == 0 {
 		return nil, nil
 	}
-	folders, err := client.Folders(ctx, r.top, path.Dir(r.own[0].Folder))
+	folders, err := client.Folders(ctx, r.Top, path.Dir(r.Own[0].Folder))
 	if errors.Is(err, archive.ErrNoRepository) {
 		return nil, nil
 	}
 	var locked []agent.LockedRepository
 	for _, f := range folders {
-		if !slices.ContainsFunc(r.own, func(p archive.Place) bool { return p.Folder == f.Path }) {
+		if !slices.ContainsFunc(r.Own, func(p archive.Place) bool { return p.Folder == f.Path }) {
 			locked = append(locked, agent.LockedRepository{Folder: f.Path, Changed: f.Changed})
 		}
 	}

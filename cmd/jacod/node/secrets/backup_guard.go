@@ -1,4 +1,4 @@
-package node
+package secrets
 
 import (
 	"bytes"
@@ -15,9 +15,9 @@ import (
 // notifications section, but not the backup section. That signer could copy an encrypted backup
 // secret into their section, and the cluster would send the plaintext to the signer's server.
 
-// errBackupSecretReused is returned if a secret from the backup section of cluster.yaml is used in
+// ErrBackupSecretReused is returned if a secret from the backup section of cluster.yaml is used in
 // another section.
-var errBackupSecretReused = errors.New("this secret is also used in the backup section, which some signers of cluster.yaml may not change; " +
+var ErrBackupSecretReused = errors.New("this secret is also used in the backup section, which some signers of cluster.yaml may not change; " +
 	"use a different secret, or delegate backup to those signers with cluster_sections in trust.yaml")
 
 // guardedBackupSecrets returns the encrypted credentials and passwords of the backup targets. It
@@ -52,7 +52,7 @@ func decryptGuarded(key *identity.UnitKey, view *verified.View, encrypted string
 	}
 	for _, guarded := range slices.Concat(credentials, passwords) {
 		if secret, err := key.Open(guarded); err == nil && bytes.Equal(bytes.TrimSpace(secret), bytes.TrimSpace(plaintext)) {
-			return nil, errBackupSecretReused
+			return nil, ErrBackupSecretReused
 		}
 	}
 	return plaintext, nil
@@ -62,7 +62,7 @@ func decryptGuarded(key *identity.UnitKey, view *verified.View, encrypted string
 // backup target. Call it before decrypting a value for any purpose other than backups.
 func checkNotBackupCredential(view *verified.View, encrypted string) error {
 	if credentials, _ := guardedBackupSecrets(view); slices.Contains(credentials, encrypted) {
-		return errBackupSecretReused
+		return ErrBackupSecretReused
 	}
 	return nil
 }

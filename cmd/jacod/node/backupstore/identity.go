@@ -1,4 +1,4 @@
-package node
+package backupstore
 
 import (
 	"cmp"
@@ -47,7 +47,7 @@ func expectedRepository(records []cluster.Backup, t *desired.BackupTarget) (id s
 
 // expect sets the ID of the repository that must be found at place. While that ID is unknown,
 // expect fails for a target path whose file system is listed in fstab but not mounted.
-func (a *archiver) expect(ctx context.Context, t *desired.BackupTarget, place *archive.Place) error {
+func (a *Store) expect(ctx context.Context, t *desired.BackupTarget, place *archive.Place) error {
 	place.Repository, place.Used = expectedRepository(a.Records(), t)
 	if t.Path == "" || place.Repository != "" {
 		return nil

@@ -1,4 +1,4 @@
-package node
+package secrets
 
 import (
 	"maps"
@@ -12,10 +12,10 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// staleFinder finds stale files: encrypted files that an earlier cluster secret still decrypts. It
+// StaleFinder finds stale files: encrypted files that an earlier cluster secret still decrypts. It
 // caches its results, because during a rotation the leader searches again after every change of the
 // state. It is not safe for concurrent use.
-type staleFinder struct {
+type StaleFinder struct {
 	environment string // the environment whose file replaces cluster.yaml, or ""
 	generation  uint32
 	derive      func(unit string) (*identity.UnitKey, error)
@@ -28,15 +28,15 @@ type staleFinder struct {
 type encryptedItem struct{ unit, path, field, data string }
 
 // reset empties the caches if the secret has a new generation.
-func (f *staleFinder) reset(generation uint32, derive func(unit string) (*identity.UnitKey, error)) {
+func (f *StaleFinder) reset(generation uint32, derive func(unit string) (*identity.UnitKey, error)) {
 	if f.generation != generation {
-		*f = staleFinder{generation: generation, derive: derive, keys: map[string]*identity.UnitKey{}, answers: map[encryptedItem]cluster.StaleFile{}}
+		*f = StaleFinder{generation: generation, derive: derive, keys: map[string]*identity.UnitKey{}, answers: map[encryptedItem]cluster.StaleFile{}}
 	}
 }
 
 // find lists the stale files of the accepted revisions, and the deployments that depend on stale
 // files of an earlier revision.
-func (f *staleFinder) find(s *cluster.Snapshot, view *verified.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
+func (f *StaleFinder) find(s *cluster.Snapshot, view *verified.View, values []desired.EncryptedValue) (cluster.StaleSecrets, error) {
 	var items []encryptedItem
 	for _, value := range values {
 		items = append(items, encryptedItem{unit: identity.ClusterUnit, path: signing.ClusterFilePath(f.environment), field: value.Field, data: value.Armored})
@@ -94,7 +94,7 @@ func fileItems(unit string, files []desired.EncryptedFile) []encryptedItem {
 }
 
 // stale returns the items that an earlier cluster secret decrypts, without duplicates.
-func (f *staleFinder) stale(items []encryptedItem) ([]cluster.StaleFile, error) {
+func (f *StaleFinder) stale(items []encryptedItem) ([]cluster.StaleFile, error) {
 	var files []cluster.StaleFile
 	seen := map[encryptedItem]bool{}
 	for _, item := range items {
@@ -114,7 +114,7 @@ func (f *staleFinder) stale(items []encryptedItem) ([]cluster.StaleFile, error) 
 	return files, nil
 }
 
-func (f *staleFinder) key(unit string) (key *identity.UnitKey, err error) {
+func (f *StaleFinder) key(unit string) (key *identity.UnitKey, err error) {
 	if key = f.keys[unit]; key == nil {
 		key, err = f.derive(unit)
 		f.keys[unit] = key

@@ -1,0 +1,138 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jaco-sh/jaco/agent"
+	"github.com/jaco-sh/jaco/agent/archive"
+	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/desired"
+)
+
+// newerBackupThreshold decides when a restore warns about newer backups: another backup must be
+// more than this much newer than the chosen backup.
+const newerBackupThreshold = 10 * time.Minute
+
+// StateRepositories returns the repositories that may hold backups of a cluster's state, for a
+// target whose secrets are in plaintext.
+func StateRepositories(t *desired.BackupTarget) (*Repositories, error) {
+	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
+	if err != nil {
+		return nil, err
+	}
+	r := &Repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, Top: top}
+	r.TargetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
+	passwords, err := new(TargetKeys).RepositoryPasswords(r.TargetPasswords, cluster.StateBackup)
+	r.setPasswords(passwords)
+	return r, err
+}
+
+// FetchState restores the requested backup of a node's state into a directory. It also returns notes for the
+// operator.
+func (r *Repositories) FetchState(
+	ctx context.Context, client Reader, node string, request *rpc.RestoreRequest, directory string,
+) (archive.Snapshot, []string, error) {
+	var lines []string
+	all, err := r.list(ctx, client, r.keys())
+	var locked []agent.LockedRepository
+	if err == nil || errors.Is(err, archive.ErrPassword) {
+		var unlisted error
+		if locked, unlisted = r.locked(ctx, client); unlisted != nil {
+			err = unlisted
+		}
+	}
+	switch {
+	case len(all) == 0 && len(locked) > 0:
+		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s", describeLocked(locked), PasswordAdvice)
+	case len(all) == 0 && err != nil:
+		return archive.Snapshot{}, nil, err
+	case len(all) == 0:
+		return archive.Snapshot{}, nil, errNoStateBackup
+	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
+		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
+	}
+	chosen, err := chooseState(all, node, request)
+	locked = slices.DeleteFunc(locked, func(l agent.LockedRepository) bool { return l.Changed.Before(chosen.At) })
+	switch {
+	case err != nil && len(locked) > 0:
+		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), PasswordAdvice)
+	case err != nil:
+		return chosen, nil, err
+	case len(locked) > 0:
+		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). Unless it belongs to another cluster, stop and %s.",
+			describeLocked(locked), PasswordAdvice))
+	}
+	newer := map[string]time.Time{}
+	for _, s := range all {
+		if s.Source.Cluster == chosen.Source.Cluster && s.At.Sub(chosen.At) > newerBackupThreshold {
+			newer[s.Source.Volume] = s.At
+		}
+	}
+	for _, other := range slices.Sorted(maps.Keys(newer)) {
+		lines = append(lines, fmt.Sprintf("Node %s has a newer backup, from %s.", other, newer[other].UTC().Format(time.DateTime)))
+	}
+	id, err := parseBackupID(chosen.ID)
+	if err != nil {
+		return chosen, nil, err
+	}
+	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
+		return client.RestoreFiles(ctx, place, id.snapshot, directory)
+	})
+}
+
+// errNoStateBackup is returned for a target without any backup of a cluster's state.
+var errNoStateBackup = errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
+
+// PasswordAdvice is the remedy for a repository of state backups that the target file cannot open.
+const PasswordAdvice = "add every password that `jaco bootstrap backup key` has printed to previous_passwords in the target file"
+
+func describeLocked(locked []agent.LockedRepository) string {
+	var texts []string
+	for _, l := range locked {
+		texts = append(texts, fmt.Sprintf("repository %s, last changed at %s", l.Folder, l.Changed.UTC().Format(time.DateTime)))
+	}
+	return strings.Join(texts, "; ")
+}
+
+// chooseState selects the requested backup from a list of state backups, which must be sorted by
+// time.
+func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreRequest) (chosen archive.Snapshot, err error) {
+	own, others := map[string]bool{}, map[string]bool{}
+	var first time.Time
+	for _, s := range all {
+		switch {
+		case request.Cluster != "" && s.Source.Cluster != request.Cluster:
+			continue
+		case s.Source.Volume != node:
+			others[s.Source.Volume] = true
+			continue
+		}
+		own[s.Source.Cluster] = true
+		if first.IsZero() {
+			first = s.At
+		}
+		if request.Backup == s.ID || request.Backup == "" && (request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))) {
+			chosen = s
+		}
+	}
+	switch {
+	case len(own) == 0 && len(others) == 0:
+		return chosen, errNoStateBackup
+	case len(own) == 0:
+		return chosen, fmt.Errorf("found no backup of node %s, only of %s: set name in jacod.yaml to one of those nodes, then restart jacod and jacod-edge", node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
+	case len(own) > 1:
+		return chosen, fmt.Errorf("several clusters have backups of a node named %s: choose one with --cluster %s", node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
+	case chosen.ID == "" && request.Backup != "":
+		return chosen, errors.New("the selected backup no longer exists: run the command again")
+	case chosen.ID == "":
+		return chosen, fmt.Errorf("found no backup of node %s at or before that time: the oldest is from %s", node, first.UTC().Format(time.DateTime))
+	}
+	return chosen, nil
+}
