@@ -14,21 +14,18 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// admissionService admits new nodes, and issues, checks and revokes tokens.
+// admissionService admits new nodes, and renews their certificates.
 type admissionService struct {
+	rpc.CheckpointServer
 	member *member
 }
 
-var (
-	_ rpc.JoinServer  = admissionService{}
-	_ rpc.ReadTokens  = admissionService{}
-	_ rpc.TokenIssuer = admissionService{}
-)
+var _ rpc.JoinServer = admissionService{}
 
 // Hello implements rpc.JoinServer.
 func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResult, error) {
 	m := d.member
-	token := d.token(ctx, id)
+	token := m.tokens.Lookup(ctx, id)
 	if err := rpc.CheckOffer(token, id, m.clock()); err != nil {
 		return nil, err
 	}
@@ -69,7 +66,7 @@ func (d admissionService) Renew(_ context.Context, node string, public ed25519.P
 func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	m := t.member
 	snapshot := m.state.Read()
-	stored := admissionService{m}.token(ctx, request.TokenID)
+	stored := m.tokens.Lookup(ctx, request.TokenID)
 	if err := rpc.CheckToken(stored, request.TokenID, request.Secret, cluster.TokenJoin, m.clock()); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
 )
@@ -160,7 +161,7 @@ func (f *attackFixture) begin(format uint32) {
 	config := gitsync.DefaultConfig()
 	config.Repository.URL = f.bare
 	config.Interval = func() time.Duration { return time.Hour } // fetch only on Refresh
-	syncer, err := gitsync.New(config, syncEvaluator{verifier: f.leader.verifier}, f.log)
+	syncer, err := gitsync.New(config, reposync.Evaluator{Verifier: f.leader.verifier}, f.log)
 	check(f.t, err)
 	f.syncer = syncer
 	f.git("", "-C", f.bare, "update-ref", "refs/heads/main", f.id("base").String())
@@ -336,8 +337,7 @@ func (n *attackNode) waitVerified() {
 	ctx, cancel := context.WithTimeout(n.field.t.Context(), time.Minute)
 	defer cancel()
 	last, _ := n.state.Read().LastClaim()
-	m := &member{verifier: n.verifier, state: n.state}
-	if err := m.waitClaimVerified(ctx, last.Number); err != nil {
+	if err := reposync.WaitClaimVerified(ctx, n.verifier, last.Number); err != nil {
 		n.field.t.Fatalf("%s did not verify claim %d: %v: %v", n.name, last.Number, err, n.verifier.Problem())
 	}
 	for { // the view lags the record, and a joining node's record starts at its checkpoint
@@ -412,7 +412,7 @@ func (l *attackLog) Advance(ctx context.Context, advance gitsync.Advance) error 
 	if err := l.propose(&cluster.AdvanceRevision{Claim: claim}); err != nil {
 		return err
 	}
-	return (&member{verifier: l.leader.verifier, state: l.leader.state}).waitClaimVerified(ctx, claim.Number)
+	return reposync.WaitClaimVerified(ctx, l.leader.verifier, claim.Number)
 }
 
 // Refuse implements gitsync.Log.

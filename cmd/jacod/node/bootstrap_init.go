@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/signing"
@@ -32,11 +33,6 @@ type genesisJob struct {
 
 // genesisTimeout bounds a new cluster's first election and first log entries.
 const genesisTimeout = 30 * time.Second
-
-// Names of encrypted items in the state.
-const (
-	sealedCredential = cluster.SealedRepoCredential
-)
 
 // Init implements rpc.Initializer.
 func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitResult, error) {
@@ -308,11 +304,11 @@ func (g *genesis) seal() ([]cluster.SealedItem, error) {
 		return nil, err
 	}
 	items = append(items, item)
-	credential, err := encodeCredential(g.request.SSHKey, g.request.Token)
+	credential, err := reposync.EncodeCredential(g.request.SSHKey, g.request.Token)
 	if err != nil || credential == nil {
 		return items, err
 	}
-	if item, err = identity.Seal(sealedCredential, credential, recipients); err != nil {
+	if item, err = identity.Seal(cluster.SealedRepoCredential, credential, recipients); err != nil {
 		return nil, err
 	}
 	return append(items, item), nil

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
 
@@ -22,7 +25,7 @@ func (n *testNode) issueJoinToken(t testing.TB, ttl time.Duration) rpc.Token {
 
 // checkpointFile returns the path of this node's copy of a token's checkpoint.
 func (n *testNode) checkpointFile(token rpc.Token) string {
-	return n.daemon.member.Load().checkpoints.store.path(token.Checkpoint)
+	return filepath.Join(n.config.DataDir, datadir.CheckpointDirectory, hex.EncodeToString(token.Checkpoint[:])+".json.gz")
 }
 
 func (n *testNode) hasCheckpoint(token rpc.Token) bool {
@@ -124,8 +127,8 @@ func TestCheckpointFiles(t *testing.T) {
 func TestJoinWithInlineCheckpoint(t *testing.T) {
 	voter, worker := startTokenCluster(t)
 	m := voter.daemon.member.Load()
-	request := rpc.IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@n1", Checkpoint: rig.Must[[]byte](t)(m.checkpoint(t.Context()))}
-	token := rig.Must[*rpc.IssuedToken](t)(m.requestToken(t.Context(), request, "")).Token
+	request := rpc.IssueTokenRequest{Kind: cluster.TokenJoin, TTL: time.Hour, Operator: "uid:0@n1", Checkpoint: rig.Must[[]byte](t)(m.tokens.OwnCheckpoint(t.Context()))}
+	token := rig.Must[*rpc.IssuedToken](t)(m.tokens.Request(t.Context(), request, "")).Token
 	joined := rig.Must[*testNode](t)(worker.tryJoin(t, "n3", token))
 	for _, n := range []*testNode{joined, worker, voter} {
 		n.stop(t)
@@ -136,7 +139,7 @@ func TestExpiredCheckpointIsDeleted(t *testing.T) {
 	voter, worker := startTokenCluster(t)
 	m := voter.daemon.member.Load()
 	// The RPC layer would reject such a short lifetime.
-	issued := rig.Must[*rpc.IssuedToken](t)(admissionService{m}.IssueToken(t.Context(), "uid:0", rpc.TokenRequest{Kind: cluster.TokenJoin, TTL: 4 * time.Second}))
+	issued := rig.Must[*rpc.IssuedToken](t)(m.tokens.IssueToken(t.Context(), "uid:0", rpc.TokenRequest{Kind: cluster.TokenJoin, TTL: 4 * time.Second}))
 	voter.eventually(t, "the deletion of the checkpoint", func() bool { return !voter.hasCheckpoint(issued.Token) })
 	if time.Now().Before(issued.ExpiresAt) {
 		t.Error("the checkpoint was deleted before the token expired")

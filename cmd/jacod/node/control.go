@@ -12,6 +12,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/scheduler"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // controlService implements the operator's API for a member.
@@ -45,7 +46,7 @@ func (a *controlService) status(query liveness.StatusQuery) *status.Status {
 	input.Soft.AddressChange = m.addressChange.Load()
 	a.addProblems(&input.Soft)
 	input.Soft.Undecryptable = m.secrets.Undecryptable(snapshot, view)
-	if syncer := m.syncer.Load(); syncer != nil {
+	if syncer := m.repo.Syncer(); syncer != nil {
 		soft := syncer.Status()
 		input.Soft.Head, input.Soft.FetchedAt, input.Soft.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
 		input.Soft.NearLimits, input.Soft.IgnoredTags = soft.NearLimits, soft.IgnoredTags
@@ -89,7 +90,7 @@ func (a *controlService) Changed() (state, view <-chan struct{}) {
 // Refresh implements rpc.Member. The status that this node reports afterwards includes the tags
 // that the fetch found.
 func (a *controlService) Refresh(ctx context.Context, revision string) (string, bool, error) {
-	head, contains, err := a.member.refresh(ctx, revision)
+	head, contains, err := a.member.repo.Refresh(ctx, revision)
 	if err == nil {
 		a.member.catchUpWithLeader(ctx)
 	}
@@ -152,4 +153,14 @@ func (a *controlService) Audit(ctx context.Context, filter cluster.AuditFilter, 
 // BackupKeys implements rpc.Member.
 func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
 	return a.member.secrets.BackupKeys(ctx, operator)
+}
+
+// Reanchor implements rpc.Member.
+func (a *controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
+	return a.member.repo.Reanchor(ctx, operator, commit)
+}
+
+// MoveRepository implements rpc.Member.
+func (a *controlService) MoveRepository(ctx context.Context, operator string, request *rpc.MoveRequest) ([]string, error) {
+	return a.member.repo.MoveRepository(ctx, operator, request)
 }

@@ -88,7 +88,7 @@ func (r dashboardSource) CheckToken(ctx context.Context, text string) (id string
 	if m == nil {
 		return "", time.Time{}, rpc.ErrNotInitialized
 	}
-	expires, err = admissionService{m}.Check(ctx, token.ID, token.Secret)
+	expires, err = m.tokens.Check(ctx, token.ID, token.Secret)
 	return token.ID, expires, err
 }
 
@@ -98,7 +98,7 @@ func (r dashboardSource) RecheckToken(id string) error {
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return m.recheckToken(id)
+	return m.tokens.Recheck(id)
 }
 
 // serveDashboard serves the Unix sockets to which the edge proxies the dashboard route of cluster.yaml.

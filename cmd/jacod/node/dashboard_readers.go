@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 )
 
 // ingressTokens verifies the tokens of readers on the dashboard's domain. Unlike the control port,
@@ -21,8 +22,8 @@ func (t ingressTokens) Check(ctx context.Context, id string, secret rpc.Secret) 
 	if m == nil {
 		return time.Time{}, rpc.ErrStarting
 	}
-	expires, err := admissionService{m}.Check(ctx, id, secret)
-	if errors.Is(err, errTokensUnknown) {
+	expires, err := m.tokens.Check(ctx, id, secret)
+	if errors.Is(err, tokens.ErrNotCurrent) {
 		err = fmt.Errorf("%w: %w", rpc.ErrStarting, err)
 	}
 	return expires, err
@@ -34,5 +35,5 @@ func (t ingressTokens) WaitRevoked(ctx context.Context, id string) error {
 	if m == nil {
 		return rpc.ErrStarting
 	}
-	return admissionService{m}.WaitRevoked(ctx, id)
+	return m.tokens.WaitRevoked(ctx, id)
 }

@@ -90,7 +90,7 @@ const slowFetch = 5 * time.Second
 // probeDiskIfStuck tests the disk during a slow fetch. A fetch that hangs on the disk proposes nothing, so no write
 // to the raft log would reveal the fault.
 func (p *heartbeatSender) probeDiskIfStuck(now time.Time) {
-	switch syncer := p.member.syncer.Load(); {
+	switch syncer := p.member.repo.Syncer(); {
 	case syncer == nil || !syncer.Status().Fetching:
 		p.probeAt = time.Time{}
 	case p.probeAt.IsZero():

@@ -77,7 +77,7 @@ func BenchmarkTokenEntry(b *testing.B) {
 	entry := cluster.Entry{Time: time.Now(), Actor: cluster.Actor{Kind: cluster.ActorOperator, Name: "uid:0@n1"}, Command: &cluster.PutToken{Token: stored}}
 	b.ReportMetric(float64(len(rig.Must[[]byte](b)(cluster.Encode(entry)))), "bytes")
 	b.ReportMetric(float64(rig.Must[os.FileInfo](b)(os.Stat(n.checkpointFile(token))).Size()), "bytes-file")
-	b.ReportMetric(float64(len(rig.Must[[]byte](b)(n.daemon.member.Load().checkpoint(b.Context())))), "bytes-checkpoint")
+	b.ReportMetric(float64(len(rig.Must[[]byte](b)(n.daemon.member.Load().tokens.OwnCheckpoint(b.Context())))), "bytes-checkpoint")
 	n.stop(b)
 }
 

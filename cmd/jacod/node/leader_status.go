@@ -67,7 +67,7 @@ func (t *term) answer(query liveness.StatusQuery) *liveness.LeaderStatus {
 
 // addSyncStatus fills in the state of the repository sync, if this node runs it.
 func (t *term) addSyncStatus(status *liveness.LeaderStatus) {
-	if syncer := t.member.syncer.Load(); syncer != nil {
+	if syncer := t.member.repo.Syncer(); syncer != nil {
 		soft := syncer.Status()
 		status.Head, status.FetchedAt, status.Fetching = soft.Head, soft.FetchedAt, soft.Fetching
 		status.NearLimits, status.IgnoredTags = soft.NearLimits, soft.IgnoredTags

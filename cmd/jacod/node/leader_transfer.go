@@ -61,7 +61,7 @@ func (t *term) transferReason() (why, to string) {
 	if view := t.member.verifier.View(); view != nil && view.Refusal != nil && t.agreement(view).Outvoted(time.Since(t.elected)) {
 		return "other nodes accepted a commit that this node refused: " + view.RefusalText(), ""
 	}
-	syncer := t.member.syncer.Load()
+	syncer := t.member.repo.Syncer()
 	if syncer == nil || t.member.state.Read().Meta().Repo.Owner != "" {
 		return "", ""
 	}

@@ -41,10 +41,11 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
-	"github.com/jaco-sh/jaco/gitsync"
 	"github.com/jaco-sh/jaco/scheduler"
 )
 
@@ -75,7 +76,8 @@ type member struct {
 	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
 	// certificates serves the certificate storage to the edge.
 	certificates *certstore.Store
-	checkpoints  *checkpoints
+	tokens       *tokens.Service
+	repo         *reposync.Service
 	secrets      *secrets.Keeper
 	control      *rpc.Listener
 	peers        *rpc.Peers
@@ -89,9 +91,6 @@ type member struct {
 	// lastTransfer is when this node last transferred the leadership (transferIfUnfit). Only the
 	// leader's reconcile loop uses it.
 	lastTransfer time.Time
-	trialFetch   sync.Mutex // guards trialDirectory
-	// syncer is set while this node polls the repository.
-	syncer atomic.Pointer[gitsync.Syncer]
 	// term is set while this node is the leader and has applied all entries of earlier terms.
 	term atomic.Pointer[term]
 	// quotas limits what other nodes add to the log while this node leads.
@@ -112,7 +111,6 @@ type member struct {
 	shutdown  atomic.Bool // jacod is stopping because the machine is shutting down
 	catchUp   catchUp
 	contact   *fence.Contact
-	pokes     chan struct{}
 	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
@@ -139,7 +137,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m := &member{
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
-		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
+		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
 		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), alone: make(chan struct{}), original: make(chan struct{}),
 		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
 	}
@@ -150,7 +148,7 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 		State:     func() *cluster.Snapshot { return m.state.Read() },
 		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
 	})
-	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
+	m.reserve = newReserveKeeper(m)
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -204,6 +202,15 @@ func (m *member) openServices() {
 	m.secrets = secrets.New(secrets.Deps{
 		Node: m.info.Node, Files: m.config.SecretFiles, State: m.state, Objects: m.objects, Verifier: m.verifier, Identity: m.identity,
 		Peers: m.peers, RaftLog: m.raftLog, Clock: m.clock, Logger: m.logger,
+	})
+	m.tokens = tokens.New(tokens.Deps{
+		Node: m.info.Node, DataDir: m.config.DataDir, State: m.state, Verifier: m.verifier, Identity: m.identity, Consensus: m.consensus,
+		Peers: m.peers, RaftLog: m.raftLog, Current: m.current, Clock: m.clock, Logger: m.logger,
+	})
+	m.repo = reposync.New(reposync.Deps{
+		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
+		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, Current: m.current, LeaderStatus: m.leaderStatus,
+		Clock: m.clock, Logger: m.logger,
 	})
 }
 
@@ -283,9 +290,9 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
+		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.repo.SyncOwn, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
 		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
-		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.Run,
+		m.auditExecs, m.serveMetrics, m.tokens.Run, m.reserve.Run,
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}
@@ -368,7 +375,7 @@ func newReserveKeeper(m *member) *resources.ReserveKeeper {
 			seen = snapshot.VolumesVersion()
 			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.IsFollowing() && v.Source == m.info.Node })
 		}
-		syncer, engine := m.syncer.Load(), m.engineStatus.Load()
+		syncer, engine := m.repo.Syncer(), m.engineStatus.Load()
 		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
 	}
 	return resources.NewReserveKeeper(deps)

@@ -243,7 +243,7 @@ func (d *Node) prepareBootstrap(ctx context.Context) (port net.Listener, notes [
 func (d *Node) attach(m *member) {
 	d.member.Store(m)
 	answers := &controlService{member: m}
-	d.control.Attach(answers, answers, admissionService{m}, m.secrets)
+	d.control.Attach(answers, answers, m.tokens, m.secrets)
 }
 
 // Status returns the data for `jaco status`, or nil if the node belongs to no cluster.
@@ -270,7 +270,7 @@ func (d *Node) IssueToken(ctx context.Context, operator string, kind cluster.Tok
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return admissionService{m}.IssueToken(ctx, operator, rpc.TokenRequest{Kind: kind, TTL: ttl})
+	return m.tokens.IssueToken(ctx, operator, rpc.TokenRequest{Kind: kind, TTL: ttl})
 }
 
 // Recover makes this node the cluster's only voter, like an operator's request on the socket.
@@ -345,7 +345,7 @@ func (d *Node) newWebhook() (http.Handler, error) {
 	}
 	poke := func() {
 		if m := d.member.Load(); m != nil {
-			m.pokeSync()
+			m.repo.Poke()
 		}
 	}
 	return gitsync.NewWebhook(secrets, poke, d.clock), nil

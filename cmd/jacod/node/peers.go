@@ -12,8 +12,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
-	"github.com/jaco-sh/jaco/gitsync"
 )
 
 // peerService serves requests from other members.
@@ -29,18 +29,17 @@ type peerLogService struct {
 var (
 	_ rpc.PeerLog      = peerLogService{}
 	_ rpc.PeerLiveness = peerService{}
-	_ rpc.PeerSync     = peerService{}
 	_ rpc.PeerData     = peerService{}
 	_ rpc.PeerRecovery = peerService{}
 )
 
 // serveMembers serves the gRPC services on the control port.
 func (m *member) serveMembers(ctx context.Context) error {
-	n, d := peerService{m}, admissionService{m}
+	n := peerService{m}
 	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: peerLogService{m}, Liveness: n, Sync: n, Data: n, Secrets: grants, Grants: grants, Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n, Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 
@@ -65,7 +64,7 @@ func (n peerLogService) IssueToken(ctx context.Context, node string, request rpc
 	if err := n.member.permitToken(node, &request); err != nil {
 		return nil, err
 	}
-	issued, err := n.member.issue(ctx, node, request)
+	issued, err := n.member.tokens.IssueAsLeader(ctx, node, request)
 	return issued, n.member.raftLog.ToRPCError(err)
 }
 
@@ -127,26 +126,6 @@ func (n peerService) Probe(ctx context.Context, node string) (bool, error) {
 	return !errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, context.DeadlineExceeded), nil
 }
 
-// Poke implements rpc.PeerSync.
-func (n peerService) Poke(context.Context) error {
-	if syncer := n.member.syncer.Load(); syncer != nil {
-		syncer.Poke()
-		return nil
-	}
-	return fmt.Errorf("node %s: %w", n.member.info.Node, errNoSync)
-}
-
-// Refresh implements rpc.PeerSync.
-func (n peerService) Refresh(ctx context.Context, revision string) (string, bool, error) {
-	head, contains, err := n.member.refreshLocal(ctx, revision)
-	if errors.Is(err, errNoSync) || errors.Is(err, gitsync.ErrNotRunning) {
-		// A new leader starts polling the repository shortly, so return an error that the caller
-		// retries. The original errors would reach the caller as plain text, and end the request.
-		err = &rpc.NotLeaderError{}
-	}
-	return head, contains, err
-}
-
 // Logs implements rpc.PeerData.
 func (n peerService) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	return n.member.nodeLogs(request).Read(ctx, request, each)
@@ -188,4 +167,10 @@ func (n peerLogService) ReadIndex(ctx context.Context) (uint64, error) {
 		return 0, m.raftLog.NotLeader()
 	}
 	return index, nil
+}
+
+// RevokeToken implements rpc.PeerLog.
+func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	revoked, err := n.member.tokens.RevokeAsLeader(ctx, node, operator, nameOrID)
+	return revoked, n.member.raftLog.ToRPCError(err)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -18,7 +19,7 @@ func TestUnreadableHeadDoesNotStallSync(t *testing.T) {
 	tags := []signing.Hash{f.id("tag-alice"), f.id("tag-bob")}
 	for _, missing := range []bool{false, true} {
 		objects := slices.DeleteFunc(f.allObjects(), func(o cluster.StoredObject) bool { return missing && o.ID == f.id("head") })
-		e, err := syncEvaluator{verifier: f.leader.verifier}.Evaluate(t.Context(), f.source(objects), f.id("squashed"), tags)
+		e, err := reposync.Evaluator{Verifier: f.leader.verifier}.Evaluate(t.Context(), f.source(objects), f.id("squashed"), tags)
 		check(t, err)
 		if e.To != f.id("squashed") || e.Refusal != nil || slices.Contains(e.Evidence, f.id("head")) == missing || slices.Contains(e.Evidence, tags[0]) == missing {
 			t.Errorf("head missing: %t; evaluation %+v", missing, e)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
 	"github.com/jaco-sh/jaco/desired"
 	"github.com/jaco-sh/jaco/signing"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
@@ -48,7 +49,7 @@ func TestReadingUnapprovedImagesIsBounded(t *testing.T) {
 			tip := rig.Must[signing.Hash](t)(signing.ParseHash(f.commit("alice", nil, "Revert")))
 			all := &attackFixture{t: t, bare: f.repo.Dir + "/.git"}
 			src := &byteCounter{Source: all.source(all.allObjects())}
-			e, err := syncEvaluator{verifier: f.member().verifier}.Evaluate(t.Context(), src, tip, nil)
+			e, err := reposync.Evaluator{Verifier: f.member().verifier}.Evaluate(t.Context(), src, tip, nil)
 			check(t, err)
 			read, evidence := src.bytes, 0
 			for _, id := range e.Evidence {

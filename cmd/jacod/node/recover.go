@@ -157,7 +157,7 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 	if len(plan.Ahead) > 0 {
 		lines = append(lines, fmt.Sprintf("Also discarded: the newest raft log entries on %s, which this node does not have.", strings.Join(plan.Ahead, " and ")))
 	}
-	if owner := m.syncNode(); slices.Contains(plan.Lost, owner) {
+	if owner := m.repo.PollingNode(); slices.Contains(plan.Lost, owner) {
 		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.", owner))
 	}
 	return lines

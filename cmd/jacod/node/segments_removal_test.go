@@ -25,7 +25,7 @@ func TestHistorySurvivesReplacingTheOnlyNode(t *testing.T) {
 	push := func(file, text string) {
 		commit := rig.Must[string](t)(repo.CommitFiles(t.Context(), map[string]string{file: text}, rig.CommitOptions{Message: "Change", Key: alice}))
 		check(t, repo.Push(t.Context()))
-		old.eventually(t, "the commit", func() bool { return old.daemon.member.Load().acceptedCommit().String() == commit })
+		old.eventually(t, "the commit", func() bool { return old.daemon.member.Load().verifier.Record().Position.Commit.String() == commit })
 	}
 	for i := range 12 {
 		push("deployments/shop/compose.yaml", fmt.Sprintf("services: {web: {image: 'web:%d'}}\n", i))

@@ -86,7 +86,7 @@ func (m *member) lead(ctx context.Context) error {
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
 		group, ctx := errgroup.WithContext(ctx)
-		for _, part := range []func(context.Context) error{t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained, t.recordRevocations, t.retireEvidence, t.probeLostNodes, m.syncRemote} {
+		for _, part := range []func(context.Context) error{t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained, m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote} {
 			group.Go(func() error { return part(ctx) })
 		}
 		return group.Wait()

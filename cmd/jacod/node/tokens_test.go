@@ -12,26 +12,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
-	"github.com/jaco-sh/jaco/cluster/verified"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/tests/harness/rig"
 )
-
-func TestDefaultOwner(t *testing.T) {
-	person, bot := verified.TokenOwner{Person: true}, verified.TokenOwner{}
-	for _, test := range []struct {
-		signers     map[string]verified.TokenOwner
-		login, want string
-	}{
-		{map[string]verified.TokenOwner{"alice": person, "bob": person}, "bob", "bob"},
-		{map[string]verified.TokenOwner{"alice": person, "bob": person}, "root", ""},
-		{map[string]verified.TokenOwner{"alice": person, "images": bot}, "root", "alice"},
-		{nil, "", ""},
-	} {
-		if got := defaultOwner(test.signers, test.login); got != test.want {
-			t.Errorf("defaultOwner(%v, %q) = %q, want %q", test.signers, test.login, got, test.want)
-		}
-	}
-}
 
 // startTokenCluster starts a cluster of the voter n1 and the worker n2, with the signer alice.
 func startTokenCluster(t *testing.T) (voter, worker *testNode) {
@@ -133,7 +116,7 @@ func TestTokensInCluster(t *testing.T) {
 	worker.start(t)
 	worker.eventually(t, "the refusal of all tokens", func() bool {
 		_, err := worker.dialWithToken(t, kept).Status(ctx)
-		return err != nil && strings.Contains(err.Error(), errTokensUnknown.Error())
+		return err != nil && strings.Contains(err.Error(), tokens.ErrNotCurrent.Error())
 	})
 	worker.stop(t)
 }

@@ -1,6 +1,7 @@
-package node
+package reposync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,16 +12,16 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// Reanchor implements rpc.Member. It reads the commit from the git objects in the raft log. A node
+// Reanchor pins the trust policy of another commit.
+// It reads the commit from the git objects in the raft log. A node
 // that polls the repository can also read the commit from there. Such a node adds the commit's
 // objects to the raft log, so that the other nodes can reanchor too.
-func (a *controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
-	m := a.member
-	source := signing.NewRecorder(m.objectSource(ctx))
-	trust, err := m.verifier.Reanchor(ctx, source, commit, operator)
+func (s *Service) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
+	source := signing.NewRecorder(s.objectSource(ctx))
+	trust, err := s.Verifier.Reanchor(ctx, source, commit, operator)
 	if errors.Is(err, signing.ErrNotFound) {
 		return nil, fmt.Errorf("%w: this node has the commit neither in its raft log nor in a copy of the repository; "+
-			"run the command first on the node that polls the repository (%s)", err, nodeOrPlaceholder(m.syncNode()))
+			"run the command first on the node that polls the repository (%s)", err, cmp.Or(s.PollingNode(), "none at the moment"))
 	}
 	if err != nil {
 		return nil, err
@@ -30,9 +31,9 @@ func (a *controlService) Reanchor(ctx context.Context, operator string, commit s
 		"Run the same command on every other node. Each node refuses this history until you do.",
 		"Containers keep running unchanged. After the next commit, `jaco status sync` lists the deployments that differ and need approval.",
 	}}
-	if syncer := m.syncer.Load(); syncer != nil {
-		if err := m.shareAnchor(ctx, source.IDs()); err != nil {
-			m.logger.Warn("cannot share the new anchor commit with the other nodes", "error", err)
+	if syncer := s.syncer.Load(); syncer != nil {
+		if err := s.shareAnchor(ctx, source.IDs()); err != nil {
+			s.Logger.Warn("cannot share the new anchor commit with the other nodes", "error", err)
 			result.Lines = append(result.Lines, "The other nodes cannot reanchor until you push another commit, because sharing this commit with them failed: "+err.Error())
 		}
 		syncer.Rejudge()
@@ -42,29 +43,29 @@ func (a *controlService) Reanchor(ctx context.Context, operator string, commit s
 
 // objectSource returns a source of git objects. The source reads from the raft log, and also from
 // the repository if this node polls it.
-func (m *member) objectSource(ctx context.Context) signing.Source {
-	if syncer := m.syncer.Load(); syncer != nil {
-		return sourceChain{m.objects, syncer.Source(ctx)}
+func (s *Service) objectSource(ctx context.Context) signing.Source {
+	if syncer := s.syncer.Load(); syncer != nil {
+		return sourceChain{s.Objects, syncer.Source(ctx)}
 	}
-	return m.objects
+	return s.Objects
 }
 
 // shareAnchor writes git objects to the raft log, so that other nodes can pin the trust policy of
 // the new anchor commit. It skips objects that the log already has.
-func (m *member) shareAnchor(ctx context.Context, ids []signing.Hash) error {
+func (s *Service) shareAnchor(ctx context.Context, ids []signing.Hash) error {
 	var objects []cluster.StoredObject
-	snapshot := m.state.Read()
+	snapshot := s.State.Read()
 	for _, id := range ids {
 		if snapshot.HasObject(id) {
 			continue
 		}
-		object, err := m.objectSource(ctx).Object(id)
+		object, err := s.objectSource(ctx).Object(id)
 		if err != nil {
 			return err
 		}
 		objects = append(objects, cluster.StoredObject{ID: id, Object: object})
 	}
-	return m.raftLog.PutObjects(ctx, objects)
+	return s.RaftLog.PutObjects(ctx, objects)
 }
 
 // sourceChain looks up an object in each source in turn.
@@ -84,11 +85,4 @@ func (s sourceChain) Object(id signing.Hash) (signing.Object, error) {
 		}
 	}
 	return signing.Object{}, fmt.Errorf("object %s: %w", id, err)
-}
-
-func nodeOrPlaceholder(node string) string {
-	if node == "" {
-		return "none at the moment"
-	}
-	return node
 }

@@ -1,4 +1,4 @@
-package node
+package tokens
 
 import (
 	"encoding/hex"

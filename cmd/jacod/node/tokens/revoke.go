@@ -1,4 +1,4 @@
-package node
+package tokens
 
 import (
 	"context"
@@ -13,48 +13,41 @@ import (
 )
 
 // RevokeToken implements rpc.TokenIssuer.
-func (d admissionService) RevokeToken(ctx context.Context, operator, nameOrID string) (*rpc.RevokedToken, error) {
-	m := d.member
+func (s *Service) RevokeToken(ctx context.Context, operator, nameOrID string) (*rpc.RevokedToken, error) {
 	ctx, cancel := context.WithTimeout(ctx, tokenRequestTimeout)
 	defer cancel()
-	operator += "@" + m.info.Node
+	operator += "@" + s.Node
 	var revoked *rpc.RevokedToken
-	err := m.raftLog.AskLeader(ctx, "revoke a token", func(leader string) (err error) {
+	err := s.RaftLog.AskLeader(ctx, "revoke a token", func(leader string) (err error) {
 		switch {
-		case m.state.Read().Format() < cluster.FormatRelease3:
+		case s.State.Read().Format() < cluster.FormatRelease3:
 			return errTokenFormat
-		case leader == m.info.Node:
-			revoked, err = m.revoke(ctx, leader, operator, nameOrID)
+		case leader == s.Node:
+			revoked, err = s.RevokeAsLeader(ctx, leader, operator, nameOrID)
 		default:
-			revoked, err = m.peers.RevokeToken(ctx, leader, operator, nameOrID)
+			revoked, err = s.Peers.RevokeToken(ctx, leader, operator, nameOrID)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return revoked, m.raftLog.WaitApplied(ctx, revoked.Index)
+	return revoked, s.RaftLog.WaitApplied(ctx, revoked.Index)
 }
 
-// RevokeToken implements rpc.PeerLog.
-func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
-	revoked, err := n.member.revoke(ctx, node, operator, nameOrID)
-	return revoked, n.member.raftLog.ToRPCError(err)
-}
-
-// revoke revokes a token on the leader, for an operator of the given node. Through a voter, any
+// RevokeAsLeader revokes a token on the leader, for an operator of the given node. Through a voter, any
 // token may be revoked. Through a worker, only tokens that were issued through that worker may be
 // revoked. Each token causes at most one log entry.
-func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
-	if m.term.Load() == nil {
-		return nil, m.raftLog.NotLeader()
+func (s *Service) RevokeAsLeader(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	if !s.RaftLog.Leading() {
+		return nil, s.RaftLog.NotLeader()
 	}
-	token := m.state.Read().FindToken(nameOrID)
+	token := s.State.Read().FindToken(nameOrID)
 	if token == nil {
 		return nil, fmt.Errorf("token %.140q %w: `jaco status tokens` lists the names and IDs", nameOrID, cluster.ErrNotFound)
 	}
 	revoked := &rpc.RevokedToken{ID: token.ID, Name: token.DisplayName(), Kind: token.Kind, Index: token.ModifyIndex}
-	switch voters := m.raftLog.Voters(); {
+	switch voters := s.RaftLog.Voters(); {
 	case token.Node != node && !slices.Contains(voters, node):
 		return nil, fmt.Errorf("%w: node %s is not a voter, so it can revoke only the tokens issued through it: run the command on %s",
 			rpc.ErrForbidden, node, strings.Join(voters, " or "))
@@ -64,7 +57,7 @@ func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*
 	case token.RevokeReason != "":
 		return revoked, nil
 	}
-	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorOperator, Name: operator},
+	result, err := s.Consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorOperator, Name: operator},
 		&cluster.RevokeToken{ID: token.ID, Name: revoked.Name, Reason: "requested by " + operator})
 	if err != nil {
 		return nil, err
@@ -73,18 +66,17 @@ func (m *member) revoke(ctx context.Context, node, operator, nameOrID string) (*
 	return revoked, nil
 }
 
-// recordRevocations writes a log entry for each token that was revoked implicitly, because:
+// RecordRevocations writes a log entry for each token that was revoked implicitly, because:
 //   - its owner was removed,
 //   - the node that issued it was removed, or
 //   - a key of its owner was compromised.
 //
 // The entry is only for the audit log. Nodes reject these tokens even without it.
-func (t *term) recordRevocations(ctx context.Context) error {
-	m := t.member
+func (s *Service) RecordRevocations(ctx context.Context) error {
 	for {
-		state, view := m.state.Changed(), m.verifier.Changed()
-		for _, command := range verified.UnrecordedRevocations(m.state.Read(), m.verifier.View(), m.clock()) {
-			if err := m.raftLog.ProposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
+		state, view := s.State.Changed(), s.Verifier.Changed()
+		for _, command := range verified.UnrecordedRevocations(s.State.Read(), s.Verifier.View(), s.Clock()) {
+			if err := s.RaftLog.ProposeAsLeader(ctx, command); err != nil && !errors.Is(err, cluster.ErrConflict) {
 				return fmt.Errorf("record the revocation of token %s: %w", command.ID, err)
 			}
 		}

@@ -1,4 +1,4 @@
-package node
+package reposync
 
 import (
 	"fmt"
@@ -61,5 +61,12 @@ func TestNewEvents(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package reposync
 
 import (
 	"fmt"
@@ -36,7 +36,7 @@ type evaluatorRig struct {
 	repo   *rig.Repo
 	keys   map[string]*rig.Key
 	mirror *gitsync.Mirror
-	judge  syncEvaluator
+	judge  Evaluator
 }
 
 func newEvaluatorRig(t *testing.T) *evaluatorRig {
@@ -62,7 +62,7 @@ func newEvaluatorRig(t *testing.T) *evaluatorRig {
 		Directory: directory, State: cluster.NewState(objects, cluster.NewMemorySegments()), Objects: objects,
 		Branch: "main", Now: func() time.Time { return now }, Uptime: func() time.Duration { return 0 }, Logger: slog.New(slog.DiscardHandler),
 	}))
-	j.judge = syncEvaluator{verifier: v}
+	j.judge = Evaluator{Verifier: v}
 	return j
 }
 
@@ -97,7 +97,7 @@ func (j *evaluatorRig) evaluate(tip signing.Hash) *gitsync.Evaluation {
 // although they are not evidence yet.
 func TestEvaluateListsPendingSigners(t *testing.T) {
 	j := newEvaluatorRig(t)
-	order := "Reanchor: " + j.judge.verifier.Record().Position.Commit.String()
+	order := "Reanchor: " + j.judge.Verifier.Record().Position.Commit.String()
 	change := j.push("", map[string]string{"README": "unsigned"})
 	sign := func(who string) {
 		name := "approve/reanchor/" + who

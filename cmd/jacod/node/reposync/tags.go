@@ -1,4 +1,4 @@
-package node
+package reposync
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/claimcheck"
 	"github.com/jaco-sh/jaco/cluster/rpc"
@@ -19,11 +18,11 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// refusalBurst and refusalInterval limit how fast one signer can add refusals to the raft log: a token
-// bucket of size refusalBurst gains one token per refusalInterval. While the bucket is empty, that
+// RefusalBurst and refusalInterval limit how fast one signer can add refusals to the raft log: a token
+// bucket of size RefusalBurst gains one token per refusalInterval. While the bucket is empty, that
 // signer's tags wait unverified, so no refusal goes unrecorded.
 const (
-	refusalBurst    = 100
+	RefusalBurst    = 100
 	refusalInterval = time.Minute
 )
 
@@ -33,24 +32,24 @@ var errPredates = errors.New("the tag predates the cluster's creation, upgrade, 
 
 // RequestRun implements gitsync.Log. It records a signed tag of any kind as accepted or refused.
 func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, error) {
-	m, snapshot := l.member, l.member.state.Read()
-	if snapshot.Format() < cluster.FormatRelease2 || m.verifier.View() == nil {
+	snapshot := l.State.Read()
+	if snapshot.Format() < cluster.FormatRelease2 || l.Verifier.View() == nil {
 		return false, nil
 	}
 	tag, err := signing.DecodeRequestTag(ref.Content)
 	if err != nil {
 		return false, err
 	}
-	if m.verifier.IsForeign(tag.Deployment) || wasHandled(snapshot, tag, ref, m.clock()) {
+	if l.Verifier.IsForeign(tag.Deployment) || wasHandled(snapshot, tag, ref, l.Clock()) {
 		return true, nil
 	}
 	if l.refusals[ref.Signer] == nil {
-		l.refusals[ref.Signer] = rate.NewLimiter(rate.Every(refusalInterval), refusalBurst)
+		l.refusals[ref.Signer] = rate.NewLimiter(rate.Every(refusalInterval), RefusalBurst)
 	}
-	if l.refusals[ref.Signer].TokensAt(m.clock()) < 1 {
+	if l.refusals[ref.Signer].TokensAt(l.Clock()) < 1 {
 		return false, nil
 	}
-	request, err := m.requestOf(tag, ref, snapshot)
+	request, err := l.requestOf(tag, ref, snapshot)
 	if err != nil {
 		if request.Deployment == "" {
 			request = cluster.TagRequest{ID: unauthorizedID(tag, ref.Signer), Tag: tag.Name, Signer: ref.Signer, SignedAt: tag.Time}
@@ -59,14 +58,14 @@ func (l *syncLog) RequestRun(ctx context.Context, ref gitsync.RunTag) (bool, err
 			request.ActionDetails = cluster.ActionDetails{}
 		}
 		request.Refused = err.Error()
-		l.refusals[ref.Signer].AllowN(m.clock(), 1)
-		m.logger.Warn("a tag was refused", "tag", tag.Name, "reason", request.Refused)
+		l.refusals[ref.Signer].AllowN(l.Clock(), 1)
+		l.Logger.Warn("a tag was refused", "tag", tag.Name, "reason", request.Refused)
 	} else {
 		request.Content = ref.Content
 	}
-	err = m.raftLog.Propose(ctx, &cluster.RequestRun{Request: request})
+	err = l.RaftLog.Propose(ctx, &cluster.RequestRun{Request: request})
 	if errors.Is(err, cluster.ErrInvalid) || errors.Is(err, rpc.ErrForbidden) { // must not block other tags
-		m.logger.Warn("the leader rejected a tag", "tag", tag.Name, "error", err)
+		l.Logger.Warn("the leader rejected a tag", "tag", tag.Name, "error", err)
 		return false, nil
 	}
 	return err == nil, err
@@ -88,8 +87,8 @@ func wasHandled(snapshot *cluster.Snapshot, tag *signing.RequestTag, ref gitsync
 }
 
 // requestOf builds the record for a tag. A non-nil error is the reason to refuse the tag.
-func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.TagRequest, error) {
-	q, tagged, err := m.verifier.VerifyTag(tag)
+func (s *Service) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot *cluster.Snapshot) (cluster.TagRequest, error) {
+	q, tagged, err := s.Verifier.VerifyTag(tag)
 	switch {
 	case errors.Is(err, claimcheck.ErrTagTooEarly):
 		return q, fmt.Errorf("%w, and push a new tag", err)
@@ -100,10 +99,10 @@ func (m *member) requestOf(tag *signing.RequestTag, ref gitsync.RunTag, snapshot
 	case tag.Action != signing.ActionRun && snapshot.Format() < cluster.FormatRelease3:
 		return q, fmt.Errorf("some nodes run a version without %s tags: upgrade every node (jaco status nodes), then push a new tag", tag.Action)
 	}
-	if err := checkRecorded(snapshot, tag.Time, m.clock(), ref.Earlier); err != nil {
+	if err := checkRecorded(snapshot, tag.Time, s.Clock(), ref.Earlier); err != nil {
 		return q, err
 	}
-	switch view := m.verifier.View(); {
+	switch view := s.Verifier.View(); {
 	case tag.Action == signing.ActionRun:
 		err = view.InForce(snapshot.DeploymentStatuses()).CheckOnDemand(q.Deployment, q.Job)
 	case tag.Action == signing.ActionBackup:
@@ -145,23 +144,4 @@ func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged
 		return q.ID, q.Revision, q.CheckApproval(tag)
 	}
 	return cluster.RunID{}, signing.Hash{}, fmt.Errorf("the name has a %s, so the tag is an approval, but no accepted tag is named %s", signing.ApprovalSeparator, tag.Approves)
-}
-
-// checkRequest implements agent.Deps.VerifyTag.
-func (m *member) checkRequest(q *cluster.TagRequest) error {
-	return markTooEarly(explainLag(m.info.Node, m.diskFault(), m.verifier.VerifyRequest(q)))
-}
-
-// verifyCommand implements agent.Deps.VerifyCommand.
-func (m *member) verifyCommand(q *cluster.TagRequest, approvals []cluster.TagRequest) (signing.Command, []cluster.RunID, error) {
-	command, tags, err := m.verifier.VerifyCommand(q, approvals)
-	return command, tags, markTooEarly(err)
-}
-
-// markTooEarly makes the agent check a tag again later if the tag is dated in the future.
-func markTooEarly(err error) error {
-	if errors.Is(err, claimcheck.ErrTagTooEarly) {
-		return fmt.Errorf("%w: %w", agent.ErrTooEarly, err)
-	}
-	return err
 }
