@@ -99,13 +99,11 @@ var commitPattern = regexp.MustCompile(`^[0-9a-f]{7,40}$`)
 
 func newAuditShow(global *globalFlags, flags *auditFlags) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show REVISION|NUMBER",
-		Short: "Show one audit entry, or all entries for a commit",
-		Args:  usageArgs(cobra.ExactArgs(1)),
+		Use:     "show REVISION|NUMBER",
+		Short:   "Show one audit entry, or all entries for a commit",
+		Args:    usageArgs(cobra.ExactArgs(1)),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			// A commit hash has at least 7 digits. An argument that could be either is tried as a
 			// commit first.
 			var requests []rpc.AuditRequest
@@ -162,13 +160,11 @@ func showRecords(out io.Writer, records []cluster.AuditRecord, output string) er
 
 func newAuditTrace(global *globalFlags, flags *auditFlags) *cobra.Command {
 	return &cobra.Command{
-		Use:   "trace CONTAINER|REPLICA",
-		Short: "Trace a container to its commit, signers and trust policy",
-		Args:  usageArgs(cobra.ExactArgs(1)),
+		Use:     "trace CONTAINER|REPLICA",
+		Short:   "Trace a container to its commit, signers and trust policy",
+		Args:    usageArgs(cobra.ExactArgs(1)),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			return withClient(global, func(client *rpc.Client) error {
 				report, err := client.Trace(cmd.Context(), args[0])
 				if err != nil {

@@ -32,11 +32,9 @@ list every accepted request tag, such as run/ and exec/.
 With --bundle, no cluster, network or git is needed. The exit code is 4 if
 verification fails. The command needs about as much space in the temporary
 directory as the bundle has.`,
-		Args: usageArgs(cobra.NoArgs),
+		Args:    usageArgs(cobra.NoArgs),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			options, err := verifyOptions(anchor)
 			if err != nil {
 				return err

@@ -90,11 +90,8 @@ cluster refuses.`,
 				if err != nil {
 					return err
 				}
-				out := cmd.OutOrStdout()
-				fmt.Fprintf(out, "Cluster %s: repository %s, branch %s, anchor %s\n", result.ClusterID, result.Repo, result.Branch, result.Anchor)
-				for _, line := range result.Lines {
-					fmt.Fprintln(out, line)
-				}
+				fmt.Fprintf(cmd.OutOrStdout(), "Cluster %s: repository %s, branch %s, anchor %s\n", result.ClusterID, result.Repo, result.Branch, result.Anchor)
+				printLines(cmd, result.Lines)
 				return nil
 			})
 		},

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,9 +36,7 @@ on, deployments that differ from their approved content wait for approval tags.`
 				if err != nil {
 					return err
 				}
-				for _, line := range result.Lines {
-					fmt.Fprintln(cmd.OutOrStdout(), line)
-				}
+				printLines(cmd, result.Lines)
 				return nil
 			})
 		},

@@ -31,14 +31,11 @@ after another voter has wrongly cut it off.`,
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withLocalClient(global, func(client *rpc.Client) error {
-				out := cmd.OutOrStdout()
 				plan, err := client.Recover(cmd.Context(), &rpc.RecoverRequest{Resume: resume})
 				if err != nil {
 					return err
 				}
-				for _, line := range plan.Lines {
-					fmt.Fprintln(out, line)
-				}
+				printLines(cmd, plan.Lines)
 				if resume {
 					return nil
 				}
@@ -51,9 +48,7 @@ after another voter has wrongly cut it off.`,
 				if err != nil {
 					return err
 				}
-				for _, line := range done.Lines {
-					fmt.Fprintln(out, line)
-				}
+				printLines(cmd, done.Lines)
 				return nil
 			})
 		},

@@ -72,9 +72,7 @@ discarded.`,
 			}
 			return withLocalClient(global, func(client *rpc.Client) error {
 				lines, err := client.MoveRepository(cmd.Context(), request)
-				for _, line := range lines {
-					fmt.Fprintln(cmd.OutOrStdout(), line)
-				}
+				printLines(cmd, lines)
 				return err
 			})
 		},

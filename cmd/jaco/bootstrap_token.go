@@ -173,11 +173,8 @@ Prefer --token-file: other users of this machine can see command lines.`,
 				if err != nil {
 					return err
 				}
-				out := cmd.OutOrStdout()
-				fmt.Fprintf(out, "Node %s joined cluster %s (%s)\n", result.Node, result.ClusterID, result.ClusterName)
-				for _, line := range result.Lines {
-					fmt.Fprintln(out, line)
-				}
+				fmt.Fprintf(cmd.OutOrStdout(), "Node %s joined cluster %s (%s)\n", result.Node, result.ClusterID, result.ClusterName)
+				printLines(cmd, result.Lines)
 				return nil
 			})
 		},
@@ -194,12 +191,5 @@ func joinToken(text, file string, stdin io.Reader) (rpc.Token, error) {
 	if file != "" {
 		return readToken(file, stdin, cluster.TokenJoin)
 	}
-	token, err := rpc.ParseToken(text)
-	if err == nil {
-		err = token.WantKind(cluster.TokenJoin)
-	}
-	if err != nil {
-		return rpc.Token{}, fmt.Errorf("--token: %w", err)
-	}
-	return token, nil
+	return parseToken(text, "--token", cluster.TokenJoin)
 }

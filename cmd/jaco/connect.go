@@ -129,14 +129,7 @@ func readToken(path string, stdin io.Reader, kind cluster.TokenKind) (rpc.Token,
 	if err != nil {
 		return rpc.Token{}, fmt.Errorf("--token-file: %w", err)
 	}
-	token, err := rpc.ParseToken(string(decodeText(text)))
-	if err == nil {
-		err = token.WantKind(kind)
-	}
-	if err != nil {
-		return rpc.Token{}, fmt.Errorf("--token-file %s: %w", path, err)
-	}
-	return token, nil
+	return parseToken(string(decodeText(text)), "--token-file "+path, kind)
 }
 
 func readLimited(path string, limit int64) ([]byte, error) {

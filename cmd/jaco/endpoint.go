@@ -94,7 +94,7 @@ func (g *globalFlags) tokenFor(e endpoint) (rpc.Token, error) {
 		return rpc.Token{}, withHint(usagef("--token-file requires --server: context %s has its own token", e.context),
 			"To replace that token, run `jaco bootstrap context create --force`.")
 	case e.context != "":
-		return parseReadToken(e.token, "the token of context "+e.context)
+		return parseToken(e.token, "the token of context "+e.context, cluster.TokenRead)
 	case g.tokenFile != "":
 		return readToken(g.tokenFile, g.stdin(), cluster.TokenRead)
 	case token == "":
@@ -102,14 +102,14 @@ func (g *globalFlags) tokenFor(e endpoint) (rpc.Token, error) {
 	case owner != "" && owner != e.server:
 		return rpc.Token{}, withHint(usagef("%s belongs to %s, which differs from --server", envToken, envServer), "Use --token-file, or unset "+envServer+".")
 	}
-	return parseReadToken(token, envToken)
+	return parseToken(token, envToken, cluster.TokenRead)
 }
 
-// parseReadToken parses a read token. Errors start with origin, and never contain the token.
-func parseReadToken(text, origin string) (rpc.Token, error) {
+// parseToken parses a token of the given kind. Errors start with origin, and never contain the token.
+func parseToken(text, origin string, kind cluster.TokenKind) (rpc.Token, error) {
 	token, err := rpc.ParseToken(text)
 	if err == nil {
-		err = token.WantKind(cluster.TokenRead)
+		err = token.WantKind(kind)
 	}
 	if err != nil {
 		return rpc.Token{}, fmt.Errorf("%s: %w", origin, err)

@@ -34,19 +34,13 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 
 The plan covers the cluster's environments. With --offline, it covers all
 environments that trust.yaml declares, unless you pass --environment.`,
-		Args: usageArgs(cobra.MaximumNArgs(1)),
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			if len(environments) > 0 && !offline {
 				return usagef("--environment requires --offline: a cluster plans its own environments")
 			}
-			dir := "."
-			if len(args) > 0 {
-				dir = args[0]
-			}
-			dir, err := fleetRoot(dir)
+			dir, err := fleetRoot(append(args, ".")[0])
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -41,8 +42,5 @@ func fleetRoot(dir string) (string, error) {
 		}
 		current, child = parent, filepath.Base(current)
 	}
-	if root == "" {
-		return dir, nil
-	}
-	return root, nil
+	return cmp.Or(root, dir), nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -23,11 +24,7 @@ func splitTarget(argument string) (deployment, service string, err error) {
 // renderStatus prints the overview of "jaco status".
 func renderStatus(out io.Writer, st *status.Status, wide bool) error {
 	c := st.Cluster
-	leader := c.Leader
-	if leader == "" {
-		leader = "none"
-	}
-	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s", c.Name, c.ID, c.Ready, c.Nodes, leader)
+	fmt.Fprintf(out, "Cluster  %s (%s)  %d of %d nodes ready, leader %s", c.Name, c.ID, c.Ready, c.Nodes, cmp.Or(c.Leader, "none"))
 	if len(c.Environments) > 0 {
 		fmt.Fprint(out, ", ", describeEnvironments(c.Environments))
 	}
@@ -280,12 +277,7 @@ func imageText(image string, wide bool) string {
 	return image
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func orDash(s string) string { return cmp.Or(s, "-") }
 
 // labelWidth is the width of labels such as "Warning  " at the start of a line.
 const labelWidth = 9

@@ -50,11 +50,15 @@ deployment or service.`,
 		newStatusSubcommand(global, &flags, "routes", "List ingress routes and their readiness", renderRoutes, func(s *status.Status) any { return s.Routes }),
 		newStatusSubcommand(global, &flags, "certs", "List the TLS certificates of routes", renderCertificates, func(s *status.Status) any { return s.Certificates }),
 		newUnreservedSubcommand(global, &flags, "keys", "Show the rotation state of the cluster's CA and secret", renderKeys, func(s *status.Status) any { return s.Keys }),
-		newVolumes(global, &flags),
+		newUnreservedSubcommand(global, &flags, "volumes", "List the volumes on all nodes", renderVolumes,
+			func(s *status.Status) any { return s.Volumes }),
 		newBackups(global, &flags),
-		newBackupRequests(global, &flags),
-		newJobs(global, &flags),
-		newTokens(global, &flags),
+		newUnreservedSubcommand(global, &flags, "backup-requests", "List the backups requested by a tag or by before_update", renderBackupRequests,
+			func(s *status.Status) any { return s.BackupRequests }),
+		newUnreservedSubcommand(global, &flags, "jobs", "List jobs with their next and recent runs", renderJobs,
+			func(s *status.Status) any { return s.Jobs }),
+		newUnreservedSubcommand(global, &flags, "tokens", "List read tokens and join tokens",
+			renderTokens, func(s *status.Status) any { return s.Tokens }),
 		newEvents(global, &flags),
 		newLogs(global, &flags),
 		newUsage(global, &flags),
@@ -188,13 +192,11 @@ func newStatusSubcommand(global *globalFlags, flags *statusFlags, name, help str
 	render func(io.Writer, *status.Status, bool) error, part func(*status.Status) any,
 ) *cobra.Command {
 	return &cobra.Command{
-		Use:   name,
-		Short: help,
-		Args:  usageArgs(cobra.NoArgs),
+		Use:     name,
+		Short:   help,
+		Args:    usageArgs(cobra.NoArgs),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			return withClient(global, func(client *rpc.Client) error {
 				st, err := client.Status(cmd.Context())
 				if err != nil {
@@ -247,6 +249,11 @@ func newUnreservedSubcommand(global *globalFlags, flags *statusFlags, name, help
 		return show(cmd, args)
 	}
 	return cmd
+}
+
+// validOutput returns a command's PreRunE that checks the value of --output.
+func validOutput(format *string) func(*cobra.Command, []string) error {
+	return func(*cobra.Command, []string) error { return checkOutput(*format) }
 }
 
 func checkOutput(format string) error {

@@ -4,17 +4,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
-
-// newBackupRequests returns the command "status backup-requests".
-func newBackupRequests(global *globalFlags, flags *statusFlags) *cobra.Command {
-	return newUnreservedSubcommand(global, flags, "backup-requests", "List the backups requested by a tag or by before_update", renderBackupRequests,
-		func(s *status.Status) any { return s.BackupRequests })
-}
 
 // renderBackupRequests prints one line per request and volume.
 func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {

@@ -7,16 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster/status"
 )
-
-// newJobs returns the command "status jobs".
-func newJobs(global *globalFlags, flags *statusFlags) *cobra.Command {
-	return newUnreservedSubcommand(global, flags, "jobs", "List jobs with their next and recent runs", renderJobs,
-		func(s *status.Status) any { return s.Jobs })
-}
 
 // renderJobs prints each job with its runs, newest first.
 func renderJobs(out io.Writer, st *status.Status, wide bool) error {

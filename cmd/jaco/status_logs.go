@@ -22,11 +22,9 @@ func newLogs(global *globalFlags, status *statusFlags) *cobra.Command {
 		Short: "Show the container logs of a deployment or service",
 		Long: `Show the logs of all replicas of a deployment or service in time order,
 including the saved logs of containers that were removed in the last 24 hours.`,
-		Args: usageArgs(cobra.ExactArgs(1)),
+		Args:    usageArgs(cobra.ExactArgs(1)),
+		PreRunE: validOutput(&status.output),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := checkOutput(status.output); err != nil {
-				return err
-			}
 			if request.Deployment, request.Service, err = splitTarget(args[0]); err != nil {
 				return err
 			}

@@ -5,16 +5,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
-
-func newTokens(global *globalFlags, flags *statusFlags) *cobra.Command {
-	return newUnreservedSubcommand(global, flags, "tokens", "List read tokens and join tokens",
-		renderTokens, func(s *status.Status) any { return s.Tokens })
-}
 
 // renderTokens prints the tokens, and a warning if an active token has no owner.
 func renderTokens(out io.Writer, st *status.Status, _ bool) error {

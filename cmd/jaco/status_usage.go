@@ -15,13 +15,11 @@ import (
 
 func newUsage(global *globalFlags, flags *statusFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "usage DEPLOYMENT[/SERVICE]",
-		Short: "Show the CPU, memory and request rates of a deployment",
-		Args:  usageArgs(cobra.MaximumNArgs(1)),
+		Use:     "usage DEPLOYMENT[/SERVICE]",
+		Short:   "Show the CPU, memory and request rates of a deployment",
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			if len(args) == 0 { // show the deployment named "usage"; see newUnreservedSubcommand
 				return runStatusCommand(cmd, global, target{deployment: "usage"}, *flags)
 			}

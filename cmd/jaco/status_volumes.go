@@ -6,18 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/display"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
-
-// newVolumes returns the command "status volumes".
-func newVolumes(global *globalFlags, flags *statusFlags) *cobra.Command {
-	return newUnreservedSubcommand(global, flags, "volumes", "List the volumes on all nodes", renderVolumes,
-		func(s *status.Status) any { return s.Volumes })
-}
 
 // renderVolumes prints the volumes and host paths that the cluster has recorded.
 func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
