@@ -28,7 +28,7 @@ type reporter struct {
 }
 
 // Report implements agent.Reporter.
-func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) error {
+func (r reporter) Report(ctx context.Context, report *cluster.ReportReplicas) error {
 	// Update this node's DNS records immediately, even if there is no leader.
 	forget := r.member.feed.AddPending(report.Reports)
 	err := r.member.raftLog.Propose(ctx, report)
@@ -39,7 +39,7 @@ func (r *reporter) Report(ctx context.Context, report *cluster.ReportReplicas) e
 }
 
 // Record implements agent.Reporter.
-func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
+func (r reporter) Record(ctx context.Context, events []cluster.Event) error {
 	// The log rejects all entries until the cluster is initialized.
 	if err := r.member.raftLog.WaitInitialized(ctx); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (r *reporter) Record(ctx context.Context, events []cluster.Event) error {
 
 // Volumes implements agent.Reporter. It drops the report while the cluster's log format does not
 // support volume reports. Until the format is raised, the replica records show where the data is.
-func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
+func (r reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) error {
 	if r.member.state.Permits(report) != nil {
 		return nil
 	}
@@ -57,28 +57,28 @@ func (r *reporter) Volumes(ctx context.Context, report *cluster.ReportVolumes) e
 }
 
 // Backup implements agent.Reporter.
-func (r *reporter) Backup(ctx context.Context, report *cluster.ReportBackup) error {
+func (r reporter) Backup(ctx context.Context, report *cluster.ReportBackup) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupList implements agent.Reporter.
-func (r *reporter) BackupList(ctx context.Context, report *cluster.ReportBackupList) error {
+func (r reporter) BackupList(ctx context.Context, report *cluster.ReportBackupList) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupChoice implements agent.Reporter.
-func (r *reporter) BackupChoice(ctx context.Context, report *cluster.ReportBackupChoice) error {
+func (r reporter) BackupChoice(ctx context.Context, report *cluster.ReportBackupChoice) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
 // BackupResult implements agent.Reporter.
-func (r *reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
+func (r reporter) BackupResult(ctx context.Context, report *cluster.ReportBackupResult) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
 // NodeState implements agent.Reporter. The status is sent with heartbeats, and the leader derives
 // the node's state from it.
-func (r *reporter) NodeState(_ context.Context, status agent.NodeStatus) error {
+func (r reporter) NodeState(_ context.Context, status agent.NodeStatus) error {
 	r.member.engineStatus.Store(&status)
 	r.member.triggerHeartbeat()
 	return nil
@@ -93,12 +93,12 @@ func (m *member) recordBadAssignment(event cluster.Event) {
 }
 
 // Fencing implements agent.Reporter.
-func (r *reporter) Fencing(ctx context.Context, report *cluster.ReportFencing) error {
+func (r reporter) Fencing(ctx context.Context, report *cluster.ReportFencing) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 
 // Copy implements agent.Reporter.
-func (r *reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
+func (r reporter) Copy(ctx context.Context, report *cluster.ReportCopy) error {
 	return r.member.raftLog.Propose(ctx, report)
 }
 

@@ -40,9 +40,12 @@ func (m *member) watchAddress(ctx context.Context) error {
 	}
 }
 
-// checkCloned sets change.Cloned if another machine with this node's keys has answered at the old address since
-// jacod started. This machine is then a copy, and must not replace the original even while that is down. A
-// machine that the leader reaches is no copy; a router may forward the old address to it.
+// checkCloned detects that this machine is a copy of the node, such as a cloned VM that booted with a
+// new address. It sets change.Cloned if a machine with this node's keys answers at the old address.
+// The mark stays until jacod restarts, so that the copy does not take over while the original reboots.
+//
+// A router may forward the old address to this machine, which then answers itself. A machine that the
+// leader still reaches is therefore never marked.
 func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange) {
 	leader, _ := m.consensus.Leader()
 	if change == nil || !change.Left || m.consensus.Quorum() && leader != m.info.Node {
@@ -52,7 +55,8 @@ func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange
 	m.consensus.SetPassive(true)
 	before := m.addressChange.Load()
 	change.Cloned = (before != nil && before.Cloned || m.verifyAddress(ctx, m.info.Node, change.Old) == nil) && !m.leadsAtOwnAddress(ctx)
-	// The original may just be down. A cluster with two voters needs this one as its leader.
+	// Without an answer, the original may only be down, so stay passive unless follow_address is set.
+	// A cluster of two members is the exception: it may need this node as its leader.
 	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
 }
 

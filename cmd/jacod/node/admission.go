@@ -121,9 +121,3 @@ func (m *member) lockAdmission(ctx context.Context) (unlock func(), err error) {
 		return nil, context.Cause(ctx)
 	}
 }
-
-func (m *member) joinClient(address string) *rpc.JoinClient {
-	client := rpc.NewJoinClient(address, m.clock)
-	client.Dial = m.machine.Dial
-	return client
-}

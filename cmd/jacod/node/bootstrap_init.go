@@ -24,13 +24,6 @@ import (
 	"github.com/jaco-sh/jaco/signing"
 )
 
-// genesisJob passes an init request to the goroutine that owns the member.
-type genesisJob struct {
-	request *rpc.InitRequest
-	result  *rpc.InitResult // set before done receives a value
-	done    chan error
-}
-
 // genesisTimeout bounds a new cluster's first election and first log entries.
 const genesisTimeout = 30 * time.Second
 
@@ -39,42 +32,23 @@ func (d *Node) Init(ctx context.Context, request *rpc.InitRequest) (*rpc.InitRes
 	if err := d.checkNoCluster(); err != nil {
 		return nil, err
 	}
-	job := genesisJob{request: request, result: new(rpc.InitResult), done: make(chan error, 1)}
-	select {
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case d.genesis <- job:
-	}
-	// Ignore ctx: an init that has started always runs to success or failure.
-	if err := <-job.done; err != nil {
+	g := &genesis{daemon: d, request: request, result: new(rpc.InitResult)}
+	if err := d.submit(ctx, g.run); err != nil {
 		return nil, err
 	}
-	return job.result, nil
+	return g.result, nil
 }
 
-// runGenesis creates the cluster and starts its first member. On success, the returned function
+// run creates the cluster and starts its first member. On success, the returned function
 // awaitExit blocks until the member stops, and returns the result of member.Run. On failure, all
 // changes are undone.
-func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, awaitExit func() error, err error) {
-	dataDir := d.config.DataDir
-	port, notes, err := d.prepareBootstrap(ctx)
+func (g *genesis) run(ctx context.Context) (awaitExit func() error, err error) {
+	d := g.daemon
+	port, notes, undo, err := d.beginBootstrap(ctx, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			_ = port.Close() // the member may have closed it already
-		}
-	}()
-	if err := datadir.BeginInit(dataDir); err != nil {
-		return nil, nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, datadir.AbandonInit(dataDir))
-		}
-	}()
-	g := &genesis{daemon: d, request: job.request, result: job.result}
+	defer func() { err = undo(err) }()
 	defer func() {
 		// A failure to close the repository does not justify undoing the init.
 		if err := g.close(); err != nil {
@@ -82,13 +56,14 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, await
 		}
 	}()
 	if err := g.prepare(ctx); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if m, err = d.openMember(g.info, port); err != nil {
-		return nil, nil, err
+	m, err := d.openMember(g.info, port)
+	if err != nil {
+		return nil, err
 	}
 	if err := m.consensus.Bootstrap(); err != nil {
-		return nil, nil, errors.Join(err, m.Close())
+		return nil, errors.Join(err, m.Close())
 	}
 	runContext, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
@@ -99,15 +74,16 @@ func (d *Node) runGenesis(ctx context.Context, job genesisJob) (m *member, await
 	}
 	if err := g.propose(runContext, m); err != nil {
 		stop()
-		return nil, nil, errors.Join(err, awaitExit())
+		return nil, errors.Join(err, awaitExit())
 	}
 	// The running member may already have changed its membership, so g.info must not overwrite it.
-	if err := errors.Join(m.updateSaved(func(*datadir.Membership) {}), datadir.EndInit(dataDir)); err != nil {
+	if err := errors.Join(m.updateSaved(func(*datadir.Membership) {}), datadir.EndInit(d.config.DataDir)); err != nil {
 		stop()
-		return nil, nil, errors.Join(err, awaitExit())
+		return nil, errors.Join(err, awaitExit())
 	}
-	job.result.Lines = append(job.result.Lines, notes...)
-	return m, awaitExit, nil
+	g.result.Lines = append(g.result.Lines, notes...)
+	d.attach(m)
+	return awaitExit, nil
 }
 
 // genesis holds the intermediate results of one init.

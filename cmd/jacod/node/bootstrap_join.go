@@ -17,13 +17,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 )
 
-// joinJob passes a join request to the goroutine that owns the member.
-type joinJob struct {
-	request *rpc.JoinClusterRequest
-	result  *rpc.JoinClusterResult // set before done receives a value
-	done    chan error
-}
-
 const (
 	// admitTimeout bounds the admission request, including retries.
 	admitTimeout = 30 * time.Second
@@ -39,46 +32,29 @@ func (d *Node) JoinCluster(ctx context.Context, request *rpc.JoinClusterRequest)
 	if err := d.checkNoCluster(); err != nil {
 		return nil, err
 	}
-	job := joinJob{request: request, result: new(rpc.JoinClusterResult), done: make(chan error, 1)}
-	select {
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case d.joins <- job:
-	}
-	if err := <-job.done; err != nil { // a started join always runs to success or failure
+	result := new(rpc.JoinClusterResult)
+	if err := d.submit(ctx, func(ctx context.Context) (func() error, error) { return d.runJoin(ctx, request, result) }); err != nil {
 		return nil, err
 	}
 	m := d.member.Load()
 	if m == nil {
 		return nil, errors.New("jacod stopped during the join")
 	}
-	job.result.Lines = append(m.awaitReplication(ctx), job.result.Lines...)
-	return job.result, nil
+	result.Lines = append(m.awaitReplication(ctx), result.Lines...)
+	return result, nil
 }
 
 // runJoin asks the cluster to admit this node, and opens the node's stores. On failure, all local
 // changes are undone.
-func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) {
+func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, result *rpc.JoinClusterResult) (run func() error, err error) {
 	dataDir := d.config.DataDir
-	port, notes, err := d.prepareBootstrap(ctx)
+	port, notes, undo, err := d.beginBootstrap(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			_ = port.Close() // the member may have closed it already
-		}
-	}()
-	if err := datadir.BeginInit(dataDir); err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, datadir.AbandonInit(dataDir))
-		}
-	}()
-	token := job.request.Token
-	client := rpc.NewJoinClient(job.request.Server, d.clock)
+	defer func() { err = undo(err) }()
+	token := request.Token
+	client := rpc.NewJoinClient(request.Server, d.clock)
 	client.Dial = d.machine.Dial
 	client.Port = listenAddress(d.config.Listen).Port()
 	hello, err := client.Hello(ctx, token)
@@ -87,20 +63,20 @@ func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) 
 	}
 	if way := hello.Way; way.Unreached != "" && net.JoinHostPort(way.Seen, strconv.Itoa(int(client.Port))) == d.address {
 		return nil, fmt.Errorf("%s cannot connect to this node's control port at %s (%s): open that port in the firewalls between the two machines and join again; the token is still valid",
-			job.request.Server, d.address, way.Unreached)
+			request.Server, d.address, way.Unreached)
 	}
 	if off := hello.Way.Behind; off.Abs() >= clockWarningOffset {
-		notes = append(notes, fmt.Sprintf("Warning (clock): this machine's clock is %s off from the clock of %s. To synchronize it: timedatectl set-ntp true", off.Abs().Round(time.Second), job.request.Server))
+		notes = append(notes, fmt.Sprintf("Warning (clock): this machine's clock is %s off from the clock of %s. To synchronize it: timedatectl set-ntp true", off.Abs().Round(time.Second), request.Server))
 	}
 	record, err := verifier.PinCheckpoint(filepath.Join(dataDir, datadir.TrustDirectory), hello.Checkpoint, token.Checkpoint)
 	if err != nil {
 		return nil, err
 	}
 	if record.ClusterID != hello.ClusterID {
-		return nil, fmt.Errorf("%s claims to be in cluster %s, but the join token is for cluster %s", job.request.Server, hello.ClusterID, record.ClusterID)
+		return nil, fmt.Errorf("%s claims to be in cluster %s, but the join token is for cluster %s", request.Server, hello.ClusterID, record.ClusterID)
 	}
 	if record.Branch != hello.Branch { // require_target is checked against the branch
-		return nil, fmt.Errorf("%s claims that the cluster follows branch %q, but the join token is for branch %q", job.request.Server, hello.Branch, record.Branch)
+		return nil, fmt.Errorf("%s claims that the cluster follows branch %q, but the join token is for branch %q", request.Server, hello.Branch, record.Branch)
 	}
 	// Check the routes before the token is used up.
 	pool := poolOrDefault(hello.Pool)
@@ -125,8 +101,13 @@ func (d *Node) runJoin(ctx context.Context, job joinJob) (m *member, err error) 
 	if err := errors.Join(datadir.SaveMembership(dataDir, info), datadir.EndInit(dataDir)); err != nil {
 		return nil, err
 	}
-	*job.result = rpc.JoinClusterResult{ClusterID: info.Cluster, ClusterName: hello.ClusterName, Node: info.Node, Lines: notes}
-	return d.openMember(info, port)
+	*result = rpc.JoinClusterResult{ClusterID: info.Cluster, ClusterName: hello.ClusterName, Node: info.Node, Lines: notes}
+	m, err := d.openMember(info, port)
+	if err != nil {
+		return nil, err
+	}
+	d.attach(m)
+	return func() error { return m.Run(ctx) }, nil
 }
 
 // requestAdmission sends the join request. It retries the identical request if the response may

@@ -15,21 +15,18 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
-	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// restoreJob passes a restore request to the goroutine that owns the member.
+// restoreJob holds the inputs of a confirmed restore.
 type restoreJob struct {
 	directory string // holds the verified copy of the state
 	about     savedState
 	operator  string
 	passwords []string  // from the target file
-	notes     *[]string // preflight warnings; set before done receives a value
-	done      chan error
+	notes     *[]string // preflight warnings, set by runRestore
 }
 
 // Restore implements rpc.Initializer.
@@ -70,13 +67,10 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.TargetPasswords, notes: &notes, done: make(chan error, 1)}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case d.restores <- job:
-		}
-		return <-job.done // a started restore always runs to success or failure
+		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.TargetPasswords, notes: &notes}
+		return d.submit(ctx, func(ctx context.Context) (func() error, error) {
+			return func() error { return errReopen }, d.runRestore(ctx, job)
+		})
 	})
 	if err != nil || !request.Confirmed {
 		return result, err
@@ -100,8 +94,7 @@ func (d *Node) restoreLines(about *savedState) []string {
 			lost = append(lost, peer.Name)
 		}
 	}
-	lines = append(lines, fmt.Sprintf("Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. Make sure that none is still running on an unreachable network.",
-		strings.Join(append(lost, "the previous "+member.Node), ", ")))
+	lines = append(lines, fmt.Sprintf(cutOffNotice, strings.Join(append(lost, "the previous "+member.Node), ", ")))
 	if len(about.Absent) > 0 {
 		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
 			cluster.ListNames(about.Absent)))
@@ -116,26 +109,13 @@ func (d *Node) restoreLines(about *savedState) []string {
 // in a normal start. On failure, all changes are undone.
 func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	dataDir, info := d.config.DataDir, job.about.Member
-	port, notes, err := d.prepareBootstrap(ctx)
+	port, notes, undo, err := d.beginBootstrap(ctx, func() error {
+		return d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes")
+	})
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			_ = port.Close() // the member may have closed it already
-		}
-	}()
-	if err := d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes"); err != nil {
-		return err
-	}
-	if err := datadir.BeginInit(dataDir); err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, datadir.AbandonInit(dataDir))
-		}
-	}()
+	defer func() { err = undo(err) }()
 	for _, part := range []string{datadir.IdentityDirectory, datadir.TrustDirectory, datadir.AuditDirectory} {
 		if err := os.Rename(filepath.Join(job.directory, part), filepath.Join(dataDir, part)); err != nil {
 			return fmt.Errorf("move the restored files into the data directory: %w", err)
@@ -196,20 +176,9 @@ func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Re
 
 // awaitRestored waits until this node is the leader and has recorded the recovery in the log.
 func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
-	defer cancel()
-	for {
-		if m := d.member.Load(); m != nil {
-			if r := m.saved.Load().Recovery; r != nil && r.Recorded {
-				return []string{
-					fmt.Sprintf("Node %s is now the leader (recovery epoch %d).", m.info.Node, r.Epoch),
-					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
-					restoreVolumesAdvice,
-				}, nil
-			}
-		}
-		if !wait.Sleep(ctx, raftlog.RetryDelay) {
-			return nil, errors.New("the cluster state was restored to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
-		}
+	m, order := awaitRecorded(ctx, d.member.Load, nil)
+	if order == nil {
+		return nil, errors.New("the cluster state was restored to disk, " + notLeadingYet)
 	}
+	return []string{fmt.Sprintf("Node %s is now the leader (recovery epoch %d).", m.info.Node, order.Epoch), addNodesAdvice, restoreVolumesAdvice}, nil
 }

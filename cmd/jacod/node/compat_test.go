@@ -134,7 +134,7 @@ func TestDataOf813dd17(t *testing.T) {
 				t.Errorf("%s: the state does not know commit %s of replica %s", opening, r.Revision.Short(), r.ID)
 			}
 		}
-		got := (&controlService{member: m}).Status()
+		got := controlService{m}.Status()
 		if got.Cluster.ID != want.Cluster.ID || got.Cluster.Name != want.Cluster.Name || got.Cluster.Index < want.Cluster.Index {
 			t.Errorf("%s: cluster %+v, want %+v", opening, got.Cluster, want.Cluster)
 		}
@@ -279,7 +279,7 @@ func checkReleasedStatus(t *testing.T, m *member, dir string) {
 	t.Helper()
 	var want, got map[string]any
 	readJSON(t, filepath.Join(dir, "status.json"), &want)
-	text, err := json.Marshal((&controlService{member: m}).Status())
+	text, err := json.Marshal(controlService{m}.Status())
 	check(t, err)
 	check(t, json.Unmarshal(text, &got))
 	// Nodes, routes and most of the cluster's fields come from processes that do not run here.
@@ -332,7 +332,7 @@ func checkReleasedAudit(t *testing.T, m *member, dir string) {
 		t.Errorf("audit log (-want +got):\n%s", diff)
 	}
 	var bundle bytes.Buffer
-	check(t, (&controlService{member: m}).Export(t.Context(), &bundle))
+	check(t, controlService{m}.Export(t.Context(), &bundle))
 	verifyBundle(t, dir, &bundle)
 }
 

@@ -21,15 +21,15 @@ type controlService struct {
 }
 
 var (
-	_ rpc.Member = (*controlService)(nil)
-	_ rpc.Log    = (*controlService)(nil)
+	_ rpc.Member = controlService{}
+	_ rpc.Log    = controlService{}
 )
 
 // Status implements rpc.Member.
-func (a *controlService) Status() *status.Status { return a.status(liveness.StatusQuery{}) }
+func (a controlService) Status() *status.Status { return a.status(liveness.StatusQuery{}) }
 
 // status builds the status from this node's data and the selected parts of the leader's soft state.
-func (a *controlService) status(query liveness.StatusQuery) *status.Status {
+func (a controlService) status(query liveness.StatusQuery) *status.Status {
 	m := a.member
 	snapshot, view := m.state.Read(), m.verifier.View()
 	leader, _ := m.consensus.Leader()
@@ -61,7 +61,7 @@ func (a *controlService) status(query liveness.StatusQuery) *status.Status {
 
 // addProblems fills in the status fields that explain why this node cannot follow or write the raft
 // log.
-func (a *controlService) addProblems(soft *status.Soft) {
+func (a controlService) addProblems(soft *status.Soft) {
 	m := a.member
 	if soft.CutOff = m.cutOffStatus(); soft.CutOff != "" {
 		return
@@ -83,13 +83,13 @@ func (a *controlService) addProblems(soft *status.Soft) {
 }
 
 // Changed implements rpc.Member.
-func (a *controlService) Changed() (state, view <-chan struct{}) {
+func (a controlService) Changed() (state, view <-chan struct{}) {
 	return a.member.state.Changed(), a.member.verifier.Changed()
 }
 
 // Refresh implements rpc.Member. The status that this node reports afterwards includes the tags
 // that the fetch found.
-func (a *controlService) Refresh(ctx context.Context, revision string) (string, bool, error) {
+func (a controlService) Refresh(ctx context.Context, revision string) (string, bool, error) {
 	head, contains, err := a.member.repo.Refresh(ctx, revision)
 	if err == nil {
 		a.member.catchUpWithLeader(ctx)
@@ -98,19 +98,19 @@ func (a *controlService) Refresh(ctx context.Context, revision string) (string, 
 }
 
 // CommitsSince implements rpc.Member.
-func (a *controlService) CommitsSince(revision, deployment string) []verified.BranchCommit {
+func (a controlService) CommitsSince(revision, deployment string) []verified.BranchCommit {
 	view := a.member.verifier.View() // read first, so that the state has the view's commits
 	return verified.CommitsSince(a.member.state.Read(), view, revision, deployment)
 }
 
 // Trace implements rpc.Member. It returns the replica's history from the raft log. If the verifier
 // can prove that signatures approve the replica's spec, the report also names the signers.
-func (a *controlService) Trace(ctx context.Context, id string) (*proof.TraceReport, error) {
+func (a controlService) Trace(ctx context.Context, id string) (*proof.TraceReport, error) {
 	return a.member.verifier.Trace(ctx, id)
 }
 
 // Export implements rpc.Member.
-func (a *controlService) Export(ctx context.Context, w io.Writer) error {
+func (a controlService) Export(ctx context.Context, w io.Writer) error {
 	return proof.WriteBundle(w, a.member.state.Read().Fetching(ctx), bundleSigner{a.member})
 }
 
@@ -125,7 +125,7 @@ func (s bundleSigner) Sign(digest [32]byte) (signature, certPEM []byte, err erro
 }
 
 // Audit implements rpc.Log.
-func (a *controlService) Audit(ctx context.Context, filter cluster.AuditFilter, follow bool, each func(cluster.AuditRecord) error) error {
+func (a controlService) Audit(ctx context.Context, filter cluster.AuditFilter, follow bool, each func(cluster.AuditRecord) error) error {
 	state := a.member.state
 	for {
 		changed := state.Changed()
@@ -151,16 +151,16 @@ func (a *controlService) Audit(ctx context.Context, filter cluster.AuditFilter, 
 }
 
 // BackupKeys implements rpc.Member.
-func (a *controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
+func (a controlService) BackupKeys(ctx context.Context, operator string) ([]rpc.BackupKey, error) {
 	return a.member.secrets.BackupKeys(ctx, operator)
 }
 
 // Reanchor implements rpc.Member.
-func (a *controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
+func (a controlService) Reanchor(ctx context.Context, operator string, commit signing.Hash) (*rpc.ReanchorResult, error) {
 	return a.member.repo.Reanchor(ctx, operator, commit)
 }
 
 // MoveRepository implements rpc.Member.
-func (a *controlService) MoveRepository(ctx context.Context, operator string, request *rpc.MoveRequest) ([]string, error) {
+func (a controlService) MoveRepository(ctx context.Context, operator string, request *rpc.MoveRequest) ([]string, error) {
 	return a.member.repo.MoveRepository(ctx, operator, request)
 }

@@ -25,7 +25,7 @@ var _ dashboard.Source = dashboardSource{}
 // Changed implements dashboard.Source.
 func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 	if m := r.member.Load(); m != nil {
-		return (&controlService{member: m}).Changed()
+		return controlService{m}.Changed()
 	}
 	return nil, nil
 }
@@ -33,7 +33,7 @@ func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 // Audit implements dashboard.Source.
 func (r dashboardSource) Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error {
 	if m := r.member.Load(); m != nil {
-		return (&controlService{member: m}).Audit(ctx, filter, false, each)
+		return controlService{m}.Audit(ctx, filter, false, each)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (r dashboardSource) Logs(ctx context.Context, request rpc.LogsRequest, each
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Lines(ctx, request, each)
+	return controlService{m}.Lines(ctx, request, each)
 }
 
 // Usage returns a deployment's resource usage over the last day, on all nodes.
@@ -148,5 +148,5 @@ func (r dashboardSource) Usage(ctx context.Context, deployment string) (*status.
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Usage(ctx, deployment)
+	return controlService{m}.Usage(ctx, deployment)
 }

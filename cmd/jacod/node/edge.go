@@ -51,7 +51,7 @@ func (m *member) feedDeps() edgefeed.Deps {
 			}
 			return m.raftLog.Propose(ctx, &r)
 		},
-		Record: (&reporter{member: m}).Record, Recorded: m.isRecorded, Beat: m.triggerHeartbeat,
+		Record: reporter{m}.Record, Recorded: m.isRecorded, Beat: m.triggerHeartbeat,
 		OnTrial: func() bool { return m.upgradeStatus().OnTrial() },
 		Clock:   m.clock, Jitter: m.machine.Random, Logger: m.logger.With("component", "feed"),
 	}

@@ -231,9 +231,9 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 	}
 }
 
-// heartbeat builds this node's heartbeat. The parameter told is the round of mesh probe results
+// heartbeat builds this node's heartbeat. The parameter knownRound is the round of mesh probe results
 // that the receiver already has.
-func (m *member) heartbeat(told int64) liveness.Heartbeat {
+func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	snapshot := m.state.Read()
 	head := snapshot.AuditHead()
 	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
@@ -271,7 +271,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+*text, "; ")
 	}
 	hb.Images = m.prefetch.Load()
-	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(told), m.feed.Traffic()
+	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()
 	var err error
 	if hb.CPUPressure, hb.MemoryPressure, err = m.pressure.Read(m.machine.Proc, time.Now()); err != nil {
 		m.logger.Debug("cannot read the machine's CPU and memory pressure", "error", err)
@@ -313,7 +313,7 @@ func (m *member) announceStop(ctx context.Context) {
 		}
 	case t != nil:
 		t.handleHeartbeat(m.heartbeat(noRound))
-		if err := t.assess(ctx); err != nil && !errors.Is(err, context.Canceled) {
+		if _, _, err := t.assessNodes(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			m.logger.Debug("cannot announce the shutdown to the cluster", "error", err)
 		}
 	}

@@ -74,7 +74,7 @@ func (m *member) logsFinished(request rpc.LogsRequest) bool {
 }
 
 // Lines implements rpc.Log. It passes the log lines of the replicas on all nodes to the callback.
-func (a *controlService) Lines(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
+func (a controlService) Lines(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	m := a.member
 	l := logs.ClusterReader{
 		Request: request, Clock: m.clock, Changed: m.state.Changed,

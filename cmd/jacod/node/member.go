@@ -30,6 +30,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
@@ -174,7 +175,8 @@ func (m *member) open(port net.Listener) (err error) {
 	m.backfill = m.newBackfill()
 	m.verifier, err = verifier.Open(verifier.Config{
 		Directory: dir(datadir.TrustDirectory), Disk: m.machine.Disk, State: m.state, Objects: m.objects, Branch: m.info.Branch,
-		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"), Misbehaviour: m.onMisbehaviour,
+		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"),
+		Misbehaviour: func(cluster.Event) { wait.Wake(m.misbehaved) }, // the event is already in the verifier's journal
 	})
 	if err != nil {
 		return err
@@ -250,7 +252,7 @@ func (m *member) openAgent() (err error) {
 	syncMarks, _ := m.engine.(engine.SyncMarks)
 	digests, _ := m.engine.(engine.Digests)
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
+		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.secrets.Units, SecretFiles: m.machine.Memory(m.runtimeDirectory("secrets")), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,

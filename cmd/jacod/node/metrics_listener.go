@@ -26,7 +26,7 @@ func (d *Node) metricsStatus() *status.Status {
 	if m == nil {
 		return nil
 	}
-	return (&controlService{member: m}).status(liveness.StatusQuery{Brief: true, Alerts: true})
+	return controlService{m}.status(liveness.StatusQuery{Brief: true, Alerts: true})
 }
 
 // serveMetrics runs the metrics listener. It takes the listener's clients from the edge's

@@ -19,11 +19,6 @@ const (
 	termPollInterval = time.Second
 )
 
-// onMisbehaviour wakes reportMisbehaviour. The event is already in the verifier's journal.
-func (m *member) onMisbehaviour(cluster.Event) {
-	wait.Wake(m.misbehaved)
-}
-
 // reportMisbehaviour copies this node's records of leader misbehaviour from the verifier's journal
 // to the raft log, unless they are already there (see verifier.Unreported). If the leader drops a
 // report, reportMisbehaviour retries, also with the next leader.

@@ -31,20 +31,16 @@ import (
 
 // Node is the daemon. It owns the ports and, once it belongs to a cluster, the member.
 type Node struct {
-	config  config.Config
-	logger  *slog.Logger
-	clock   func() time.Time
-	control *rpc.Server
-	genesis chan genesisJob
-	joins   chan joinJob
-	// restores carries restore requests to the goroutine that owns the member. The mutex restoring
-	// allows one restore at a time.
-	restores  chan restoreJob
-	restoring sync.Mutex
-	member    atomic.Pointer[member] // nil until the node belongs to a cluster
-	address   string                 // advertised host:port
-	machine   Machine
-	waits     *waitReporter
+	config     config.Config
+	logger     *slog.Logger
+	clock      func() time.Time
+	control    *rpc.Server
+	bootstraps chan bootstrapJob
+	restoring  sync.Mutex             // allows one restore at a time
+	member     atomic.Pointer[member] // nil until the node belongs to a cluster
+	address    string                 // advertised host:port
+	machine    Machine
+	waits      *waitReporter
 	// findings holds the preflight findings to report to other nodes. It is nil until the first
 	// check.
 	findings atomic.Pointer[string]
@@ -54,7 +50,7 @@ type Node struct {
 func New(config config.Config, logger *slog.Logger, clock func() time.Time, machine Machine) *Node {
 	d := &Node{
 		config: config, logger: logger, clock: clock, machine: machine,
-		genesis: make(chan genesisJob), joins: make(chan joinJob), restores: make(chan restoreJob), waits: newWaitReporter(logger),
+		bootstraps: make(chan bootstrapJob), waits: newWaitReporter(logger),
 	}
 	d.control = rpc.NewServer(d, d)
 	return d
@@ -154,29 +150,11 @@ func (d *Node) runFirst(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case job := <-d.genesis:
-			m, awaitExit, err := d.runGenesis(ctx, job)
-			if err == nil {
-				d.attach(m)
-			}
+		case job := <-d.bootstraps:
+			run, err := job.start(ctx)
 			job.done <- err
 			if err == nil {
-				return awaitExit()
-			}
-		case job := <-d.joins:
-			m, err := d.runJoin(ctx, job)
-			if err == nil {
-				d.attach(m)
-			}
-			job.done <- err
-			if err == nil {
-				return m.Run(ctx)
-			}
-		case job := <-d.restores:
-			err := d.runRestore(ctx, job)
-			job.done <- err
-			if err == nil {
-				return errReopen
+				return run()
 			}
 		}
 	}
@@ -226,23 +204,63 @@ func ignoreContextError(ctx context.Context, err error) error {
 	return err
 }
 
-// prepareBootstrap prepares for an init, join or restore. It determines the node's address and runs
-// the preflight checks. Then it opens the control port, so that the new member is reachable. The
-// returned notes are warnings for the operator.
-func (d *Node) prepareBootstrap(ctx context.Context) (port net.Listener, notes []string, err error) {
-	if err := d.findAddress(); err != nil {
-		return nil, nil, err
+// beginBootstrap prepares for an init, join or restore. It determines the node's address and runs
+// the preflight checks. Then it opens the control port, so that the new member is reachable, calls
+// check unless that is nil, and marks the data directory as unfinished.
+//
+// The returned notes are warnings for the operator. The caller must pass its result through undo,
+// which reverts all changes if that result is an error.
+func (d *Node) beginBootstrap(ctx context.Context, check func() error) (port net.Listener, notes []string, undo func(error) error, err error) {
+	if err = d.findAddress(); err == nil {
+		notes, err = d.requirePreflight(ctx)
 	}
-	if notes, err = d.requirePreflight(ctx); err != nil {
-		return nil, nil, err
+	if err == nil {
+		port, err = rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
 	}
-	port, err = rpc.OpenPort(ctx, d.config.Listen, d.machine.Listen)
-	return port, notes, err
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if check != nil {
+		err = check()
+	}
+	if err == nil {
+		err = datadir.BeginInit(d.config.DataDir)
+	}
+	if err != nil {
+		_ = port.Close() // err is the more useful error
+		return nil, nil, nil, err
+	}
+	return port, notes, func(err error) error {
+		if err != nil {
+			err = errors.Join(err, datadir.AbandonInit(d.config.DataDir))
+			_ = port.Close() // the member may have closed it already
+		}
+		return err
+	}, nil
+}
+
+// bootstrapJob passes an init, join or restore to the goroutine that owns the member.
+type bootstrapJob struct {
+	// start makes this node a member of a cluster. Its result run returns when that member stops.
+	start func(context.Context) (run func() error, err error)
+	done  chan error
+}
+
+// submit runs a bootstrapJob, and returns the error of start. The context limits only the wait for the
+// job to start: a job that has started always runs to success or failure.
+func (d *Node) submit(ctx context.Context, start func(context.Context) (run func() error, err error)) error {
+	job := bootstrapJob{start: start, done: make(chan error, 1)}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case d.bootstraps <- job:
+		return <-job.done
+	}
 }
 
 func (d *Node) attach(m *member) {
 	d.member.Store(m)
-	answers := &controlService{member: m}
+	answers := controlService{m}
 	d.control.Attach(answers, answers, m.tokens, m.secrets)
 }
 
@@ -252,7 +270,7 @@ func (d *Node) Status() *status.Status {
 	if m == nil {
 		return nil
 	}
-	return (&controlService{member: m}).Status()
+	return controlService{m}.Status()
 }
 
 // Export writes a bundle for verifying the cluster's history offline.
@@ -261,7 +279,7 @@ func (d *Node) Export(ctx context.Context, w io.Writer) error {
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Export(ctx, w)
+	return controlService{m}.Export(ctx, w)
 }
 
 // IssueToken issues a token, like an operator's request on the socket.
@@ -279,7 +297,7 @@ func (d *Node) Recover(ctx context.Context, operator string, request *rpc.Recove
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Recover(ctx, operator, request)
+	return controlService{m}.Recover(ctx, operator, request)
 }
 
 // repairs returns the number of mesh and firewall repairs that this process has recorded.

@@ -138,7 +138,9 @@ func (k ownKeys) certify(ctx context.Context, key ed25519.PublicKey) error {
 	}
 	errs := []error{raftlog.ErrNoVoter}
 	for _, peer := range m.votersFirst() {
-		certificate, err := m.joinClient(peer.Address).Renew(ctx, m.identity, key)
+		client := rpc.NewJoinClient(peer.Address, m.clock)
+		client.Dial = m.machine.Dial
+		certificate, err := client.Renew(ctx, m.identity, key)
 		if err == nil {
 			err = k.store.Replace(m.identity, certificate)
 		}

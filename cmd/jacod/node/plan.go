@@ -24,7 +24,7 @@ var errNoView = errors.New("this node has not loaded the accepted commit yet: tr
 
 // Plan implements rpc.Member. Only one plan is computed at a time, because it uses as much CPU as
 // all scheduling steps of a rollout.
-func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
+func (a controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte, error) {
 	m := a.member
 	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
@@ -59,7 +59,7 @@ func (a *controlService) Plan(ctx context.Context, files []rpc.PlanFile) ([]byte
 
 // planKey describes the decryption key of a unit. A node that is not a voter knows only the current
 // recipient.
-func (a *controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
+func (a controlService) planKey(ctx context.Context, unit string) (preview.Key, error) {
 	private, err := a.member.secrets.DeriveUnitKey(unit)
 	if err != nil {
 		recipient, err := a.member.secrets.Recipient(ctx, unit)
@@ -77,7 +77,7 @@ func (a *controlService) planKey(ctx context.Context, unit string) (preview.Key,
 }
 
 // findVolumes asks all nodes which of the given Docker volumes they have.
-func (a *controlService) findVolumes(ctx context.Context, names []string) preview.VolumeSearch {
+func (a controlService) findVolumes(ctx context.Context, names []string) preview.VolumeSearch {
 	m := a.member
 	nodes := m.state.Read().Nodes()
 	found, errs := make([][]string, len(nodes)), make([]error, len(nodes))

@@ -25,18 +25,18 @@ import (
 
 // PreflightInput builds the input of the preflight checks from the configuration and the data
 // directory.
-func PreflightInput(config config.Config, addresses func() ([]host.Address, error)) preflight.Node {
+func PreflightInput(settings config.Config, addresses func() ([]host.Address, error)) preflight.Node {
 	node := preflight.Node{
-		ConfigFile: configFile(config.Path), Engine: config.Engine, Interface: config.WireGuard.Interface,
-		DataDir: config.DataDir, Ports: portsToCheck(config), Pool: poolOrDefault(netip.Prefix{}),
+		ConfigFile: cmp.Or(settings.Path, config.DefaultFile), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
+		DataDir: settings.DataDir, Ports: portsToCheck(settings), Pool: poolOrDefault(netip.Prefix{}),
 	}
-	node.Data = datadir.CheckFormat(config.DataDir, config.Version)
+	node.Data = datadir.CheckFormat(settings.DataDir, settings.Version)
 	here, err := addresses()
 	if err == nil {
-		node.Address, err = host.Advertised(config, here)
+		node.Address, err = host.Advertised(settings, here)
 	}
 	node.AddressProblem = err
-	info, err := datadir.LoadMembership(config.DataDir)
+	info, err := datadir.LoadMembership(settings.DataDir)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			node.Data = cmp.Or(node.Data, err)
@@ -46,18 +46,16 @@ func PreflightInput(config config.Config, addresses func() ([]host.Address, erro
 	if known, err := netip.ParseAddrPort(info.Address); err == nil {
 		node.Known = known.Addr()
 		// An advertised address behind NAT is not on any local interface.
-		node.Here = node.Address == node.Known || slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == node.Known })
+		node.Here = node.Address == node.Known || hasAddress(here, node.Known)
 	}
 	// The edge's saved state contains the cluster's address pool.
 	node.Pool, node.Fixed = netip.Prefix{}, true
 	var kept edgestate.State
-	if data, err := os.ReadFile(filepath.Join(config.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
+	if data, err := os.ReadFile(filepath.Join(settings.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
 		node.Pool = poolOrDefault(kept.Pool)
 	}
 	return node
 }
-
-func configFile(path string) string { return cmp.Or(path, config.DefaultFile) }
 
 // portsToCheck returns the ports that a node listens on.
 func portsToCheck(config config.Config) []preflight.Port {

@@ -14,7 +14,7 @@ const receiptLeaderTimeout = 15 * time.Second
 
 // Receipt implements rpc.Member. It first catches up with the leader, because a node that is cut
 // off from the cluster would report a stale state as healthy.
-func (a *controlService) Receipt(ctx context.Context, name string) (string, error) {
+func (a controlService) Receipt(ctx context.Context, name string) (string, error) {
 	text, err := a.member.signReceipt(ctx, name)
 	if err != nil {
 		return "", fmt.Errorf("no receipt for %s: %w", name, err)
@@ -28,7 +28,7 @@ func (d *Node) Receipt(ctx context.Context, name string) (string, error) {
 	if m == nil {
 		return "", rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Receipt(ctx, name)
+	return controlService{m}.Receipt(ctx, name)
 }
 
 func (m *member) signReceipt(ctx context.Context, name string) (string, error) {

@@ -27,15 +27,21 @@ const (
 	recoverTimeout = 30 * time.Second
 )
 
-// restoreVolumesAdvice is the last step of a recovery or restore.
-const restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): jaco bootstrap restore volumes"
+// Messages that a recovery and a restore share.
+const (
+	cutOffNotice = "Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. " +
+		"Make sure that none is still running on an unreachable network."
+	notLeadingYet        = "but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited"
+	addNodesAdvice       = "Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token"
+	restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): jaco bootstrap restore volumes"
+)
 
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("a recovery or restore changed the raft configuration")
 
 // Recover implements rpc.Member. It saves a recovery order to disk and reopens the member, which
 // applies the order before it starts raft.
-func (a *controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
+func (a controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := a.member
 	if request.Resume {
 		return m.resume(operator)
@@ -56,7 +62,11 @@ func (a *controlService) Recover(ctx context.Context, operator string, request *
 	}
 	m.logger.Warn("recovering the cluster on this node", "epoch", order.Epoch, "lost", plan.Lost, "last entry", plan.Log.Index, "operator", operator)
 	wait.Wake(m.reopen)
-	return m.awaitRecovery(ctx, plan)
+	if _, recorded := awaitRecorded(ctx, m.activeMember, m); recorded == nil {
+		return nil, errors.New("the recovery was saved to disk, " + notLeadingYet)
+	}
+	done := fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", "))
+	return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{done, addNodesAdvice, restoreVolumesAdvice}}, nil
 }
 
 // awaitReopen returns errReopen, which stops the member, when a reopen is requested.
@@ -151,7 +161,7 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 	}
 	lines := []string{
 		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.", m.info.Node, plan.Log.Index, written),
-		fmt.Sprintf("Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. Make sure that none is still running on an unreachable network.", strings.Join(plan.Lost, ", ")),
+		fmt.Sprintf(cutOffNotice, strings.Join(plan.Lost, ", ")),
 		"Containers keep running on all nodes. Replicas of the lost nodes start elsewhere, except those with volumes there, which wait for their data.",
 	}
 	if len(plan.Ahead) > 0 {
@@ -189,23 +199,19 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 	return order
 }
 
-// awaitRecovery waits until the reopened member is the leader and has recorded the recovery in the
-// log.
-func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*rpc.RecoverResult, error) {
+// awaitRecorded waits until a member other than old is the leader and has recorded its recovery in
+// the log. It returns that member and the recovery, or nil after recoverTimeout.
+func awaitRecorded(ctx context.Context, active func() *member, old *member) (*member, *datadir.Recovery) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	for {
-		if next := m.activeMember(); next != m {
-			if r := next.saved.Load().Recovery; r != nil && r.Recorded {
-				return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{
-					fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", ")),
-					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
-					restoreVolumesAdvice,
-				}}, nil
+		if m := active(); m != old {
+			if order := m.saved.Load().Recovery; order != nil && order.Recorded {
+				return m, order
 			}
 		}
 		if !wait.Sleep(ctx, raftlog.RetryDelay) {
-			return nil, errors.New("the recovery was saved to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
+			return nil, nil
 		}
 	}
 }

@@ -194,12 +194,6 @@ func (t *term) until(next time.Time) time.Duration {
 	return max(next.Sub(t.member.clock()), 0)
 }
 
-// assess runs one assessment immediately, outside the watch loop.
-func (t *term) assess(ctx context.Context) error {
-	_, _, err := t.assessNodes(ctx)
-	return err
-}
-
 // assessNodes assesses the nodes and writes the changes to the log. It returns when the next
 // assessment is due, and the probes to send.
 func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []liveness.Probe, err error) {

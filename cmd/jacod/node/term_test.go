@@ -28,7 +28,8 @@ func TestEndOfPauseWakesScheduler(t *testing.T) {
 	check(t, err)
 	leader.massUntil = time.Now().Add(time.Minute)
 	for _, want := range []bool{true, false} {
-		check(t, leader.assess(t.Context()))
+		_, _, err := leader.assessNodes(t.Context())
+		check(t, err)
 		select {
 		case <-leader.images.changed:
 			if !want {

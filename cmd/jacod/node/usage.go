@@ -53,7 +53,7 @@ func (m *member) sampleUsage(ctx context.Context) {
 }
 
 // Usage implements rpc.Log. It merges the usage records of all nodes.
-func (a *controlService) Usage(ctx context.Context, deployment string) (*status.Usage, error) {
+func (a controlService) Usage(ctx context.Context, deployment string) (*status.Usage, error) {
 	m := a.member
 	usage := m.usage.ForDeployment(deployment)
 	var mu sync.Mutex // guards usage
