@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -289,4 +290,71 @@ func hangingIndent(s string, width int) string {
 
 func indent(s string) string {
 	return "  " + hangingIndent(s, 2)
+}
+
+// maxIgnoredShown is how many ignored fields the overview lists per deployment.
+const maxIgnoredShown = 3
+
+// renderIgnored prints the fields that JACO ignores. If a service is given, it prints only that
+// service's fields. Except in wide output, it prints at most maxIgnoredShown fields per deployment.
+func renderIgnored(out io.Writer, deployments []status.Deployment, service string, wide bool) {
+	prefix := "\n"
+	for i := range deployments {
+		d, shown := &deployments[i], 0
+		for _, f := range d.Ignored {
+			if service != "" && !strings.HasPrefix(f.Field+".", "services."+service+".") {
+				continue
+			}
+			if shown++; shown > maxIgnoredShown && !wide {
+				fmt.Fprintf(out, "Ignored  %d more in %s: run `jaco status %s` to list them\n", len(d.Ignored)-maxIgnoredShown, d.Name, d.Name)
+				break
+			}
+			fmt.Fprintf(out, "%sIgnored  %s\n", prefix, ignoredLine(f.File, f.Line, f.Field, f.Message))
+			prefix = ""
+		}
+	}
+}
+
+// ignoredLine formats an ignored field as "FILE:LINE: FIELD: MESSAGE".
+func ignoredLine(file string, line int, field, message string) string {
+	if line > 0 {
+		file += ":" + strconv.Itoa(line)
+	}
+	if field != "" {
+		file += ": " + field
+	}
+	return sanitize(file + ": " + message)
+}
+
+// maxFinishedActions is the number of finished actions that status prints for each deployment.
+const maxFinishedActions = 5
+
+// renderActions prints the pending and the last finished exec, restart and retry tags. If service is
+// not empty, it omits the tags for other services.
+func renderActions(out io.Writer, deployments []status.Deployment, service string) {
+	prefix := "\n"
+	for i := range deployments {
+		finished := 0
+		for _, a := range deployments[i].Actions {
+			if service != "" && a.Service != "" && a.Service != service {
+				continue
+			}
+			if a.State != status.TagPending {
+				if finished++; finished > maxFinishedActions {
+					continue
+				}
+			}
+			text := fmt.Sprintf("%s by %s: %s", a.Tag, strings.Join(a.Signers, ", "), a.State)
+			if a.Reason != "" {
+				text += ": " + a.Reason
+			}
+			fmt.Fprintf(out, "%sTag      %s\n", prefix, text)
+			prefix = ""
+			for _, line := range [][2]string{{"Command", a.Command}, {"Approve", a.Approve}, {"Logs", a.Logs}} {
+				if line[1] != "" {
+					fmt.Fprintf(out, "  %-8s %s\n", line[0]+":", line[1])
+				}
+			}
+		}
+	}
 }

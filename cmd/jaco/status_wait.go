@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,10 @@ import (
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/desired"
+	"github.com/jaco-sh/jaco/signing"
 )
 
 // refreshInterval is how often --wait polls for the branch head. Each poll makes the leader contact
@@ -272,4 +276,107 @@ func convergedError(st *status.Status, t target) error {
 		return &exitCodeError{exitNotConverged, errors.New(outcome.message)}
 	}
 	return nil
+}
+
+// awaitedRevision tracks the commit of "status DEPLOYMENT --wait --revision". Once the cluster has
+// accepted that commit, the wait no longer depends on the branch head.
+type awaitedRevision struct {
+	client interface {
+		CommitsSince(ctx context.Context, revision, deployment string) ([]verified.BranchCommit, error)
+	}
+	revision string
+	// commits holds the revision and its accepted descendants, oldest first. It is empty until the
+	// revision is accepted, and for a revision that was merged from a side branch.
+	commits  []verified.BranchCommit
+	accepted string // the accepted commit when commits was read
+}
+
+// index returns the position of a commit in a.commits, or -1.
+func (a *awaitedRevision) index(id string) int {
+	return slices.IndexFunc(a.commits, func(c verified.BranchCommit) bool { return c.ID == id })
+}
+
+// check decides whether the wait is over. The result "accepted" is false if the status does not
+// show the revision as accepted. The branch head then decides.
+func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t target) (outcome waitOutcome, accepted bool, err error) {
+	d, err := selectTarget(st, target{deployment: t.deployment})
+	if err != nil || a.revision == "" {
+		return waitOutcome{}, false, nil //nolint:nilerr // checkConvergence handles a missing deployment
+	}
+	if a.accepted != st.Sync.Accepted {
+		if a.commits, err = a.client.CommitsSince(ctx, a.revision, d.Name); err != nil {
+			return waitOutcome{}, false, err
+		}
+		a.accepted = st.Sync.Accepted
+	}
+	if a.index(st.Sync.Accepted) < 0 {
+		return waitOutcome{}, false, nil
+	}
+	runs := a.index(d.Target)
+	if runs >= 0 && d.Sync == status.AxisAwaitingApproval && d.Revision == d.Target {
+		// The revision is approved and rolled out, so the pending change is from a later commit.
+		d.Sync = status.AxisSynced
+		synced := *st
+		synced.Deployments = []status.Deployment{*d}
+		st = &synced
+	}
+	outcome = checkConvergence(st, st.Sync.Accepted, t)
+	for _, c := range a.commits[:runs+1] {
+		if c.Supersedes {
+			outcome.note = fmt.Sprintf("Superseded: commit %s (%q) replaced an image of commit %s. The result is for the newer image.", shortID(c.ID), c.Subject, shortID(a.commits[0].ID))
+		}
+	}
+	return outcome, true, nil
+}
+
+// checkRequests decides whether the work that a converged commit or a tag started has finished.
+// That work is an upgrade of jacod, and the job runs, backups and actions that tags requested.
+func checkRequests(st *status.Status, t target) waitOutcome {
+	var pending []string
+	for _, tag := range st.Sync.Tags {
+		if t.deployment != "" && tag.Deployment != t.deployment {
+			continue
+		}
+		switch message := "tag " + tag.Tag + ": " + tag.Reason; tag.State {
+		case status.TagFailed:
+			return waitOutcome{done: true, message: message}
+		case status.TagPending:
+			pending = append(pending, message)
+		case status.TagDone:
+		}
+	}
+	if t.deployment == "" {
+		for _, n := range upgradingNodes(st) {
+			if u := n.Upgrade; u != nil && u.Version == st.Cluster.Upgrade && u.GivenUp {
+				return waitOutcome{done: true, message: fmt.Sprintf("node %s: %s", n.Name, u.Text())}
+			}
+			pending = append(pending, fmt.Sprintf("node %s: %s", n.Name, cmp.Or(n.Upgrade.Text(), "waiting to upgrade to jacod "+st.Cluster.Upgrade)))
+		}
+	}
+	if len(pending) > 0 {
+		return waitOutcome{message: strings.Join(pending, "; ")}
+	}
+	return waitOutcome{done: true, converged: true}
+}
+
+// awaitsRetry reports whether a deployment is held or paused, but a retry tag is about to end that.
+func awaitsRetry(d *status.Deployment) bool {
+	return (d.Sync == status.AxisHeld || pausedService(d) != "") &&
+		slices.ContainsFunc(d.Actions, func(a status.Action) bool { return a.Action == signing.ActionRetry && a.State == status.TagPending })
+}
+
+// upgradingNodes returns the nodes that have not completed the upgrade that cluster.yaml requests.
+// It omits the nodes that are down or being removed.
+func upgradingNodes(st *status.Status) []status.Node {
+	if st.Cluster.Upgrade == "" {
+		return nil
+	}
+	var nodes []status.Node
+	for _, n := range st.Nodes {
+		done := n.Upgrade != nil && n.Upgrade.Version == st.Cluster.Upgrade && n.Upgrade.Done
+		if !done && n.State != cluster.NodeDown && n.Availability != string(desired.NodeRemoved) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
 }

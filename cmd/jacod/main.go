@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jaco-sh/jaco/agent/archive"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/node"
@@ -101,4 +102,18 @@ func newVersionCommand() *cobra.Command {
 	command.Flags().BoolVar(&format, "format", false, "print the newest data directory format that this version can read")
 	command.Flags().BoolVar(&choice, "choice", false, "print the newest versions/choice.json format that this version can read")
 	return command
+}
+
+// newArchiveCommand returns the hidden "jacod archive" command, a subprocess that performs one
+// backup operation.
+func newArchiveCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    archive.Command,
+		Short:  "Back up or restore a volume's data; jacod sends the request on standard input",
+		Args:   cobra.NoArgs,
+		Hidden: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return archive.Serve(cmd.Context(), os.Stdin, os.Stdout)
+		},
+	}
 }

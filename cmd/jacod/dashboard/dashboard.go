@@ -122,7 +122,8 @@ func (d *Dashboard) Close() { d.close.Do(func() { close(d.closed) }) }
 func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFunc) http.Handler) {
 	for pattern, serve := range map[string]http.HandlerFunc{
 		"/{$}": d.serveFleet, "/deployments/{name}": d.serveDeployment, "/deployments/{name}/logs": d.serveLogs, "/revisions/{id}": d.serveRevision,
-		"/nodes": d.serveNodes, "/nodes/{name}": d.serveNode, "/routes": d.serveRoutes, "/data": d.serveData, "/jobs": d.serveJobs, "/audit": d.serveAudit, "/audit/{number}": d.serveAuditEntry, "/events": d.serveEvents,
+		"/nodes": d.serveNodes, "/nodes/{name}": d.serveNode, "/audit": d.serveAudit, "/audit/{number}": d.serveAuditEntry, "/events": d.serveEvents,
+		"/routes": d.statusPage("routes", "Routes"), "/data": d.statusPage("data", "Data"), "/jobs": d.statusPage("jobs", "Jobs"),
 	} {
 		mux.Handle("GET "+pattern, guard(serve))
 	}
@@ -194,6 +195,13 @@ type page struct {
 	// raft log entry. Zero disables periodic refresh.
 	RefreshSeconds int
 	Data           any
+}
+
+// statusPage returns the handler of a page whose template needs only the status.
+func (d *Dashboard) statusPage(name, title string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		d.renderPage(w, r, name+".html", page{Title: title, Menu: "/" + name, Status: d.cachedStatus()})
+	}
 }
 
 // renderPage renders the named template, or the "No cluster" page if there is no status.

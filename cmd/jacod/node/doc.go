@@ -1,7 +1,8 @@
 // Package node implements a cluster node, except for its edge process. It covers creating, joining
 // and restoring a cluster, the leader's background work, and the APIs for operators and other
-// nodes. Its subpackages hold the connection to the edge (edgefeed), the certificate storage
-// (certstore), logs and usage (logs), and the HTTP port (metrics).
+// nodes. Each subpackage has one job, such as writing to the raft log (raftlog), polling the
+// repository (reposync) or providing secrets (secrets). It receives only the dependencies that it
+// needs, and never the member.
 //
 // Node is the daemon. Once it belongs to a cluster it runs a member, which owns the stores and the
 // background loops. While the member leads, it also runs a term.

@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
@@ -88,4 +91,33 @@ func (t *term) probeLostNodes(ctx context.Context) error {
 func answersOverMesh(own *edgestate.MeshStatus, down cluster.Node) bool {
 	return own != nil && own.PeersAt > down.Since.Unix() &&
 		slices.ContainsFunc(own.Peers, func(p edgestate.PeerStatus) bool { return p.Node == down.Name && p.MTU > 0 })
+}
+
+// machineUnreachable reports whether the machine at a node's address does not respond at all. A
+// running machine accepts or refuses a TCP connection, even if its jacod hangs or is stopped. Only
+// a timeout or "host unreachable" counts. Any other dial error may be a local problem.
+func (m *member) machineUnreachable(ctx context.Context, node string) bool {
+	address := ""
+	for _, peer := range m.knownMembers() {
+		if peer.Name == node {
+			address = peer.Address
+		}
+	}
+	if address == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	connection, err := m.machine.Dial(ctx, "tcp", address)
+	if err == nil {
+		connection.Close()
+		return false
+	}
+	return isHostDown(err)
+}
+
+// isHostDown reports whether a dial error is a timeout or an unreachable host.
+func isHostDown(err error) bool {
+	var timeout net.Error
+	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH)
 }
