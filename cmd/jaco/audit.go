@@ -75,7 +75,8 @@ func newEvents(global *globalFlags, status *statusFlags) *cobra.Command {
 		},
 	}
 	addAuditFilters(cmd, &flags)
-	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0, fmt.Sprintf("list only the newest `count` entries, or all for 0 (default: %d, or all with --since)", recentEvents))
+	cmd.Flags().IntVarP(&flags.limit, "limit", "n", 0,
+		fmt.Sprintf("list only the newest `count` entries, or all for 0 (default: %d, or all with --since)", recentEvents))
 	return cmd
 }
 

@@ -77,7 +77,8 @@ func (c *clone) compare(ctx context.Context, report *proof.BundleReport, claims 
 			return
 		}
 		if _, err := c.git(ctx, "cat-file", "-e", id.String()+"^{commit}"); err != nil {
-			mismatches = append(mismatches, fmt.Sprintf("%s %s is not in the clone\n  Run `git fetch`. If the commit is still missing, it was never pushed or the history was rewritten.", what, id))
+			mismatches = append(mismatches,
+				fmt.Sprintf("%s %s is not in the clone\n  Run `git fetch`. If the commit is still missing, it was never pushed or the history was rewritten.", what, id))
 			return
 		}
 		mismatches = append(mismatches, fmt.Sprintf("%s %s is in the clone, but not on branch %s", what, id, report.Branch))
@@ -106,7 +107,8 @@ func (c *clone) compare(ctx context.Context, report *proof.BundleReport, claims 
 		for _, tag := range claim.Tags {
 			switch inClone, found := c.tags[tag.Name]; {
 			case !found:
-				warnings = append(warnings, fmt.Sprintf("tag %s, which claim %d relies on, is not in the clone: it was deleted or not fetched (run `git fetch --tags`)", tag.Name, claim.Number))
+				warnings = append(warnings,
+					fmt.Sprintf("tag %s, which claim %d relies on, is not in the clone: it was deleted or not fetched (run `git fetch --tags`)", tag.Name, claim.Number))
 			case inClone != tag.ID.String():
 				mismatches = append(mismatches, fmt.Sprintf("tag %s was moved: it is %s in the clone, but claim %d relies on %s", tag.Name, inClone, claim.Number, tag.ID))
 			}
@@ -128,7 +130,8 @@ func verifyClone(ctx context.Context, report *proof.BundleReport, claims *claimL
 	}
 	report.Warnings = append(report.Warnings, warnings...)
 	if len(mismatches) > 0 {
-		return &exitCodeError{exitVerification, fmt.Errorf("verification failed: the clone %s does not match the audit log:\n%s", dir, indent(strings.Join(mismatches, "\n")))}
+		return &exitCodeError{exitVerification,
+			fmt.Errorf("verification failed: the clone %s does not match the audit log:\n%s", dir, indent(strings.Join(mismatches, "\n")))}
 	}
 	return nil
 }

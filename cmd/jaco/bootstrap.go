@@ -39,7 +39,8 @@ func newBootstrap(global *globalFlags) *cobra.Command {
 		Args:  usageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global), newRestore(global), newBackup(global), newCheck(global), newImages())
+	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
+		newRestore(global), newBackup(global), newCheck(global), newImages())
 	cmd.AddCommand(newContext(global))
 	return cmd
 }
@@ -104,9 +105,11 @@ cluster refuses.`,
 	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository, which may be empty (HTTPS, SSH or absolute path)")
 	cmd.Flags().StringVar(&flags.anchor, "anchor", "", "`commit` whose trust policy to pin, or tip for the branch head")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` to follow")
-	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil, "signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil,
+		"signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
 	cmd.Flags().StringVar(&flags.domain, "domain", "", "`domain` on which to serve the example of an empty --repo over HTTPS")
-	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil, "`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil,
+		"`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
 	flags.access.addTo(cmd)
 	flags.merges.addTo(cmd)
 	cmd.Flags().StringVar(&flags.pool, "pool", "", "private IPv4 `CIDR` for containers (default 10.64.0.0/10, unless it overlaps a host route)")
@@ -124,9 +127,11 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	case f.anchor != "" && len(f.signers) > 0:
 		return nil, withHint(usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
 	case f.anchor != "" && f.merges != mergesFlags{}:
-		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"), "Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
+		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"),
+			"Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
 	case f.domain != "" && !f.prepares():
-		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"), "To serve a domain from another repository, add a route (docs/network/ingress.md).")
+		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"),
+			"To serve a domain from another repository, add a route (docs/network/ingress.md).")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
 	}

@@ -58,7 +58,8 @@ func (f *mergesFlags) applyTo(into *rpc.InitRequest) error {
 	}
 	switch button := into.Merges == rpc.MergeButton; {
 	case f.merges == "squash" || f.merges == "rebase":
-		return withHint(usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which each need an approval tag", f.merges),
+		return withHint(usagef("--merges %[1]s is not supported: a forge's %[1]s button creates commits that no person signed, which each need an approval tag",
+			f.merges),
 			"Use --merges merge-button to let the forge create merge commits, or --merges signed-commits to "+f.merges+" and sign locally.")
 	case !into.Merges.Known():
 		return usagef("invalid --merges %q: must be signed-commits, signed-merges or merge-button", f.merges)
@@ -92,7 +93,8 @@ func askMerges(ctx context.Context, in io.Reader, out io.Writer) (rpc.Merges, er
 			if errors.Is(err, io.EOF) {
 				fmt.Fprintln(out)
 			}
-			return "", withHint(fmt.Errorf("no merge workflow was chosen: %w", err), "Run the command again with --merges signed-commits, signed-merges or merge-button.")
+			return "", withHint(fmt.Errorf("no merge workflow was chosen: %w", err),
+				"Run the command again with --merges signed-commits, signed-merges or merge-button.")
 		}
 		if merges, ok := parseMergeAnswer(line); ok {
 			return merges, nil

@@ -85,7 +85,8 @@ func printLines(cmd *cobra.Command, lines []string) {
 // definition contains secrets, so it must not appear on the command line.
 func readTarget(path string, stdin io.Reader) ([]byte, error) {
 	if path == "" {
-		return nil, withHint(usagef("--target is required"), "Pass a file with one entry of backup.targets, with its secrets in plaintext (docs/operate/disaster-recovery.md).")
+		return nil, withHint(usagef("--target is required"),
+			"Pass a file with one entry of backup.targets, with its secrets in plaintext (docs/operate/disaster-recovery.md).")
 	}
 	in := stdin
 	if path != "-" {

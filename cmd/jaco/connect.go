@@ -68,9 +68,11 @@ func (g *globalFlags) checkSocket(goos string) error {
 	}
 	hint := "To read from a cluster, set " + envServer + " and " + envToken + ", or run `jaco bootstrap context create`."
 	if goos != "linux" {
-		return withHint(errors.New("no server is selected, and this machine is not a node: jacod runs only on Linux"), hint+"\nRun commands that set up a node on that node.")
+		return withHint(errors.New("no server is selected, and this machine is not a node: jacod runs only on Linux"),
+			hint+"\nRun commands that set up a node on that node.")
 	}
-	return withHint(fmt.Errorf("cannot reach jacod at %s: the socket does not exist", g.socket), "On a node, check that jacod is running (systemctl status jacod).\n"+hint)
+	return withHint(fmt.Errorf("cannot reach jacod at %s: the socket does not exist", g.socket),
+		"On a node, check that jacod is running (systemctl status jacod).\n"+hint)
 }
 
 // checkRemote validates a remote endpoint and --ca-hash, and returns the endpoint's read token.

@@ -98,7 +98,8 @@ func (g *globalFlags) tokenFor(e endpoint) (rpc.Token, error) {
 	case g.tokenFile != "":
 		return readToken(g.tokenFile, g.stdin(), cluster.TokenRead)
 	case token == "":
-		return rpc.Token{}, withHint(usagef("%s requires --token-file or %s", e.origin, envToken), "To create a read token, run `jaco bootstrap token --read` on a node.")
+		return rpc.Token{}, withHint(usagef("%s requires --token-file or %s", e.origin, envToken),
+			"To create a read token, run `jaco bootstrap token --read` on a node.")
 	case owner != "" && owner != e.server:
 		return rpc.Token{}, withHint(usagef("%s belongs to %s, which differs from --server", envToken, envServer), "Use --token-file, or unset "+envServer+".")
 	}

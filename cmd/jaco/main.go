@@ -103,7 +103,8 @@ command does not deploy anything: to change what runs, push a signed commit.`,
 	}
 	global.stdin, global.changed = root.InOrStdin, root.PersistentFlags().Changed
 	root.PersistentFlags().StringVar(&global.socket, "socket", "/run/jaco/jaco.sock", "`path` of the local jacod socket")
-	root.PersistentFlags().StringVar(&global.server, "server", "", "read from the node at `HOST:PORT`, or from the dashboard at https://DOMAIN (default $JACO_SERVER)")
+	root.PersistentFlags().StringVar(&global.server, "server", "",
+		"read from the node at `HOST:PORT`, or from the dashboard at https://DOMAIN (default $JACO_SERVER)")
 	root.PersistentFlags().StringVar(&global.tokenFile, "token-file", "", "read token `file` for --server, or - for stdin (default: the token in $JACO_TOKEN)")
 	root.PersistentFlags().StringVar(&global.context, "context", "", "use the server and token of the context with this `name` (default $JACO_CONTEXT)")
 	root.PersistentFlags().StringVar(&global.caHash, "ca-hash", "", "expected SHA-256 `hash` of the cluster's CA, for --server or --bundle")

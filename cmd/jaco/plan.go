@@ -153,7 +153,8 @@ func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 		return nil, fmt.Errorf("plan %s: %w", dir, err)
 	}
 	if len(t.files) == 0 {
-		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir), "Run the command in the fleet repository, or pass its path.")
+		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir),
+			"Run the command in the fleet repository, or pass its path.")
 	}
 	return t.files, nil
 }

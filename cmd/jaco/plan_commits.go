@@ -29,7 +29,8 @@ func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time
 	// Start at the merge base, because the branch may have forked before the accepted commit.
 	base, err := gitHash(ctx, dir, "merge-base", plan.Against.String(), "HEAD")
 	if err != nil {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: this clone has no history between HEAD and the accepted commit %s\nFetch the full history with `git fetch --unshallow`, or set `fetch-depth: 0` in CI.", plan.Against.Short()))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: this clone has no history between HEAD and the "+
+			"accepted commit %s\nFetch the full history with `git fetch --unshallow`, or set `fetch-depth: 0` in CI.", plan.Against.Short()))
 		return nil
 	}
 	refusal, trust, err := verifyCommitRange(ctx, dir, head, base, now)
@@ -40,7 +41,8 @@ func verifyCommits(ctx context.Context, dir string, plan *preview.Plan, now time
 	if trust.Version != plan.TrustVersion {
 		// After the merge, the nodes verify these commits with the current policy, which may list
 		// different signers.
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: this branch forked at %s, which has the older version %d of trust.yaml\nMerge the accepted commit into this branch.",
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("commit signatures were not verified: "+
+			"this branch forked at %s, which has the older version %d of trust.yaml\nMerge the accepted commit into this branch.",
 			base.Short(), trust.Version))
 		return nil
 	}

@@ -45,11 +45,13 @@ deployment or service.`,
 	flags.addTo(cmd)
 	cmd.PersistentFlags().StringVarP(&flags.output, "output", "o", "table", "output `format`: table, wide, json or yaml")
 	cmd.AddCommand(
-		newStatusSubcommand(global, &flags, "sync", "Show the branch head, pending approvals and refused commits", renderSync, func(s *status.Status) any { return s.Sync }),
+		newStatusSubcommand(global, &flags, "sync", "Show the branch head, pending approvals and refused commits",
+			renderSync, func(s *status.Status) any { return s.Sync }),
 		newStatusSubcommand(global, &flags, "nodes", "List nodes", renderNodes, func(s *status.Status) any { return s.Nodes }),
 		newStatusSubcommand(global, &flags, "routes", "List ingress routes and their readiness", renderRoutes, func(s *status.Status) any { return s.Routes }),
 		newStatusSubcommand(global, &flags, "certs", "List the TLS certificates of routes", renderCertificates, func(s *status.Status) any { return s.Certificates }),
-		newUnreservedSubcommand(global, &flags, "keys", "Show the rotation state of the cluster's CA and secret", renderKeys, func(s *status.Status) any { return s.Keys }),
+		newUnreservedSubcommand(global, &flags, "keys", "Show the rotation state of the cluster's CA and secret",
+			renderKeys, func(s *status.Status) any { return s.Keys }),
 		newUnreservedSubcommand(global, &flags, "volumes", "List the volumes on all nodes", renderVolumes,
 			func(s *status.Status) any { return s.Volumes }),
 		newBackups(global, &flags),

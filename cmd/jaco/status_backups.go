@@ -198,7 +198,8 @@ func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 		if b.Verification.Passed() {
 			verified += " (" + b.Verification.Describe() + ")"
 		}
-		t.add(textCell(b.Deployment+"/"+b.Volume), textCell(b.Node), textCell(b.Target), textCell(backupStateText(b.State)), textCell(timeText(b.SavedAt)), textCell(took),
+		t.add(textCell(b.Deployment+"/"+b.Volume), textCell(b.Node), textCell(b.Target),
+			textCell(backupStateText(b.State)), textCell(timeText(b.SavedAt)), textCell(took),
 			textCell(size), textCell(added), textCell(verified), textCell(timeText(b.Next)), t.reason(b.Deployment+"/"+b.Volume, b.Reason))
 	}
 	if err := t.flush(); err != nil {
@@ -216,7 +217,8 @@ func renderBackupSummary(out io.Writer, volumes []status.Backup) error {
 // renderBackupRequests prints one line per request and volume.
 func renderBackupRequests(out io.Writer, st *status.Status, wide bool) error {
 	if len(st.BackupRequests) == 0 {
-		_, err := fmt.Fprintln(out, "No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/data/backups.md#backups-on-demand).")
+		_, err := fmt.Fprintln(out,
+			"No backup requests. To request a backup, push a signed tag backup/DEPLOYMENT/NAME, or set before_update: true (docs/data/backups.md#backups-on-demand).")
 		return err
 	}
 	t := newTable(out, "VOLUME", "REQUEST", "SIGNER", "NODE", "STATE", "SAVED", "KEPT UNTIL", "REASON")

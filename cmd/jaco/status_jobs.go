@@ -21,7 +21,8 @@ func renderJobs(out io.Writer, st *status.Status, wide bool) error {
 		j := &st.Jobs[i]
 		name := j.Deployment + "/" + j.Job
 		addUpcoming := func(at *time.Time, phase, requester, reason string) {
-			t.add(textCell(name), textCell(timeText(at)), textCell(phase), textCell(""), textCell(""), textCell(""), textCell(""), textCell(""), textCell(requester), reasonCell(reason, wide))
+			t.add(textCell(name), textCell(timeText(at)), textCell(phase), textCell(""), textCell(""), textCell(""),
+				textCell(""), textCell(""), textCell(requester), reasonCell(reason, wide))
 		}
 		switch {
 		case j.Next != nil || len(j.Runs) == 0 && !j.OnDemand:

@@ -29,7 +29,8 @@ func renderRoutes(out io.Writer, st *status.Status, wide bool) error {
 			service, port, endpoints = "-> "+r.RedirectTo, "", ""
 		}
 		row := []cell{
-			textCell(routeName(r)), textCell(r.Deployment), textCell(service), textCell(port), textCell(endpoints), routeCell(r.Ready), textCell(protectionText(r, wide)),
+			textCell(routeName(r)), textCell(r.Deployment), textCell(service), textCell(port), textCell(endpoints),
+			routeCell(r.Ready), textCell(protectionText(r, wide)),
 		}
 		if wide {
 			row = append(row, textCell(r.TLS))

@@ -27,7 +27,8 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 		if k.IssuedAt != nil {
 			issued = k.IssuedAt.UTC().Format(time.DateTime)
 		}
-		t.add(textCell(k.Name), textCell(k.ID), textCell(string(k.Kind)), owner, textCell(k.Node), textCell(issued), textCell(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
+		t.add(textCell(k.Name), textCell(k.ID), textCell(string(k.Kind)), owner, textCell(k.Node), textCell(issued),
+			textCell(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
 	}
 	if err := t.flush(); err != nil || !ownerless {
 		return err

@@ -27,7 +27,8 @@ func renderVolumes(out io.Writer, st *status.Status, _ bool) error {
 			state = cell{string(h.State), grey}
 		case status.HostPathLive, status.HostPathShared:
 		}
-		t.add(textCell(h.Path), textCell(h.Node), state, textCell(strings.Join(h.Writers, ", ")), textCell(strings.Join(h.UsedBy, ", ")), t.reason(h.Path+" on "+h.Node, h.Reason))
+		t.add(textCell(h.Path), textCell(h.Node), state, textCell(strings.Join(h.Writers, ", ")),
+			textCell(strings.Join(h.UsedBy, ", ")), t.reason(h.Path+" on "+h.Node, h.Reason))
 	}
 	return t.flush()
 }

@@ -60,7 +60,9 @@ func waitConverged(ctx context.Context, client *rpc.Client, t target, flags stat
 //
 // During an upgrade, and while a route fails, it polls instead. A watch would miss the nodes'
 // progress, which arrives in heartbeats.
-func watchOutcome(ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector) (last *status.Status, outcome waitOutcome, err error) {
+func watchOutcome(
+	ctx context.Context, client *rpc.Client, head, revision string, t target, retry *reconnector,
+) (last *status.Status, outcome waitOutcome, err error) {
 	awaited := awaitedHead{client: client, commit: head}
 	own := awaitedRevision{client: client, revision: revision}
 	upgrading := false
@@ -323,7 +325,8 @@ func (a *awaitedRevision) check(ctx context.Context, st *status.Status, t target
 	outcome = checkConvergence(st, st.Sync.Accepted, t)
 	for _, c := range a.commits[:runs+1] {
 		if c.Supersedes {
-			outcome.note = fmt.Sprintf("Superseded: commit %s (%q) replaced an image of commit %s. The result is for the newer image.", shortID(c.ID), c.Subject, shortID(a.commits[0].ID))
+			outcome.note = fmt.Sprintf("Superseded: commit %s (%q) replaced an image of commit %s. The result is for the newer image.",
+				shortID(c.ID), c.Subject, shortID(a.commits[0].ID))
 		}
 	}
 	return outcome, true, nil

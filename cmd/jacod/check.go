@@ -48,7 +48,8 @@ func newCheckCommand() *cobra.Command {
 	}
 	command.Flags().StringVar(&flags.config, "config", config.DefaultFile, "the configuration file")
 	command.Flags().StringVar(&flags.server, "server", "", "HOST:PORT of the cluster member that this node will join through")
-	command.Flags().StringVar(&flags.tokenFile, "token-file", "", "with --server: file that holds a join token, or - for standard input; the token is not consumed")
+	command.Flags().StringVar(&flags.tokenFile, "token-file", "",
+		"with --server: file that holds a join token, or - for standard input; the token is not consumed")
 	command.Flags().StringVarP(&flags.output, "output", "o", "table", "output format: table or json")
 	return command
 }

@@ -143,7 +143,8 @@ func checkFirewalld(ctx context.Context, host *Host, node *Node) []Finding {
 			return true
 		}
 		for _, service := range strings.Fields(fields["services"]) {
-			if service == "http" && portSpec(port) == "80/tcp" || service == "https" && portSpec(port) == "443/tcp" || service == "http3" && portSpec(port) == "443/udp" {
+			if service == "http" && portSpec(port) == "80/tcp" || service == "https" && portSpec(port) == "443/tcp" ||
+				service == "http3" && portSpec(port) == "443/udp" {
 				return true
 			}
 		}

@@ -46,7 +46,8 @@ func checkRights(_ context.Context, host *Host, _ *Node) []Finding {
 		}
 	}
 	if len(missing) > 0 {
-		return newFindings(check, Warning, "", "container networking needs the missing capabilities %s: run jacod edge directly on the host, or in a container with --privileged", strings.Join(missing, ", "))
+		return newFindings(check, Warning, "", "container networking needs the missing capabilities %s: "+
+			"run jacod edge directly on the host, or in a container with --privileged", strings.Join(missing, ", "))
 	}
 	return newFindings(check, OK, "", "running as root with the required capabilities")
 }
@@ -64,7 +65,8 @@ func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 	const check = "address"
 	if node.Known.IsValid() {
 		if !node.Here {
-			return newFindings(check, Fault, "", "the cluster knows this node by %s, but no interface has that address: restore the address, or set follow_address in %s (docs/operate/nodes.md)", node.Known, node.ConfigFile)
+			return newFindings(check, Fault, "", "the cluster knows this node by %s, but no interface has that address: "+
+				"restore the address, or set follow_address in %s (docs/operate/nodes.md)", node.Known, node.ConfigFile)
 		}
 		return newFindings(check, OK, "", "other nodes reach this node at %s", node.Known)
 	}
@@ -75,7 +77,8 @@ func checkAddress(_ context.Context, _ *Host, node *Node) []Finding {
 }
 
 // pools are the candidates that FreePool tries, in order.
-var pools = []string{"10.64.0.0/10", "10.128.0.0/10", "10.192.0.0/10", "10.0.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "10.240.0.0/12", "10.112.0.0/12", "10.224.0.0/16"}
+var pools = []string{"10.64.0.0/10", "10.128.0.0/10", "10.192.0.0/10", "10.0.0.0/10", "172.16.0.0/12",
+	"192.168.0.0/16", "10.240.0.0/12", "10.112.0.0/12", "10.224.0.0/16"}
 
 // FreePool returns an address pool for containers that overlaps none of the host's routes, and
 // whether it found one.
@@ -114,7 +117,8 @@ func checkClock(_ context.Context, host *Host, _ *Node) []Finding {
 	case err != nil:
 		return newFindings(check, Warning, "", "cannot tell whether the clock is synchronized: %v", err)
 	case !synced:
-		return newFindings(check, Warning, "timedatectl set-ntp true", "the clock is not synchronized, and a node whose clock is 5 minutes off refuses valid commits; run")
+		return newFindings(check, Warning, "timedatectl set-ntp true",
+			"the clock is not synchronized, and a node whose clock is 5 minutes off refuses valid commits; run")
 	}
 	return newFindings(check, OK, "", "synchronized")
 }
@@ -138,11 +142,13 @@ func checkPorts(_ context.Context, host *Host, node *Node) []Finding {
 		owner := owners[socket]
 		// Match the prefix, because after an upgrade the edge still runs from the old binary, whose
 		// name may be jacod-1.2.
-		if strings.HasPrefix(owner, "jacod") || owner != "" && owner == ownName(host.Files) || owner == "" && port.Protocol == "udp" && hasInterface(host.Files, node.Interface) {
+		if strings.HasPrefix(owner, "jacod") || owner != "" && owner == ownName(host.Files) ||
+			owner == "" && port.Protocol == "udp" && hasInterface(host.Files, node.Interface) {
 			free = append(free, name) // used by this node itself
 			continue
 		}
-		text := name + ": address already in use by " + cmp.Or(owner, "another process (find it with sudo ss -tulnp)") + ", but needed for " + port.For + ": stop that process"
+		text := name + ": address already in use by " + cmp.Or(owner, "another process (find it with sudo ss -tulnp)") +
+			", but needed for " + port.For + ": stop that process"
 		if port.Setting != "" {
 			text += ", or set " + port.Setting + " in " + node.ConfigFile
 		}

@@ -34,7 +34,8 @@ func checkServer(_ context.Context, _ *Host, node *Node) []Finding {
 	}
 	switch {
 	case off >= clockFault:
-		all = append(all, newFindings("clock", Fault, "timedatectl set-ntp true", "this machine's clock is %s %s the clock of %s, so the node would refuse valid commits; correct it, or run", off, how, s.Address)...)
+		all = append(all, newFindings("clock", Fault, "timedatectl set-ntp true",
+			"this machine's clock is %s %s the clock of %s, so the node would refuse valid commits; correct it, or run", off, how, s.Address)...)
 	case off >= clockWarning:
 		all = append(all, newFindings("clock", Warning, "timedatectl set-ntp true", "this machine's clock is %s %s the clock of %s; run", off, how, s.Address)...)
 	}
@@ -42,9 +43,11 @@ func checkServer(_ context.Context, _ *Host, node *Node) []Finding {
 	case s.Seen == "":
 		return append(all, newFindings(check, Warning, "", "the jacod at %s is too old to test the connection back to this machine", s.Address)...)
 	case s.Unreached != "":
-		return append(all, newFindings(check, Fault, "", "%s cannot reach this machine's control port at %s (%s): open the port in all firewalls between them", s.Address, s.Seen, s.Unreached)...)
+		return append(all, newFindings(check, Fault, "", "%s cannot reach this machine's control port at %s (%s): open the port in all firewalls between them",
+			s.Address, s.Seen, s.Unreached)...)
 	case s.Seen != node.Address.String():
-		return append(all, newFindings(check, Warning, "", "%s sees this machine as %s, but the node will advertise %s: check that other nodes can reach that address, or set advertise_address in %s",
+		return append(all, newFindings(check, Warning, "",
+			"%s sees this machine as %s, but the node will advertise %s: check that other nodes can reach that address, or set advertise_address in %s",
 			s.Address, s.Seen, node.Address, node.ConfigFile)...)
 	}
 	return append(all, newFindings(check, OK, "", "%s can reach this machine at %s", s.Address, s.Seen)...)

@@ -40,7 +40,8 @@ func newScratch(ctx context.Context, account *Account) (*scratch, error) {
 	s := &scratch{Account: account, dir: dir}
 	err = os.Mkdir(s.repository(), 0o700)
 	if account.ids != nil {
-		err = errors.Join(err, os.Chmod(dir, 0o711), os.Chown(s.repository(), int(account.ids.uid), int(account.ids.gid))) //nolint:gosec // the account must reach the repository
+		err = errors.Join(err, os.Chmod(dir, 0o711), //nolint:gosec // the account must reach the repository
+			os.Chown(s.repository(), int(account.ids.uid), int(account.ids.gid)))
 	}
 	if err == nil {
 		_, err = output(s.git(ctx, "init", "--quiet", "--bare", "--template=", "--object-format=sha1"))
@@ -76,7 +77,9 @@ func (s *scratch) share(name string, data []byte) (string, error) {
 
 // commit adds a signed commit with the given files on top of parent, which is zero for the first
 // commit, and points the branch to it.
-func (s *scratch) commit(ctx context.Context, branch string, parent signing.Hash, files map[string][]byte, message string, key *signingKey) (signing.Hash, error) {
+func (s *scratch) commit(
+	ctx context.Context, branch string, parent signing.Hash, files map[string][]byte, message string, key *signingKey,
+) (signing.Hash, error) {
 	tree, err := s.writeTree(ctx, files)
 	if err != nil {
 		return signing.Hash{}, fmt.Errorf("write the first files: %w", err)
@@ -92,7 +95,8 @@ func (s *scratch) commit(ctx context.Context, branch string, parent signing.Hash
 	commit, err := output(s.git(ctx, args...))
 	if err != nil {
 		return signing.Hash{}, fmt.Errorf("git cannot sign with the key %s from %s: %w\n"+
-			"Nothing was pushed. Signing needs git 2.34 or newer, and the private key: load an SSH key with ssh-add, and log in with `ssh -A`", key.fingerprint, key.origin, err)
+			"Nothing was pushed. Signing needs git 2.34 or newer, and the private key: load an SSH key with ssh-add, and log in with `ssh -A`",
+			key.fingerprint, key.origin, err)
 	}
 	if _, err := output(s.git(ctx, "update-ref", "refs/heads/"+branch, commit)); err != nil {
 		return signing.Hash{}, fmt.Errorf("create branch %s: %w", branch, err)

@@ -45,10 +45,12 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 		}
 		path := "keys/" + forgeSigner + keySuffix(key)
 		files[path] = key
-		fmt.Fprintf(&b, "  # This key signs the commits of the forge's merge button. It cannot approve changes.\n  %s: {class: forge, keys: [%s]}\n", forgeSigner, path)
+		fmt.Fprintf(&b, "  # This key signs the commits of the forge's merge button. It cannot approve changes.\n  %s: {class: forge, keys: [%s]}\n",
+			forgeSigner, path)
 	}
 	fmt.Fprintf(&b, "rules:\n  - {paths: [\"deployments/**\"], approvals: 1}\n")
-	fmt.Fprintf(&b, "# An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).\nunsigned_commits: wait\n")
+	fmt.Fprintf(&b, "# An unsigned commit delays only the deployments that it changes (docs/approve/git-hosts.md#squash-merges-and-unsigned-commits).\n"+
+		"unsigned_commits: wait\n")
 	if request.Merges == rpc.SignedMerges {
 		fmt.Fprintf(&b, "# The signature on a merge commit approves all commits that it merges.\nhistory: first-parent\n")
 	}
@@ -60,7 +62,8 @@ func TrustFiles(request *rpc.InitRequest) (map[string][]byte, error) {
 // workflow.
 func checkMerges(request *rpc.InitRequest) error {
 	if !request.Merges.Known() {
-		return fmt.Errorf("unknown --merges value %q: this version of jacod supports %s, %s and %s", request.Merges, rpc.SignedCommits, rpc.SignedMerges, rpc.MergeButton)
+		return fmt.Errorf("unknown --merges value %q: this version of jacod supports %s, %s and %s",
+			request.Merges, rpc.SignedCommits, rpc.SignedMerges, rpc.MergeButton)
 	}
 	if request.Merges != rpc.MergeButton {
 		return nil

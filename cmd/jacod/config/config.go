@@ -358,7 +358,8 @@ var (
 func validateCredentialHelpers(helpers map[string]string) error {
 	for host, name := range helpers {
 		if !registryHostPattern.MatchString(host) || host == "index.docker.io" {
-			return fmt.Errorf("credential_helpers: %q is not a registry host; write it as in an image name, such as registry.example.com:5000, or docker.io for Docker Hub", host)
+			return fmt.Errorf("credential_helpers: %q is not a registry host; "+
+				"write it as in an image name, such as registry.example.com:5000, or docker.io for Docker Hub", host)
 		}
 		if !helperNamePattern.MatchString(name) || strings.HasPrefix(name, "docker-credential-") {
 			return fmt.Errorf("credential_helpers.%s: %q is not a helper name; for the program docker-credential-ecr-login, write ecr-login", host, name)

@@ -154,7 +154,8 @@ func (w window) draw(s series, u unit, limit float64) (c chart, known bool) {
 		return c, false
 	}
 	top := u.axisTop(max(peak, limit))
-	c = chart{Range: w.Name, Latest: u.format(latest), Peak: u.format(peak), Times: w.ticks(), Values: []tick{{0, u.format(top)}, {50, u.format(top / 2)}, {100, "0"}}}
+	c = chart{Range: w.Name, Latest: u.format(latest), Peak: u.format(peak), Times: w.ticks(),
+		Values: []tick{{0, u.format(top)}, {50, u.format(top / 2)}, {100, "0"}}}
 	if limit > 0 {
 		c.Limit = &tick{100 - 100*limit/top, u.format(limit)}
 	}

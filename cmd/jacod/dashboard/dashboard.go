@@ -134,7 +134,8 @@ func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFu
 
 // contentSecurityPolicy is the Content Security Policy. A page may load resources from and send
 // data to only its own origin, and may not be framed.
-const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; " +
+	"img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -154,7 +155,8 @@ func onlyLocal(next http.HandlerFunc) http.Handler {
 			host = name
 		}
 		if address, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !address.IsLoopback()) {
-			http.Error(w, "This dashboard is only available at localhost or a loopback address.\nTo open it from another machine, forward the port: ssh -L 7080:127.0.0.1:7080 NODE", http.StatusMisdirectedRequest)
+			http.Error(w, "This dashboard is only available at localhost or a loopback address.\n"+
+				"To open it from another machine, forward the port: ssh -L 7080:127.0.0.1:7080 NODE", http.StatusMisdirectedRequest)
 			return
 		}
 		setSecurityHeaders(w.Header())

@@ -161,7 +161,8 @@ func (s *sessionStore) serve(w http.ResponseWriter, r *http.Request, key string,
 func (v viewer) visibleRecord(record cluster.AuditRecord) cluster.AuditRecord {
 	kind := cluster.CommandKind(record.Type)
 	if !v.loggedIn() && (kind == cluster.KindRequestExec || kind == cluster.KindApproveExec) {
-		record.Message = fmt.Sprintf("a one-off command in %s/%s; log in on the deployment's page to see the command and its signer", record.Deployment, record.Service)
+		record.Message = fmt.Sprintf("a one-off command in %s/%s; log in on the deployment's page to see the command and its signer",
+			record.Deployment, record.Service)
 	}
 	return record
 }

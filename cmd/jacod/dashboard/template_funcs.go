@@ -42,10 +42,12 @@ func tone(state string) string {
 		string(status.BackupOK), status.CertificateValid, status.CertificateOwn, "present", string(proof.VerdictAccepted), "ready":
 		return "good"
 	case string(status.HealthProgressing), string(status.AxisOutOfSync), string(cluster.Assigned), string(cluster.Preparing), string(cluster.Starting),
-		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued), string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
+		string(cluster.Stopping), string(cluster.Stopped), string(status.HealthSuspended), string(status.BackupWaits), string(status.BackupQueued),
+		string(cluster.VolumePlanned), string(cluster.VolumeCopying), string(cluster.VolumeSuperseded),
 		string(cluster.SyncFetching), string(proof.VerdictPending), status.CertificatePending, "":
 		return "busy"
-	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect), string(status.BackupUnproved), status.CertificateExpiring,
+	case string(status.AxisAwaitingApproval), string(status.AxisPolicyOutdated), string(cluster.NodeSuspect),
+		string(status.BackupUnproved), status.CertificateExpiring,
 		string(cluster.Lost), string(proof.VerdictUnknown):
 		return "warn"
 	}
@@ -194,9 +196,12 @@ func offset(seconds *float64) string {
 
 // auditTypes lists the common record types, which the audit page suggests in its filter.
 var auditTypes = []string{
-	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan), string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
-	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded), string(cluster.EventRolledBack), string(cluster.EventAwaitingApproval),
-	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected), string(cluster.EventJobFailed), string(cluster.EventDrained),
+	string(cluster.KindAdvanceRevision), string(cluster.KindRecordRefusal), string(cluster.KindApplyPlan),
+	string(cluster.KindAdmitNode), string(cluster.KindRemoveNode),
+	string(cluster.KindPutToken), string(cluster.KindRevokeToken), string(cluster.EventConverged), string(cluster.EventDegraded),
+	string(cluster.EventRolledBack), string(cluster.EventAwaitingApproval),
+	string(cluster.EventInvalid), string(cluster.EventLeaderMisbehaviour), string(cluster.EventDriftCorrected),
+	string(cluster.EventJobFailed), string(cluster.EventDrained),
 	string(cluster.EventReplicaCrashed), string(cluster.EventManualExec), string(cluster.EventPromoted), string(cluster.EventPromotionOverridden),
 }
 

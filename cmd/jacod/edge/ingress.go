@@ -43,7 +43,8 @@ func ingressOptions(config config.Config, certificates *storage.Storage, link *r
 	options := ingress.Options{
 		Drain:       drainTimeout,
 		Connections: cmp.Or(config.IngressLimits.Connections, connectionsFor(machineMemory())), ConnectionsPerClient: config.IngressLimits.PerClient,
-		Storage: certificates, Secret: linkBackend{link}.secret, Webhook: webhook, Dashboard: config.DashboardSocket(), AccessLog: config.Ingress.AccessLog, Log: logger.With("component", "ingress"),
+		Storage: certificates, Secret: linkBackend{link}.secret, Webhook: webhook, Dashboard: config.DashboardSocket(),
+		AccessLog: config.Ingress.AccessLog, Log: logger.With("component", "ingress"),
 		TrustedDashboard: config.TrustedDashboardSocket(),
 	}
 	if config.Ingress.ACMERoots != "" {

@@ -34,7 +34,8 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 		return nil, errors.New("the node has not loaded the cluster state yet: try again, or use another node as --server")
 	}
 	return &rpc.HelloResult{
-		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint, Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
+		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint,
+		Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
 	}, nil
 }
 
@@ -71,7 +72,8 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 		return nil, err
 	}
 	if view := m.verifier.View(); view != nil && view.Cluster.Nodes[request.Name].Availability == desired.NodeRemoved {
-		return nil, fmt.Errorf("%w: node %s is marked as removed in cluster.yaml: delete that setting in a signed commit, then join again", cluster.ErrInvalid, request.Name)
+		return nil, fmt.Errorf("%w: node %s is marked as removed in cluster.yaml: delete that setting in a signed commit, then join again",
+			cluster.ErrInvalid, request.Name)
 	}
 	unlock, err := m.lockAdmission(ctx)
 	if err != nil {

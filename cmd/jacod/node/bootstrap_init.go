@@ -116,7 +116,8 @@ var clusterNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 func (g *genesis) prepare(ctx context.Context) error {
 	d, request := g.daemon, g.request
 	if !clusterNamePattern.MatchString(request.ClusterName) {
-		return fmt.Errorf("invalid cluster name %q: use at most 63 letters, digits, dots, dashes and underscores, starting with a letter or digit", request.ClusterName)
+		return fmt.Errorf("invalid cluster name %q: use at most 63 letters, digits, dots, dashes and underscores, starting with a letter or digit",
+			request.ClusterName)
 	}
 	pool, note, err := d.choosePool(request.Pool)
 	if err != nil {

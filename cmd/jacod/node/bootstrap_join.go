@@ -62,11 +62,13 @@ func (d *Node) runJoin(ctx context.Context, request *rpc.JoinClusterRequest, res
 		return nil, err
 	}
 	if way := hello.Way; way.Unreached != "" && net.JoinHostPort(way.Seen, strconv.Itoa(int(client.Port))) == d.address {
-		return nil, fmt.Errorf("%s cannot connect to this node's control port at %s (%s): open that port in the firewalls between the two machines and join again; the token is still valid",
+		return nil, fmt.Errorf("%s cannot connect to this node's control port at %s (%s): "+
+			"open that port in the firewalls between the two machines and join again; the token is still valid",
 			request.Server, d.address, way.Unreached)
 	}
 	if off := hello.Way.Behind; off.Abs() >= clockWarningOffset {
-		notes = append(notes, fmt.Sprintf("Warning (clock): this machine's clock is %s off from the clock of %s. To synchronize it: timedatectl set-ntp true", off.Abs().Round(time.Second), request.Server))
+		notes = append(notes, fmt.Sprintf("Warning (clock): this machine's clock is %s off from the clock of %s. To synchronize it: timedatectl set-ntp true",
+			off.Abs().Round(time.Second), request.Server))
 	}
 	record, err := verifier.PinCheckpoint(filepath.Join(dataDir, datadir.TrustDirectory), hello.Checkpoint, token.Checkpoint)
 	if err != nil {

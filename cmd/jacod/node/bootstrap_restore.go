@@ -85,7 +85,8 @@ func (d *Node) restoreLines(about *savedState) []string {
 	member := about.Member
 	lines := []string{
 		fmt.Sprintf("Found a backup of cluster %s (%s), made by node %s at %s. Its accepted commit is %s. Its last raft log entry is %d, written at %s.",
-			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(), about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
+			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(),
+			about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
 		fmt.Sprintf("Node %s will continue from this backup as the cluster's only voter, and fetch newer commits from the repository.", member.Node),
 	}
 	var lost []string
@@ -96,11 +97,13 @@ func (d *Node) restoreLines(about *savedState) []string {
 	}
 	lines = append(lines, fmt.Sprintf(cutOffNotice, strings.Join(append(lost, "the previous "+member.Node), ", ")))
 	if len(about.Absent) > 0 {
-		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
+		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. "+
+			"The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
 			cluster.ListNames(about.Absent)))
 	}
 	if about.Repository != "" {
-		lines = append(lines, fmt.Sprintf("The repository was on node %s: push a clone to a git server, then run `jaco bootstrap repo --url URL`. New commits are not deployed until then.", about.Repository))
+		lines = append(lines, fmt.Sprintf("The repository was on node %s: push a clone to a git server, then run `jaco bootstrap repo --url URL`. "+
+			"New commits are not deployed until then.", about.Repository))
 	}
 	return lines
 }

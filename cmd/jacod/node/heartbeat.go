@@ -236,7 +236,8 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	snapshot := m.state.Read()
 	head := snapshot.AuditHead()
-	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
+	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(),
+		SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
 		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus(),
 		Audit: liveness.AuditHead{Number: head.Number, Hash: head.Hash[:]}, Instance: m.instance}
 	if view := m.verifier.View(); view != nil {

@@ -80,7 +80,8 @@ func (t *term) formatHeldBy() []string {
 // checkJoinFormat returns an error if a joining node's version cannot read the log.
 func (t *term) checkJoinFormat(request *rpc.JoinRequest) error {
 	if have := t.member.state.Read().Format(); request.Format < have {
-		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's raft log (format %d): install jacod %s there and join again; the token is still valid",
+		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's raft log (format %d): "+
+			"install jacod %s there and join again; the token is still valid",
 			cluster.ErrInvalid, request.Name, request.Version, have, t.member.config.Version)
 	}
 	return nil

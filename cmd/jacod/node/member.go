@@ -28,7 +28,6 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
@@ -47,7 +46,6 @@ import (
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
-	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // member is this node as part of a cluster. It owns the stores and the background loops.
@@ -252,13 +250,17 @@ func (m *member) openAgent() (err error) {
 	syncMarks, _ := m.engine.(engine.SyncMarks)
 	digests, _ := m.engine.(engine.Digests)
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
+		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m},
+		VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
 		Keys: m.secrets.Units, SecretFiles: m.machine.Memory(m.runtimeDirectory("secrets")), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
 		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
-		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir}, ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
-		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
+		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current,
+		Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
+		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir},
+		ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
+		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir},
+		HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()
@@ -292,8 +294,10 @@ func (m *member) Run(ctx context.Context) error {
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
 		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.repo.SyncOwn, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
-		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
+		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.repo.SyncOwn,
+		m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
+		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity,
+		m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
 		m.auditExecs, m.serveMetrics, m.tokens.Run, m.reserve.Run,
 	} {
 		group.Go(func() error { return part(partsContext) })
@@ -313,17 +317,6 @@ func (m *member) Run(ctx context.Context) error {
 		m.stopWithMachine(context.WithoutCancel(ctx))
 	}
 	return errors.Join(err, m.Close())
-}
-
-func (t *term) schedule(ctx context.Context) error {
-	m, config := t.member, scheduler.DefaultConfig()
-	config.Clock, config.MassLossUntil, config.Images, config.Pressure, config.Silences, config.ReportsChanged = m.clock, t.massLossUntil, t.images.all, t.pressure, t.silences, t.images.changed
-	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
-	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
-	if err != nil {
-		return err
-	}
-	return s.Run(ctx)
 }
 
 // notReady returns why this node cannot run replicas, or "".

@@ -39,7 +39,8 @@ func (m *member) serveMembers(ctx context.Context) error {
 	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n, Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n,
+		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 

@@ -68,9 +68,12 @@ func portsToCheck(config config.Config) []preflight.Port {
 		{Setting: "http_listen", Need: preflight.Warning, For: "health, metrics and the webhook", Protocol: "tcp", Address: listenAddress(config.HTTPListen)},
 	}
 	if address := config.Webhook.Listen; address != "" {
-		ports = append(ports, preflight.Port{Setting: "webhook.listen", Need: preflight.Warning, For: "the webhook", From: "the git host", Protocol: "tcp", Address: listenAddress(address)})
+		ports = append(ports, preflight.Port{Setting: "webhook.listen", Need: preflight.Warning, For: "the webhook",
+			From: "the git host", Protocol: "tcp", Address: listenAddress(address)})
 	}
-	for _, port := range []preflight.Port{{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)}} {
+	for _, port := range []preflight.Port{
+		{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)},
+	} {
 		port.Need, port.For, port.From = preflight.Warning, "a route with a domain", clients
 		ports = append(ports, port)
 	}
@@ -193,7 +196,8 @@ func (d *Node) choosePool(asked netip.Prefix) (pool netip.Prefix, note []string,
 	case asked.IsValid():
 		return pool, nil, fmt.Errorf("%w, such as %s", err, free)
 	}
-	return free, []string{fmt.Sprintf("Containers will use addresses in %s, because this host already has routes in the default range %s. The range is set with init --pool.", free, pool)}, nil
+	return free, []string{fmt.Sprintf("Containers will use addresses in %s, because this host already has routes in the default range %s. "+
+		"The range is set with init --pool.", free, pool)}, nil
 }
 
 // checkRoutes returns an error if the pool overlaps this host's routes. Either the existing

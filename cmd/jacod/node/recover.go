@@ -31,9 +31,11 @@ const (
 const (
 	cutOffNotice = "Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. " +
 		"Make sure that none is still running on an unreachable network."
-	notLeadingYet        = "but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited"
-	addNodesAdvice       = "Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token"
-	restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): jaco bootstrap restore volumes"
+	notLeadingYet  = "but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited"
+	addNodesAdvice = "Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. " +
+		"To create a join token: jaco bootstrap token"
+	restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): " +
+		"jaco bootstrap restore volumes"
 )
 
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
@@ -54,7 +56,8 @@ func (a controlService) Recover(ctx context.Context, operator string, request *r
 		return &rpc.RecoverResult{Lost: plan.Lost, Lines: m.recoveryLines(plan)}, nil
 	}
 	if !slices.Equal(request.Lost, plan.Lost) {
-		return nil, fmt.Errorf("%w: the unreachable voters have changed since you confirmed (now %s): run the command again", consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
+		return nil, fmt.Errorf("%w: the unreachable voters have changed since you confirmed (now %s): run the command again",
+			consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
 	}
 	order := m.recoveryOrder(plan, operator)
 	if err := m.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }); err != nil {
@@ -141,7 +144,8 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 	}
 	asking.Wait()
 	if len(errs) > 0 {
-		return nil, fmt.Errorf("%w: a node is running but did not report the length of its raft log; check `jaco status` on that node: %w", consensus.ErrNoRecovery, errors.Join(errs...))
+		return nil, fmt.Errorf("%w: a node is running but did not report the length of its raft log; check `jaco status` on that node: %w",
+			consensus.ErrNoRecovery, errors.Join(errs...))
 	}
 	return alive, nil
 }
@@ -160,7 +164,8 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 		written = ", written at " + plan.Log.Time.UTC().Format(time.DateTime)
 	}
 	lines := []string{
-		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.", m.info.Node, plan.Log.Index, written),
+		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.",
+			m.info.Node, plan.Log.Index, written),
 		fmt.Sprintf(cutOffNotice, strings.Join(plan.Lost, ", ")),
 		"Containers keep running on all nodes. Replicas of the lost nodes start elsewhere, except those with volumes there, which wait for their data.",
 	}
@@ -168,7 +173,8 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 		lines = append(lines, fmt.Sprintf("Also discarded: the newest raft log entries on %s, which this node does not have.", strings.Join(plan.Ahead, " and ")))
 	}
 	if owner := m.repo.PollingNode(); slices.Contains(plan.Lost, owner) {
-		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.", owner))
+		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.",
+			owner))
 	}
 	return lines
 }
@@ -182,7 +188,8 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 		keys[member.Name] = member
 	}
 	for _, server := range plan.Servers {
-		order.Servers = append(order.Servers, rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key, NextKey: keys[server.Name].NextKey})
+		order.Servers = append(order.Servers,
+			rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key, NextKey: keys[server.Name].NextKey})
 	}
 	for _, name := range plan.Lost {
 		if lost, found := keys[name]; found {

@@ -126,7 +126,8 @@ func (m *member) writeState(ctx context.Context, directory string) (gaps int, er
 	}
 	meta := snapshot.Meta()
 	about := savedState{
-		Time: m.clock().UTC(), Name: meta.Name, Commit: record.Position.Commit, Log: cluster.LogEnd{Index: snapshot.Index(), Term: m.consensus.Term(), Time: snapshot.Time()},
+		Time: m.clock().UTC(), Name: meta.Name, Commit: record.Position.Commit,
+		Log:    cluster.LogEnd{Index: snapshot.Index(), Term: m.consensus.Term(), Time: snapshot.Time()},
 		Format: snapshot.Format(), Jacod: m.config.Version, Pool: meta.Pool, Repository: meta.Repo.Owner, Member: *m.saved.Load(),
 	}
 	about.Member.Peers = memberKeys(snapshot.Nodes())

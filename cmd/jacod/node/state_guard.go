@@ -14,7 +14,8 @@ import (
 
 // errStateOlder is returned for a state whose index is lower than one that this node has already
 // acted on.
-var errStateOlder = errors.New("this node's cluster state went back to an earlier raft index; the node waits up to a minute for the state to catch up, and then assumes that the cluster was restored")
+var errStateOlder = errors.New("this node's cluster state went back to an earlier raft index; " +
+	"the node waits up to a minute for the state to catch up, and then assumes that the cluster was restored")
 
 // stateGuard protects the agent, the edge and the scheduler from acting on a bad cluster state. A
 // state that is halted, empty, from another cluster or outdated must not be read as a request to

@@ -18,6 +18,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 const (
@@ -64,7 +65,10 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &term{member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1), images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now())}, nil
+	return &term{
+		member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
+		images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now()),
+	}, nil
 }
 
 // lead runs the leader's loops in every term in which this node is the leader.
@@ -87,7 +91,10 @@ func (m *member) lead(ctx context.Context) error {
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
 		group, ctx := errgroup.WithContext(ctx)
-		for _, part := range []func(context.Context) error{t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained, m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote} {
+		for _, part := range []func(context.Context) error{
+			t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained,
+			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote,
+		} {
 			group.Go(func() error { return part(ctx) })
 		}
 		return group.Wait()
@@ -142,7 +149,8 @@ func (t *term) massLossUntil() time.Time {
 // status returns the leader's soft state, which is not in the log.
 func (t *term) status() *liveness.LeaderStatus {
 	m := t.member
-	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
+	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(),
+		MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
 	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
 	status.Diverged = t.lastDiverged()
 	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
@@ -315,4 +323,16 @@ func (c prefetchReports) all() map[string]*liveness.PrefetchStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.reports)
+}
+
+func (t *term) schedule(ctx context.Context) error {
+	m, config := t.member, scheduler.DefaultConfig()
+	config.Clock, config.MassLossUntil, config.Silences = m.clock, t.massLossUntil, t.silences
+	config.Images, config.Pressure, config.ReportsChanged = t.images.all, t.pressure, t.images.changed
+	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
+	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
+	if err != nil {
+		return err
+	}
+	return s.Run(ctx)
 }

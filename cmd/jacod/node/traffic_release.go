@@ -58,12 +58,14 @@ func (t *term) recordUnconfirmed(ctx context.Context, nodes []string) {
 	events := make([]cluster.Event, len(nodes))
 	for i, node := range nodes {
 		events[i] = cluster.Event{Type: cluster.EventStopUnconfirmed, Node: node, Message: fmt.Sprintf(
-			"node %s did not confirm within %s that it removed stopping replicas from its DNS and routes; replicas are stopped without waiting for this node until it catches up", node, liveness.ReleaseTimeout)}
+			"node %s did not confirm within %s that it removed stopping replicas from its DNS and routes; "+
+				"replicas are stopped without waiting for this node until it catches up", node, liveness.ReleaseTimeout)}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), liveness.ReleaseTimeout)
 	defer cancel()
 	if err := t.member.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: events}); err != nil {
-		t.member.logger.Warn("cannot write the audit event for nodes that did not confirm a traffic change; replicas are stopped without waiting for them", "nodes", nodes, "error", err)
+		t.member.logger.Warn("cannot write the audit event for nodes that did not confirm a traffic change; replicas are stopped without waiting for them",
+			"nodes", nodes, "error", err)
 	}
 }
 

@@ -109,7 +109,8 @@ func (d Downloader) download(ctx context.Context, wanted *desired.Upgrade, sum s
 		return fail(fmt.Errorf("the file exceeds the limit of %d bytes", d.MaxSize))
 	}
 	if have := hex.EncodeToString(digest.Sum(nil)); have != sum {
-		return fail(fmt.Errorf("the file's SHA-256 is %s, but %s expects %s: correct upgrade.sha256.%s, or find out why the file changed", have, desired.ClusterFile, sum, runtime.GOARCH))
+		return fail(fmt.Errorf("the file's SHA-256 is %s, but %s expects %s: correct upgrade.sha256.%s, or find out why the file changed",
+			have, desired.ClusterFile, sum, runtime.GOARCH))
 	}
 	return nil
 }

@@ -150,7 +150,8 @@ func (r *Repositories) checkPasswords() error {
 	if r.unknownFolder == "" {
 		return nil
 	}
-	return fmt.Errorf("target %s: no password in %s opens %s, which holds the last backup of %s; add the old password to backup.targets.%[1]s.previous_passwords, or, to abandon those backups, set backup.targets.%[1]s.generation to %[5]d",
+	return fmt.Errorf("target %s: no password in %s opens %s, which holds the last backup of %s; "+
+		"add the old password to backup.targets.%[1]s.previous_passwords, or, to abandon those backups, set backup.targets.%[1]s.generation to %[5]d",
 		r.target.Name, desired.ClusterFile, r.unknownFolder, r.name, r.target.Generation+1)
 }
 

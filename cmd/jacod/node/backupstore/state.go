@@ -50,7 +50,8 @@ func (r *Repositories) FetchState(
 	}
 	switch {
 	case len(all) == 0 && len(locked) > 0:
-		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s", describeLocked(locked), PasswordAdvice)
+		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s",
+			describeLocked(locked), PasswordAdvice)
 	case len(all) == 0 && err != nil:
 		return archive.Snapshot{}, nil, err
 	case len(all) == 0:
@@ -62,11 +63,13 @@ func (r *Repositories) FetchState(
 	locked = slices.DeleteFunc(locked, func(l agent.LockedRepository) bool { return l.Changed.Before(chosen.At) })
 	switch {
 	case err != nil && len(locked) > 0:
-		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), PasswordAdvice)
+		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s",
+			err, describeLocked(locked), PasswordAdvice)
 	case err != nil:
 		return chosen, nil, err
 	case len(locked) > 0:
-		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). Unless it belongs to another cluster, stop and %s.",
+		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). "+
+			"Unless it belongs to another cluster, stop and %s.",
 			describeLocked(locked), PasswordAdvice))
 	}
 	newer := map[string]time.Time{}
@@ -126,9 +129,11 @@ func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreReques
 	case len(own) == 0 && len(others) == 0:
 		return chosen, errNoStateBackup
 	case len(own) == 0:
-		return chosen, fmt.Errorf("found no backup of node %s, only of %s: set name in jacod.yaml to one of those nodes, then restart jacod and jacod-edge", node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
+		return chosen, fmt.Errorf("found no backup of node %s, only of %s: set name in jacod.yaml to one of those nodes, then restart jacod and jacod-edge",
+			node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
 	case len(own) > 1:
-		return chosen, fmt.Errorf("several clusters have backups of a node named %s: choose one with --cluster %s", node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
+		return chosen, fmt.Errorf("several clusters have backups of a node named %s: choose one with --cluster %s",
+			node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
 	case chosen.ID == "" && request.Backup != "":
 		return chosen, errors.New("the selected backup no longer exists: run the command again")
 	case chosen.ID == "":

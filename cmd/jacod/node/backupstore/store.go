@@ -90,7 +90,8 @@ func (a *Store) Save(ctx context.Context, to *desired.BackupTarget, of agent.Dat
 	source := archive.Source{Cluster: a.Cluster, Deployment: of.Deployment, Volume: of.Volume}
 	saved, err := a.client.Save(ctx, place, source, archive.Input{
 		Directory: from.Directory, Stream: from.Stream, Draft: from.Draft, Repair: from.Repair, At: from.At,
-		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil, Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
+		Labels: archive.Labels{Engine: from.Engine, Branch: from.Branch, Generation: from.Generation, KeepUntil: from.KeepUntil,
+			Reason: from.Reason, Gaps: from.Gaps, Pending: from.Pending},
 	})
 	if err != nil {
 		return agent.BackupInfo{}, targetError(to, err)
@@ -283,7 +284,8 @@ func savedData(s *archive.Snapshot) agent.BackupInfo {
 	return agent.BackupInfo{
 		ID: s.ID, Name: agent.DataName{Deployment: s.Source.Deployment, Volume: s.Source.Volume}, Cluster: s.Source.Cluster,
 		At: s.At, Size: s.Size, Added: s.Added, Files: s.Files, Stream: s.Stream,
-		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Generation: s.Labels.Generation, Verification: verificationOf(s), KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
+		Engine: s.Labels.Engine, Branch: s.Labels.Branch, Generation: s.Labels.Generation, Verification: verificationOf(s),
+		KeepUntil: s.Labels.KeepUntil, Reason: s.Labels.Reason,
 		Gaps: s.Labels.Gaps,
 	}
 }

@@ -250,6 +250,7 @@ func (c *Store) put(ctx context.Context, q *rpc.StorageQuestion) (*rpc.StorageAn
 	}
 	return c.write(ctx, q.Key, &cluster.WriteCertificates{
 		Node: c.deps.Node, Request: q.Request,
-		Put: []cluster.CertificateValue{{Key: q.Key, Recipients: item.Recipients, Ciphertext: item.Ciphertext, Size: int64(len(q.Value)), Note: ingress.NoteOf(q.Key, q.Value)}},
+		Put: []cluster.CertificateValue{{Key: q.Key, Recipients: item.Recipients, Ciphertext: item.Ciphertext,
+			Size: int64(len(q.Value)), Note: ingress.NoteOf(q.Key, q.Value)}},
 	})
 }

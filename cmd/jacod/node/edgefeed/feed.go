@@ -213,7 +213,8 @@ func (f *Feed) build() (held bool) {
 	case held && heldBefore == 0:
 		f.deps.Logger.Warn("the cluster state is older than the edge process's state; delaying the update", "index", next.Index, "edge_index", heldAfter)
 	case !held && heldBefore > next.Index:
-		f.deps.Logger.Warn("the cluster state is still older than the edge process's state; assuming a restore and sending the update", "index", next.Index, "edge_index", heldBefore)
+		f.deps.Logger.Warn("the cluster state is still older than the edge process's state; assuming a restore and sending the update",
+			"index", next.Index, "edge_index", heldBefore)
 	}
 	return held
 }

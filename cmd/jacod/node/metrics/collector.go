@@ -55,13 +55,15 @@ var (
 	descBackupState   = describe("backup_state", "1 for the current backup state of the volume.", "deployment", "volume", "state")
 	descBackupSaved   = describe("backup_saved_timestamp_seconds", "When the newest backup of the volume started.", "deployment", "volume")
 	descBackupProved  = describe("backup_proved_timestamp_seconds", "When the newest verified backup of the volume started.", "deployment", "volume")
-	descBackupChecked = describe("backup_checked", "1 if the newest verified backup was checked by starting the service on it, 0 if it was only read back.", "deployment", "volume")
+	descBackupChecked = describe("backup_checked", "1 if the newest verified backup was checked by starting the service on it, 0 if it was only read back.",
+		"deployment", "volume")
 	descBackupWarning = describe("backup_warning", "1 for each kind of warning about the newest backup.", "deployment", "volume", "kind")
 	descBackupBytes   = describe("backup_size_bytes", "The size of the newest backup.", "deployment", "volume")
 	descRestarts      = describe("service_restarts", "The number of restarts since the service's replicas were last updated or moved.", "deployment", "service")
-	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.", "deployment", "service")
-	descCrashLoop     = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
-	descReplicas      = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
+	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.",
+		"deployment", "service")
+	descCrashLoop = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
+	descReplicas  = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
 )
 
 func describe(name, help string, labels ...string) *prometheus.Desc {

@@ -34,7 +34,8 @@ func (s *Service) Reanchor(ctx context.Context, operator string, commit signing.
 	if syncer := s.syncer.Load(); syncer != nil {
 		if err := s.shareAnchor(ctx, source.IDs()); err != nil {
 			s.Logger.Warn("cannot share the new anchor commit with the other nodes", "error", err)
-			result.Lines = append(result.Lines, "The other nodes cannot reanchor until you push another commit, because sharing this commit with them failed: "+err.Error())
+			result.Lines = append(result.Lines,
+				"The other nodes cannot reanchor until you push another commit, because sharing this commit with them failed: "+err.Error())
 		}
 		syncer.Rejudge()
 	}

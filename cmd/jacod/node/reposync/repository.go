@@ -119,7 +119,8 @@ func (s *Service) MoveRepository(ctx context.Context, operator string, request *
 	if _, err := s.Consensus.Propose(ctx, actor, move); err != nil {
 		return nil, err
 	}
-	return []string{fmt.Sprintf("The cluster now fetches branch %s from %s, which is at commit %s. Accepted revisions are unchanged.", repository.Branch, repository.URL, head)}, nil
+	return []string{fmt.Sprintf("The cluster now fetches branch %s from %s, which is at commit %s. Accepted revisions are unchanged.",
+		repository.Branch, repository.URL, head)}, nil
 }
 
 // requestedRepository returns the repository that the request describes. The stored credential is

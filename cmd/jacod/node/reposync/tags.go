@@ -139,9 +139,11 @@ func approvedRequest(snapshot *cluster.Snapshot, tag *signing.RequestTag, tagged
 			continue
 		}
 		if !slices.Contains(tagged, q.Revision) {
-			return q.ID, q.Revision, fmt.Errorf("the tagged commit has other files than revision %s, which %s is for: tag that commit instead", q.Revision.Short(), q.Tag)
+			return q.ID, q.Revision, fmt.Errorf("the tagged commit has other files than revision %s, which %s is for: tag that commit instead",
+				q.Revision.Short(), q.Tag)
 		}
 		return q.ID, q.Revision, q.CheckApproval(tag)
 	}
-	return cluster.RunID{}, signing.Hash{}, fmt.Errorf("the name has a %s, so the tag is an approval, but no accepted tag is named %s", signing.ApprovalSeparator, tag.Approves)
+	return cluster.RunID{}, signing.Hash{}, fmt.Errorf("the name has a %s, so the tag is an approval, but no accepted tag is named %s",
+		signing.ApprovalSeparator, tag.Approves)
 }

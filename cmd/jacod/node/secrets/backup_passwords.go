@@ -16,7 +16,8 @@ import (
 )
 
 // errEmptyPassword is returned for a backup target whose decrypted password is empty.
-var errEmptyPassword = errors.New("the password is empty, so anyone could read the backups; encrypt a real password, and move this value to previous_passwords if backups were made with it")
+var errEmptyPassword = errors.New("the password is empty, so anyone could read the backups; " +
+	"encrypt a real password, and move this value to previous_passwords if backups were made with it")
 
 // TargetPasswords implements backupstore.Secrets. The result always includes the cluster's default
 // passwords, so that earlier backups stay readable after a password is set for the target. It also

@@ -23,7 +23,8 @@ func (s *Keeper) IngressSecret(ctx context.Context, secret string) ([]byte, erro
 		field = view.Cluster.Ingress.Secrets()[secret]
 	}
 	if field == "" {
-		return nil, fmt.Errorf("%w: the edge process may read only the secrets in the ingress and oidc sections of cluster.yaml, and only on an ingress node", rpc.ErrForbidden)
+		return nil, fmt.Errorf("%w: the edge process may read only the secrets in the ingress and oidc sections of cluster.yaml, and only on an ingress node",
+			rpc.ErrForbidden)
 	}
 	value, err := s.Secret(ctx, secret)
 	if err != nil {
@@ -52,7 +53,8 @@ func (s *Keeper) UserCertificate(ctx context.Context, key string) ([]byte, error
 	}
 	values := map[string]string{}
 	if err := yaml.Unmarshal(text, &values); err != nil { // also parses JSON
-		return nil, fmt.Errorf("secret %s: expected YAML or JSON with the certificate and the key as strings", secret.File.Path) // omit err, which may quote the secret
+		// Omit err, which may quote the secret.
+		return nil, fmt.Errorf("secret %s: expected YAML or JSON with the certificate and the key as strings", secret.File.Path)
 	}
 	return bytes.Join([][]byte{[]byte(values[desired.SecretCertificate]), []byte(values[desired.SecretKey])}, []byte("\n")), nil
 }

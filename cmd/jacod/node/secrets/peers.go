@@ -141,7 +141,8 @@ func (s *Keeper) AskVotersForBackups(ctx context.Context, request *rpc.BackupReq
 // identity.UnitKeysOf for the key of cluster.yaml.
 func (g *PeerService) UnitKey(_ context.Context, node, unit string) (*identity.UnitKey, error) {
 	if !g.keeper.unitKeysOf(node)[unit] {
-		return nil, fmt.Errorf("%w: node %s neither runs deployment %s nor serves its certificates, according to node %s", rpc.ErrForbidden, node, unit, g.keeper.Node)
+		return nil, fmt.Errorf("%w: node %s neither runs deployment %s nor serves its certificates, according to node %s",
+			rpc.ErrForbidden, node, unit, g.keeper.Node)
 	}
 	key, err := g.keeper.DeriveUnitKey(unit)
 	if err != nil {

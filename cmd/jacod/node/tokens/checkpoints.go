@@ -24,7 +24,9 @@ const checkpointCopyTimeout = 20 * time.Second
 
 // issueWithCheckpoint stores a checkpoint, and calls requestToken to issue a token with the checkpoint's hash. It
 // then waits for the other voters to copy the checkpoint.
-func (s *Service) issueWithCheckpoint(ctx context.Context, checkpoint []byte, requestToken func(hash [32]byte) (*rpc.IssuedToken, error)) (*rpc.IssuedToken, error) {
+func (s *Service) issueWithCheckpoint(
+	ctx context.Context, checkpoint []byte, requestToken func(hash [32]byte) (*rpc.IssuedToken, error),
+) (*rpc.IssuedToken, error) {
 	compressed, err := rpc.CompressCheckpoint(checkpoint)
 	if err != nil {
 		return nil, err
@@ -87,7 +89,8 @@ func (s *Service) replicate(ctx context.Context, id string) {
 			return
 		}
 	}
-	s.Logger.Warn("too few voters have copied a join token's checkpoint; keep this node running until the token is used", "token", id, "error", errors.Join(failures...))
+	s.Logger.Warn("too few voters have copied a join token's checkpoint; keep this node running until the token is used",
+		"token", id, "error", errors.Join(failures...))
 }
 
 // ensure fetches and stores a token's checkpoint, unless this node has an intact copy.
