@@ -51,19 +51,10 @@ func (d *Dashboard) loadAuditPage(r *http.Request, data *auditPage) error {
 	if err == nil { // a missing or invalid number selects the first page
 		data.Newest, filter.Before = "/audit?"+query.Encode(), max(before, 1)
 	}
-	err = d.source.Audit(r.Context(), filter, func(record cluster.AuditRecord) error {
-		switch {
-		case len(data.Records) < maxAudit:
-			data.Records = append(data.Records, viewerOf(r).visibleRecord(record))
-		default:
-			query.Set("before", strconv.FormatUint(data.Records[maxAudit-1].Number, 10))
-			data.Older = "/audit?" + query.Encode()
-			return errLimitReached
-		}
-		return nil
-	})
-	if errors.Is(err, errLimitReached) {
-		return nil
+	var more bool
+	if data.Records, more, err = d.auditRecords(r, filter, maxAudit); more {
+		query.Set("before", strconv.FormatUint(data.Records[maxAudit-1].Number, 10))
+		data.Older = "/audit?" + query.Encode()
 	}
 	return err
 }
@@ -93,18 +84,19 @@ func (d *Dashboard) serveAuditEntry(w http.ResponseWriter, r *http.Request) {
 	d.renderPage(w, r, "entry.html", p)
 }
 
-func (d *Dashboard) auditRecords(r *http.Request, filter cluster.AuditFilter) (out []cluster.AuditRecord, err error) {
+// auditRecords returns up to limit matching records as the viewer may see them, and whether there are more.
+func (d *Dashboard) auditRecords(r *http.Request, filter cluster.AuditFilter, limit int) (out []cluster.AuditRecord, more bool, err error) {
 	err = d.source.Audit(r.Context(), filter, func(record cluster.AuditRecord) error {
-		if len(out) == filter.Limit {
+		if len(out) == limit {
 			return errLimitReached
 		}
 		out = append(out, viewerOf(r).visibleRecord(record))
 		return nil
 	})
 	if errors.Is(err, errLimitReached) {
-		err = nil
+		return out, true, nil
 	}
-	return out, err
+	return out, false, err
 }
 
 var errLimitReached = errors.New("enough records")

@@ -90,7 +90,7 @@ func (d *Dashboard) serveDeployment(w http.ResponseWriter, r *http.Request) {
 			one.LinesProblem = "Some nodes have not responded yet."
 		}
 	}
-	if one.Records, err = d.auditRecords(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Limit: maxRecords}); err != nil {
+	if one.Records, _, err = d.auditRecords(r, cluster.AuditFilter{Deployment: name, NewestFirst: true, Limit: maxRecords}, maxRecords); err != nil {
 		d.renderError(w, r, p, err)
 		return
 	}

@@ -155,9 +155,8 @@ func (s *sessionStore) serve(w http.ResponseWriter, r *http.Request, key string,
 	}
 }
 
-// The arguments of a one-off command can be as sensitive as its output, so they need the same login.
-
-// visibleRecord returns an audit record as the viewer may see it.
+// visibleRecord returns an audit record as the viewer may see it. The arguments of a one-off command
+// can be as sensitive as its output, so they need the same login.
 func (v viewer) visibleRecord(record cluster.AuditRecord) cluster.AuditRecord {
 	kind := cluster.CommandKind(record.Type)
 	if !v.loggedIn() && (kind == cluster.KindRequestExec || kind == cluster.KindApproveExec) {

@@ -8,13 +8,11 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/ingress/storage"
 )
 
@@ -26,12 +24,11 @@ const certificatesDirectory = "certificates"
 // cache is in the edge's directory, encrypted with the node key from the data directory.
 func OpenCertificates(directory, dataDir string, link *rpc.StorageLink, logger *slog.Logger) (*storage.Storage, error) {
 	logger = logger.With("component", "certificates")
-	sealer := &nodeSealer{load: datadir.Identity(dataDir, time.Now).Load}
-	disk, err := storage.OpenDisk(filepath.Join(directory, certificatesDirectory), sealer, logger)
+	cache, err := openSecretCache(filepath.Join(directory, certificatesDirectory), dataDir, logger)
 	if err != nil {
 		return nil, err
 	}
-	return storage.New(linkBackend{link}, disk, rand.Reader, logger, storage.DefaultConfig())
+	return storage.New(linkBackend{link}, cache.disk, rand.Reader, logger, storage.DefaultConfig())
 }
 
 // nodeSealer encrypts values to this node's key. It loads the key lazily, because the node may join
@@ -78,7 +75,7 @@ func (s *nodeSealer) Seal(name string, plaintext []byte) ([]byte, error) {
 // Open implements storage.Sealer.
 func (s *nodeSealer) Open(name string, ciphertext []byte) ([]byte, error) {
 	item := cluster.SealedItem{Name: KeptName(name), Ciphertext: ciphertext}
-	for _, reload := range []bool{false, true} {
+	for reload := false; ; reload = true {
 		id, err := s.identity(reload)
 		if err != nil {
 			return nil, err
@@ -88,7 +85,6 @@ func (s *nodeSealer) Open(name string, ciphertext []byte) ([]byte, error) {
 			return plaintext, err
 		}
 	}
-	return nil, identity.ErrNotRecipient
 }
 
 // linkBackend implements storage.Backend by sending requests to jacod.

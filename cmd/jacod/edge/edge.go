@@ -108,7 +108,6 @@ func (e *process) openIngress(ctx context.Context, directory string, config conf
 		return err
 	}
 	jacod := linkBackend{e.link}
-	options.Secret = jacod.secret
 	options.Inherited, options.Leave = ports, func(port uint16, file *os.File) {
 		if replaced(ctx) {
 			leaveOpen(strconv.Itoa(int(port)), file, e.logger)

@@ -141,9 +141,7 @@ func likelyMode(asked wireguard.Mode, name string) wireguard.Mode {
 	link := &netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name}}
 	switch err := netlink.LinkAdd(link); {
 	case err == nil:
-		if err := netlink.LinkDel(link); err != nil {
-			return wireguard.Kernel // the mesh reuses the leftover interface
-		}
+		_ = netlink.LinkDel(link) // after a failure, the mesh reuses the leftover interface
 		return wireguard.Kernel
 	case errors.Is(err, unix.EEXIST):
 		if there, err := netlink.LinkByName(name); err == nil && there.Type() == link.Type() {

@@ -103,10 +103,5 @@ func chooseAddress(addresses []Address, not ...string) (netip.Addr, error) {
 }
 
 func isContainerInterface(name string) bool {
-	for _, prefix := range containerInterfaces {
-		if strings.HasPrefix(name, prefix) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(containerInterfaces, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -151,13 +152,8 @@ func (l *Launcher) checkIsEdge(pid int) error {
 		return fmt.Errorf("process %d: %w", pid, err)
 	}
 	args := bytes.Split(bytes.TrimSuffix(line, []byte{0}), []byte{0})
-	if len(args) != 1+len(l.args) {
+	if !slices.EqualFunc(args[1:], l.args, func(have []byte, want string) bool { return string(have) == want }) {
 		return fmt.Errorf("process %d %w: %q", pid, errNotOurEdge, bytes.Join(args, []byte(" ")))
-	}
-	for i, arg := range l.args {
-		if string(args[1+i]) != arg {
-			return fmt.Errorf("process %d %w: %q", pid, errNotOurEdge, bytes.Join(args, []byte(" ")))
-		}
 	}
 	return nil
 }

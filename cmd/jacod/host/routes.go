@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -109,11 +110,7 @@ func describeNextHops(r *netlink.Route, names map[int]string) string {
 	}
 	var texts []string
 	for _, index := range indexes {
-		name := names[index]
-		if name == "" {
-			name = fmt.Sprintf("interface %d", index)
-		}
-		texts = append(texts, name)
+		texts = append(texts, cmp.Or(names[index], fmt.Sprintf("interface %d", index)))
 	}
 	return "via " + strings.Join(texts, " and ")
 }

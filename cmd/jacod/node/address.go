@@ -64,19 +64,6 @@ func (m *member) checkCloned(ctx context.Context, change *liveness.AddressChange
 	m.consensus.SetPassive(change.Cloned || !change.Follow && len(m.knownMembers()) > 2)
 }
 
-// ifOriginal delays a component until this machine is known not to be a copy of the node. The copy of a cluster's only
-// voter elects itself, and would start the node's replicas a second time.
-func (m *member) ifOriginal(run func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-m.original:
-			return run(ctx)
-		}
-	}
-}
-
 // leadsAtOwnAddress reports whether this very process answers as the leader at the address that the cluster knows.
 func (m *member) leadsAtOwnAddress(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, addressDialTimeout)

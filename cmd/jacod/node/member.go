@@ -209,7 +209,7 @@ func (m *member) openServices() {
 	})
 	m.repo = reposync.New(reposync.Deps{
 		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
-		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, Current: m.current, LeaderStatus: m.leaderStatus,
+		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
 		Clock: m.clock, Logger: m.logger,
 	})
 }
@@ -269,6 +269,18 @@ func (m *member) openAgent() (err error) {
 	return err
 }
 
+// after delays a component until start is closed or signalled.
+func after(start <-chan struct{}, run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-start:
+			return run(ctx)
+		}
+	}
+}
+
 // Close releases the resources that member.open acquired. Run calls Close before returning.
 func (m *member) Close() error {
 	var errs []error
@@ -293,12 +305,13 @@ func (m *member) Run(ctx context.Context) error {
 	defer stop()
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
-		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.repo.SyncOwn,
-		m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
-		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity,
-		m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
-		m.auditExecs, m.serveMetrics, m.tokens.Run, m.reserve.Run,
+		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead, (&heartbeatSender{member: m}).run,
+		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
+		m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress, m.auditExecs, m.serveMetrics, m.reserve.Run,
+		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
+		after(m.original, m.awaitCurrent), after(m.original, m.awaitAlone),
+		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
+		after(m.reopen, func(context.Context) error { return errReopen }),
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}

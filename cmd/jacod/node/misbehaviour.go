@@ -21,13 +21,9 @@ const (
 
 // reportMisbehaviour copies this node's records of leader misbehaviour from the verifier's journal
 // to the raft log, unless they are already there (see verifier.Unreported). If the leader drops a
-// report, reportMisbehaviour retries, also with the next leader.
+// report, reportMisbehaviour retries, also with the next leader. The state must have caught up first,
+// because the comparison needs the complete log.
 func (m *member) reportMisbehaviour(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-m.current: // the comparison needs the complete log
-	}
 	for {
 		term := m.consensus.Term()
 		left, err := m.reportAll(ctx)

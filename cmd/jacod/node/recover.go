@@ -72,16 +72,6 @@ func (a controlService) Recover(ctx context.Context, operator string, request *r
 	return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{done, addNodesAdvice, restoreVolumesAdvice}}, nil
 }
 
-// awaitReopen returns errReopen, which stops the member, when a reopen is requested.
-func (m *member) awaitReopen(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-m.reopen:
-		return errReopen
-	}
-}
-
 // planRecovery asks every server where its log ends, and computes the recovery plan.
 func (m *member) planRecovery(ctx context.Context) (consensus.Recovery, error) {
 	if err := m.consensus.Halted(); err != nil {

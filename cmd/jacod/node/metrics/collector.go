@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -96,7 +97,8 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descPending, float64(len(s.Sync.Pending)))
 	gauge(descRefused, float64(len(s.Sync.Refused)))
 	gauge(descHeadRefused, boolValue(headRefused(&s.Sync)))
-	c.collectMesh(s, out)
+	out <- prometheus.MustNewConstMetric(descRepairs, prometheus.CounterValue, float64(c.repairs()))
+	c.collectMesh(s, gauge)
 	for _, certificate := range s.Certificates {
 		if certificate.NotAfter != nil {
 			gauge(descCertificate, float64(certificate.NotAfter.Unix()), certificate.Domain, certificate.Issuer)
@@ -161,11 +163,7 @@ func (c *statusCollector) collectBackups(s *status.Status, gauge func(*prometheu
 }
 
 // collectMesh collects mesh metrics for this node only, because every node is scraped separately.
-func (c *statusCollector) collectMesh(s *status.Status, out chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
-	}
-	out <- prometheus.MustNewConstMetric(descRepairs, prometheus.CounterValue, float64(c.repairs()))
+func (c *statusCollector) collectMesh(s *status.Status, gauge func(*prometheus.Desc, float64, ...string)) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Name != s.Cluster.Node || n.Firewall == nil {
@@ -212,10 +210,6 @@ func EdgeGatherer(socket string) prometheus.Gatherer {
 		if err != nil {
 			return nil, fmt.Errorf("parse the edge process's metrics: %w", err)
 		}
-		out := make([]*dto.MetricFamily, 0, len(families))
-		for _, family := range families {
-			out = append(out, family)
-		}
-		return out, nil
+		return slices.Collect(maps.Values(families)), nil
 	})
 }

@@ -39,8 +39,6 @@ type Deps struct {
 	Consensus *consensus.Consensus
 	Peers     *rpc.Peers
 	RaftLog   *raftlog.Client
-	// Current is closed once the state holds all entries that were committed when this node started.
-	Current <-chan struct{}
 	// LeaderStatus returns the named leader's soft state, or nil if the leader does not respond.
 	LeaderStatus func(leader string) *liveness.LeaderStatus
 	Clock        func() time.Time
@@ -66,15 +64,9 @@ func (s *Service) Syncer() *gitsync.Syncer { return s.syncer.Load() }
 func (s *Service) SyncRemote(ctx context.Context) error { return s.runSync(ctx, "") }
 
 // SyncOwn polls a repository that is on this machine, even if another node is the leader. That is
-// safe, because every node verifies each proposed commit, whichever node proposed it.
-func (s *Service) SyncOwn(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-s.Current:
-	}
-	return s.runSync(ctx, s.Node)
-}
+// safe, because every node verifies each proposed commit, whichever node proposed it. The state
+// must have caught up first.
+func (s *Service) SyncOwn(ctx context.Context) error { return s.runSync(ctx, s.Node) }
 
 // runSync polls the repository whenever its owner equals the parameter owner, and waits at other
 // times. The owner is the node that holds the embedded repository, or "" for a remote repository.

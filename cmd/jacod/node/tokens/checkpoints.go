@@ -156,13 +156,9 @@ func (d checkpointDuty) equal(other checkpointDuty) bool {
 }
 
 // Run deletes the checkpoints of tokens that were used or revoked or have expired. On a voter, it
-// also fetches the missing checkpoints of active tokens.
+// also fetches the missing checkpoints of active tokens. Call it only after Deps.Current is closed,
+// because the state may lack tokens until then.
 func (s *Service) Run(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-s.Current: // until then, the state may lack tokens
-	}
 	retry := wait.Backoff{Min: time.Second, Max: time.Hour}
 	verified := map[string]bool{} // IDs of the active tokens whose checkpoints are stored
 	for ctx.Err() == nil {
