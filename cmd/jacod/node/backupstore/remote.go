@@ -168,6 +168,7 @@ type TrackingWriter struct {
 	err  error
 }
 
+// Write implements io.Writer.
 func (w *TrackingWriter) Write(p []byte) (n int, err error) {
 	n, w.err = w.Writer.Write(p)
 	w.Used = true
