@@ -30,4 +30,4 @@ if [ -z "$packages" ]; then
 	exit 0
 fi
 # shellcheck disable=SC2086 # import paths have no spaces
-exec go test -vet=off -short $packages
+JACO_QUICK=1 exec go test -vet=off -short $packages

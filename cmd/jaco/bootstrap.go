@@ -1,15 +1,19 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/jaco-sh/jaco/cluster/rpc"
+	"github.com/jaco-sh/jaco/cmd/scaffold"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -35,7 +39,8 @@ func newBootstrap(global *globalFlags) *cobra.Command {
 		Args:  usageArgs(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global), newRestore(global), newBackup(global), newCheck(global), newImages())
+	cmd.AddCommand(newInit(global), newToken(global), newJoin(global), newRepo(global), newReanchor(global), newRecover(global),
+		newRestore(global), newBackup(global), newCheck(global), newImages())
 	cmd.AddCommand(newContext(global))
 	return cmd
 }
@@ -90,11 +95,8 @@ cluster refuses.`,
 				if err != nil {
 					return err
 				}
-				out := cmd.OutOrStdout()
-				fmt.Fprintf(out, "Cluster %s: repository %s, branch %s, anchor %s\n", result.ClusterID, result.Repo, result.Branch, result.Anchor)
-				for _, line := range result.Lines {
-					fmt.Fprintln(out, line)
-				}
+				fmt.Fprintf(cmd.OutOrStdout(), "Cluster %s: repository %s, branch %s, anchor %s\n", result.ClusterID, result.Repo, result.Branch, result.Anchor)
+				printLines(cmd, result.Lines)
 				return nil
 			})
 		},
@@ -103,9 +105,11 @@ cluster refuses.`,
 	cmd.Flags().StringVar(&flags.repo, "repo", "", "`URL` of the fleet repository, which may be empty (HTTPS, SSH or absolute path)")
 	cmd.Flags().StringVar(&flags.anchor, "anchor", "", "`commit` whose trust policy to pin, or tip for the branch head")
 	cmd.Flags().StringVar(&flags.branch, "branch", "main", "`branch` to follow")
-	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil, "signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.signers, "signer", nil,
+		"signer of a new repository, as `NAME=KEYFILE` with an SSH or armored OpenPGP public key (repeatable)")
 	cmd.Flags().StringVar(&flags.domain, "domain", "", "`domain` on which to serve the example of an empty --repo over HTTPS")
-	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil, "`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
+	cmd.Flags().StringArrayVar(&flags.environments, "environment", nil,
+		"`name` of an environment that this cluster runs; the first is its main environment (repeatable)")
 	flags.access.addTo(cmd)
 	flags.merges.addTo(cmd)
 	cmd.Flags().StringVar(&flags.pool, "pool", "", "private IPv4 `CIDR` for containers (default 10.64.0.0/10, unless it overlaps a host route)")
@@ -123,9 +127,11 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	case f.anchor != "" && len(f.signers) > 0:
 		return nil, withHint(usagef("--signer cannot be combined with --anchor"), "The repository's trust.yaml lists the signers.")
 	case f.anchor != "" && f.merges != mergesFlags{}:
-		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"), "Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
+		return nil, withHint(usagef("--merges and --forge-key cannot be combined with --anchor"),
+			"Set the merge workflow in the repository's trust.yaml (docs/approve/git-hosts.md).")
 	case f.domain != "" && !f.prepares():
-		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"), "To serve a domain from another repository, add a route (docs/network/ingress.md).")
+		return nil, withHint(usagef("--domain requires an empty --repo, without --anchor"),
+			"To serve a domain from another repository, add a route (docs/network/ingress.md).")
 	case f.access.sshKey != "" && f.access.tokenFile != "":
 		return nil, errTwoCredentials
 	}
@@ -158,4 +164,45 @@ func (f *initFlags) request() (*rpc.InitRequest, error) {
 	var err error
 	request.SSHKey, request.Token, request.KnownHosts, err = f.access.read()
 	return request, err
+}
+
+// prepares reports whether the flags ask init to prepare an empty repository.
+func (f *initFlags) prepares() bool { return f.repo != "" && f.anchor == "" }
+
+// initCluster creates the cluster. For an empty repository, it first pushes the first commits. The
+// daemon then receives only their anchor and the read credential.
+func (f *initFlags) initCluster(cmd *cobra.Command, client *rpc.Client, request *rpc.InitRequest) (*rpc.InitResult, error) {
+	if !f.prepares() {
+		return client.Init(cmd.Context(), request)
+	}
+	// Push nothing for a node that cannot create a cluster.
+	if _, err := client.Status(cmd.Context()); err == nil {
+		return nil, errors.New("this node already belongs to a cluster; run `jaco status` to see it")
+	} else if !errors.Is(err, rpc.ErrNotInitialized) {
+		return nil, err
+	}
+	account, err := scaffold.CurrentAccount()
+	if err != nil {
+		return nil, err
+	}
+	request.Branch = cmp.Or(request.Branch, "main")
+	options := scaffold.Options{Request: *request, Domain: f.domain, Account: account, Now: time.Now, Progress: cmd.OutOrStdout()}
+	if len(f.signers) > 0 {
+		_, options.SignerFile, _ = strings.Cut(f.signers[0], "=")
+	}
+	anchor, err := scaffold.Prepare(cmd.Context(), options)
+	if errors.Is(err, scaffold.ErrNotEmpty) {
+		return nil, withHint(usagef("--repo requires --anchor: %v", err),
+			"Pass the full hash of the commit whose trust.yaml you trust, or `tip` for the branch head.\n"+
+				"To let init write the first files, use an empty repository, without a README or license.")
+	} else if err != nil {
+		return nil, err
+	}
+	request.Anchor, request.Signers, request.Merges, request.ForgeKey = anchor.String(), nil, "", nil
+	result, err := client.Init(cmd.Context(), request)
+	if err != nil {
+		return nil, withHint(err, "The repository is prepared. Fix the problem, and run this command again.")
+	}
+	result.Lines = append(result.Lines, fmt.Sprintf("To make changes, clone the repository: git clone -b %s %s", result.Branch, result.Repo))
+	return result, nil
 }

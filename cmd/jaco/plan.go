@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,19 +35,13 @@ trust.yaml at git HEAD. If HEAD has none, the working tree's trust.yaml applies.
 
 The plan covers the cluster's environments. With --offline, it covers all
 environments that trust.yaml declares, unless you pass --environment.`,
-		Args: usageArgs(cobra.MaximumNArgs(1)),
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		PreRunE: validOutput(&flags.output),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkOutput(flags.output); err != nil {
-				return err
-			}
 			if len(environments) > 0 && !offline {
 				return usagef("--environment requires --offline: a cluster plans its own environments")
 			}
-			dir := "."
-			if len(args) > 0 {
-				dir = args[0]
-			}
-			dir, err := fleetRoot(dir)
+			dir, err := fleetRoot(append(args, ".")[0])
 			if err != nil {
 				return err
 			}
@@ -158,7 +153,8 @@ func readTree(ctx context.Context, dir string) ([]preview.File, error) {
 		return nil, fmt.Errorf("plan %s: %w", dir, err)
 	}
 	if len(t.files) == 0 {
-		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir), "Run the command in the fleet repository, or pass its path.")
+		return nil, withHint(fmt.Errorf("directory %s contains neither trust.yaml nor deployments/", dir),
+			"Run the command in the fleet repository, or pass its path.")
 	}
 	return t.files, nil
 }
@@ -221,4 +217,41 @@ func (t *treeReader) visit(path string, entry fs.DirEntry, err error) error {
 	}
 	t.files = append(t.files, f)
 	return nil
+}
+
+// fleetRoot returns the root directory of the fleet repository that contains dir. The root is the
+// nearest directory that has trust.yaml or deployments/. A deployment's own files may have those
+// names too, so a directory below the deployments/ of another root is never the root. The search
+// ends at the top of a git working tree. If it finds nothing, fleetRoot returns dir.
+func fleetRoot(dir string) (string, error) {
+	info, err := os.Stat(dir)
+	if err == nil && !info.IsDir() {
+		err = errors.New("not a directory")
+	}
+	if err != nil {
+		return "", fmt.Errorf("plan %s: %w", dir, err)
+	}
+	current, err := filepath.Abs(dir)
+	if err == nil {
+		current, err = filepath.EvalSymlinks(current)
+	}
+	if err != nil {
+		return "", fmt.Errorf("plan %s: %w", dir, err)
+	}
+	has := func(name string) bool {
+		_, err := os.Lstat(filepath.Join(current, name))
+		return err == nil
+	}
+	root, child := "", ""
+	for {
+		if root == "" && (has("trust.yaml") || has("deployments")) || child == "deployments" && has("trust.yaml") {
+			root = current
+		}
+		parent := filepath.Dir(current)
+		if has(".git") || parent == current {
+			break
+		}
+		current, child = parent, filepath.Base(current)
+	}
+	return cmp.Or(root, dir), nil
 }

@@ -5,16 +5,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
-
-func newTokens(global *globalFlags, flags *statusFlags) *cobra.Command {
-	return newUnreservedSubcommand(global, flags, "tokens", "List read tokens and join tokens",
-		renderTokens, func(s *status.Status) any { return s.Tokens })
-}
 
 // renderTokens prints the tokens, and a warning if an active token has no owner.
 func renderTokens(out io.Writer, st *status.Status, _ bool) error {
@@ -34,7 +27,8 @@ func renderTokens(out io.Writer, st *status.Status, _ bool) error {
 		if k.IssuedAt != nil {
 			issued = k.IssuedAt.UTC().Format(time.DateTime)
 		}
-		t.add(textCell(k.Name), textCell(k.ID), textCell(string(k.Kind)), owner, textCell(k.Node), textCell(issued), textCell(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
+		t.add(textCell(k.Name), textCell(k.ID), textCell(string(k.Kind)), owner, textCell(k.Node), textCell(issued),
+			textCell(k.ExpiresAt.UTC().Format(time.DateTime)), tokenStateCell(k))
 	}
 	if err := t.flush(); err != nil || !ownerless {
 		return err

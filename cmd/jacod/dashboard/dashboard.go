@@ -122,7 +122,8 @@ func (d *Dashboard) Close() { d.close.Do(func() { close(d.closed) }) }
 func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFunc) http.Handler) {
 	for pattern, serve := range map[string]http.HandlerFunc{
 		"/{$}": d.serveFleet, "/deployments/{name}": d.serveDeployment, "/deployments/{name}/logs": d.serveLogs, "/revisions/{id}": d.serveRevision,
-		"/nodes": d.serveNodes, "/nodes/{name}": d.serveNode, "/routes": d.serveRoutes, "/data": d.serveData, "/jobs": d.serveJobs, "/audit": d.serveAudit, "/audit/{number}": d.serveAuditEntry, "/events": d.serveEvents,
+		"/nodes": d.serveNodes, "/nodes/{name}": d.serveNode, "/audit": d.serveAudit, "/audit/{number}": d.serveAuditEntry, "/events": d.serveEvents,
+		"/routes": d.statusPage("routes", "Routes"), "/data": d.statusPage("data", "Data"), "/jobs": d.statusPage("jobs", "Jobs"),
 	} {
 		mux.Handle("GET "+pattern, guard(serve))
 	}
@@ -133,7 +134,8 @@ func (d *Dashboard) register(mux *http.ServeMux, guard, open func(http.HandlerFu
 
 // contentSecurityPolicy is the Content Security Policy. A page may load resources from and send
 // data to only its own origin, and may not be framed.
-const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; " +
+	"img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -153,7 +155,8 @@ func onlyLocal(next http.HandlerFunc) http.Handler {
 			host = name
 		}
 		if address, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !address.IsLoopback()) {
-			http.Error(w, "This dashboard is only available at localhost or a loopback address.\nTo open it from another machine, forward the port: ssh -L 7080:127.0.0.1:7080 NODE", http.StatusMisdirectedRequest)
+			http.Error(w, "This dashboard is only available at localhost or a loopback address.\n"+
+				"To open it from another machine, forward the port: ssh -L 7080:127.0.0.1:7080 NODE", http.StatusMisdirectedRequest)
 			return
 		}
 		setSecurityHeaders(w.Header())
@@ -194,6 +197,13 @@ type page struct {
 	// raft log entry. Zero disables periodic refresh.
 	RefreshSeconds int
 	Data           any
+}
+
+// statusPage returns the handler of a page whose template needs only the status.
+func (d *Dashboard) statusPage(name, title string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		d.renderPage(w, r, name+".html", page{Title: title, Menu: "/" + name, Status: d.cachedStatus()})
+	}
 }
 
 // renderPage renders the named template, or the "No cluster" page if there is no status.

@@ -14,21 +14,18 @@ import (
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// admissionService admits new nodes, and issues, checks and revokes tokens.
+// admissionService admits new nodes, and renews their certificates.
 type admissionService struct {
+	rpc.CheckpointServer
 	member *member
 }
 
-var (
-	_ rpc.JoinServer  = admissionService{}
-	_ rpc.ReadTokens  = admissionService{}
-	_ rpc.TokenIssuer = admissionService{}
-)
+var _ rpc.JoinServer = admissionService{}
 
 // Hello implements rpc.JoinServer.
 func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResult, error) {
 	m := d.member
-	token := d.token(ctx, id)
+	token := m.tokens.Lookup(ctx, id)
 	if err := rpc.CheckOffer(token, id, m.clock()); err != nil {
 		return nil, err
 	}
@@ -37,7 +34,8 @@ func (d admissionService) Hello(ctx context.Context, id string) (*rpc.HelloResul
 		return nil, errors.New("the node has not loaded the cluster state yet: try again, or use another node as --server")
 	}
 	return &rpc.HelloResult{
-		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint, Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
+		ClusterID: meta.ID, ClusterName: meta.Name, Authority: meta.CurrentCA(), Checkpoint: token.Checkpoint,
+		Branch: meta.Repo.Branch, Pool: meta.Pool, Now: m.clock(),
 	}, nil
 }
 
@@ -52,7 +50,7 @@ func (d admissionService) Join(ctx context.Context, request *rpc.JoinRequest) (*
 		return nil, fmt.Errorf("cannot add a node while the cluster has no leader: %w", err)
 	}
 	if leader == m.info.Node {
-		return nil, m.notLeader()
+		return nil, m.raftLog.NotLeader()
 	}
 	return m.peers.Join(ctx, leader, request)
 }
@@ -69,12 +67,13 @@ func (d admissionService) Renew(_ context.Context, node string, public ed25519.P
 func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	m := t.member
 	snapshot := m.state.Read()
-	stored := admissionService{m}.token(ctx, request.TokenID)
+	stored := m.tokens.Lookup(ctx, request.TokenID)
 	if err := rpc.CheckToken(stored, request.TokenID, request.Secret, cluster.TokenJoin, m.clock()); err != nil {
 		return nil, err
 	}
 	if view := m.verifier.View(); view != nil && view.Cluster.Nodes[request.Name].Availability == desired.NodeRemoved {
-		return nil, fmt.Errorf("%w: node %s is marked as removed in cluster.yaml: delete that setting in a signed commit, then join again", cluster.ErrInvalid, request.Name)
+		return nil, fmt.Errorf("%w: node %s is marked as removed in cluster.yaml: delete that setting in a signed commit, then join again",
+			cluster.ErrInvalid, request.Name)
 	}
 	unlock, err := m.lockAdmission(ctx)
 	if err != nil {
@@ -102,7 +101,7 @@ func (t *term) admit(ctx context.Context, request *rpc.JoinRequest) (*rpc.Admiss
 	if err != nil {
 		return nil, err
 	}
-	err = m.proposeAsLeader(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
+	err = m.raftLog.ProposeAsLeader(ctx, &cluster.AdmitNode{Token: request.TokenID, Node: cluster.Node{
 		Name: request.Name, Address: request.Address, CertificateKey: key, SealKey: request.SealKey,
 		State: cluster.NodeNotReady, Reason: "joining", Version: request.Version,
 	}})
@@ -123,10 +122,4 @@ func (m *member) lockAdmission(ctx context.Context) (unlock func(), err error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-}
-
-func (m *member) joinClient(address string) *rpc.JoinClient {
-	client := rpc.NewJoinClient(address, m.clock)
-	client.Dial = m.machine.Dial
-	return client
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,28 +12,22 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/agent/archive"
-	"github.com/jaco-sh/jaco/agent/backup"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/desired"
 )
 
-// restoreJob passes a restore request to the goroutine that owns the member.
+// restoreJob holds the inputs of a confirmed restore.
 type restoreJob struct {
 	directory string // holds the verified copy of the state
 	about     savedState
 	operator  string
 	passwords []string  // from the target file
-	notes     *[]string // preflight warnings; set before done receives a value
-	done      chan error
+	notes     *[]string // preflight warnings, set by runRestore
 }
-
-// newerBackupThreshold decides when a restore warns about newer backups: another backup must be
-// more than this much newer than the chosen backup.
-const newerBackupThreshold = 10 * time.Minute
 
 // Restore implements rpc.Initializer.
 func (d *Node) Restore(ctx context.Context, operator string, request *rpc.RestoreRequest) (*rpc.RestoreResult, error) {
@@ -52,16 +45,16 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if err != nil {
 			return err
 		}
-		found, err := stateRepositories(target)
+		found, err := backupstore.StateRepositories(target)
 		if err != nil {
 			return err
 		}
-		chosen, lines, err := d.fetchState(ctx, found, request, directory)
+		chosen, lines, err := found.FetchState(ctx, d.machine.Repositories(filepath.Join(d.config.DataDir, "backup")), d.config.Name, request, directory)
 		if errors.Is(err, archive.ErrPassword) {
-			err = fmt.Errorf("%w: %s", err, passwordAdvice)
+			err = fmt.Errorf("%w: %s", err, backupstore.PasswordAdvice)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", found.top, err)
+			return fmt.Errorf("%s: %w", found.Top, err)
 		}
 		about, err := readState(directory, d.clock)
 		if errors.Is(err, errBadState) {
@@ -74,13 +67,10 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 		if !request.Confirmed {
 			return nil
 		}
-		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.targetPasswords, notes: &notes, done: make(chan error, 1)}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case d.restores <- job:
-		}
-		return <-job.done // a started restore always runs to success or failure
+		job := restoreJob{directory: directory, about: about, operator: operator, passwords: found.TargetPasswords, notes: &notes}
+		return d.submit(ctx, func(ctx context.Context) (func() error, error) {
+			return func() error { return errReopen }, d.runRestore(ctx, job)
+		})
 	})
 	if err != nil || !request.Confirmed {
 		return result, err
@@ -90,125 +80,13 @@ func (d *Node) Restore(ctx context.Context, operator string, request *rpc.Restor
 	return result, err
 }
 
-// stateRepositories returns the repositories that may hold backups of a cluster's state, for a
-// target whose secrets are in plaintext.
-func stateRepositories(t *desired.BackupTarget) (*repositories, error) {
-	top, err := placeOf(t, func(_, secret string) (string, error) { return secret, nil })
-	if err != nil {
-		return nil, err
-	}
-	r := &repositories{name: cluster.DataName{Deployment: cluster.StateBackup}, target: t, top: top}
-	r.targetPasswords = append([]string{t.Password}, t.PreviousPasswords...)
-	passwords, err := new(backupTargetKeys).repositoryPasswords(r.targetPasswords, cluster.StateBackup)
-	r.setPasswords(passwords)
-	return r, err
-}
-
-// fetchState restores the requested backup into a directory. It also returns notes for the
-// operator.
-func (d *Node) fetchState(ctx context.Context, r *repositories, request *rpc.RestoreRequest, directory string) (archive.Snapshot, []string, error) {
-	client := d.machine.Repositories(filepath.Join(d.config.DataDir, "backup"))
-	var lines []string
-	all, err := r.list(ctx, client, r.keys())
-	var locked []backup.LockedRepository
-	if err == nil || errors.Is(err, archive.ErrPassword) {
-		var unlisted error
-		if locked, unlisted = r.locked(ctx, client); unlisted != nil {
-			err = unlisted
-		}
-	}
-	switch {
-	case len(all) == 0 && len(locked) > 0:
-		return archive.Snapshot{}, nil, fmt.Errorf("no password in the target file opens a backup of the cluster state (%s): %s", describeLocked(locked), passwordAdvice)
-	case len(all) == 0 && err != nil:
-		return archive.Snapshot{}, nil, err
-	case len(all) == 0:
-		return archive.Snapshot{}, nil, errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
-	case err != nil && !errors.Is(err, archive.ErrPassword): // the shared repository may have an earlier password
-		lines = append(lines, fmt.Sprintf("Some backups could not be listed, and may be newer: %s.", err))
-	}
-	chosen, err := chooseState(all, d.config.Name, request)
-	locked = slices.DeleteFunc(locked, func(l backup.LockedRepository) bool { return l.Changed.Before(chosen.At) })
-	switch {
-	case err != nil && len(locked) > 0:
-		return chosen, nil, fmt.Errorf("%w; the target also has backups that no password in the target file opens (%s): %s", err, describeLocked(locked), passwordAdvice)
-	case err != nil:
-		return chosen, nil, err
-	case len(locked) > 0:
-		lines = append(lines, fmt.Sprintf("Warning: the target may have a newer backup, which no password in the target file opens (%s). Unless it belongs to another cluster, stop and %s.",
-			describeLocked(locked), passwordAdvice))
-	}
-	newer := map[string]time.Time{}
-	for _, s := range all {
-		if s.Source.Cluster == chosen.Source.Cluster && s.At.Sub(chosen.At) > newerBackupThreshold {
-			newer[s.Source.Volume] = s.At
-		}
-	}
-	for _, node := range slices.Sorted(maps.Keys(newer)) {
-		lines = append(lines, fmt.Sprintf("Node %s has a newer backup, from %s.", node, newer[node].UTC().Format(time.DateTime)))
-	}
-	id, err := parseBackupID(chosen.ID)
-	if err != nil {
-		return chosen, nil, err
-	}
-	return chosen, lines, r.open(ctx, client, id.repository, func(place archive.Place) error {
-		return client.RestoreFiles(ctx, place, id.snapshot, directory)
-	})
-}
-
-// passwordAdvice is the remedy for a repository of state backups that the target file cannot open.
-const passwordAdvice = "add every password that `jaco bootstrap backup key` has printed to previous_passwords in the target file"
-
-func describeLocked(locked []backup.LockedRepository) string {
-	var texts []string
-	for _, l := range locked {
-		texts = append(texts, fmt.Sprintf("repository %s, last changed at %s", l.Folder, l.Changed.UTC().Format(time.DateTime)))
-	}
-	return strings.Join(texts, "; ")
-}
-
-// chooseState selects the requested backup from a list of state backups, which must be sorted by
-// time.
-func chooseState(all []archive.Snapshot, node string, request *rpc.RestoreRequest) (chosen archive.Snapshot, err error) {
-	own, others := map[string]bool{}, map[string]bool{}
-	var first time.Time
-	for _, s := range all {
-		switch {
-		case request.Cluster != "" && s.Source.Cluster != request.Cluster:
-			continue
-		case s.Source.Volume != node:
-			others[s.Source.Volume] = true
-			continue
-		}
-		own[s.Source.Cluster] = true
-		if first.IsZero() {
-			first = s.At
-		}
-		if request.Backup == s.ID || request.Backup == "" && (request.Before.IsZero() || s.At.Before(request.Before.Add(time.Minute))) {
-			chosen = s
-		}
-	}
-	switch {
-	case len(own) == 0 && len(others) == 0:
-		return chosen, errors.New("found no backup of the cluster state: use the target named by backup.cluster in cluster.yaml")
-	case len(own) == 0:
-		return chosen, fmt.Errorf("found no backup of node %s, only of %s: set name in jacod.yaml to one of those nodes, then restart jacod and jacod-edge", node, strings.Join(slices.Sorted(maps.Keys(others)), ", "))
-	case len(own) > 1:
-		return chosen, fmt.Errorf("several clusters have backups of a node named %s: choose one with --cluster %s", node, strings.Join(slices.Sorted(maps.Keys(own)), " or "))
-	case chosen.ID == "" && request.Backup != "":
-		return chosen, errors.New("the selected backup no longer exists: run the command again")
-	case chosen.ID == "":
-		return chosen, fmt.Errorf("found no backup of node %s at or before that time: the oldest is from %s", node, first.UTC().Format(time.DateTime))
-	}
-	return chosen, nil
-}
-
 // restoreLines describes the backup and the consequences of restoring it for the operator.
 func (d *Node) restoreLines(about *savedState) []string {
 	member := about.Member
 	lines := []string{
 		fmt.Sprintf("Found a backup of cluster %s (%s), made by node %s at %s. Its accepted commit is %s. Its last raft log entry is %d, written at %s.",
-			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(), about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
+			about.Name, member.Cluster, member.Node, about.Time.Format(time.DateTime), about.Commit.Short(),
+			about.Log.Index, about.Log.Time.UTC().Format(time.DateTime)),
 		fmt.Sprintf("Node %s will continue from this backup as the cluster's only voter, and fetch newer commits from the repository.", member.Node),
 	}
 	var lost []string
@@ -217,14 +95,15 @@ func (d *Node) restoreLines(about *savedState) []string {
 			lost = append(lost, peer.Name)
 		}
 	}
-	lines = append(lines, fmt.Sprintf("Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. Make sure that none is still running on an unreachable network.",
-		strings.Join(append(lost, "the previous "+member.Node), ", ")))
+	lines = append(lines, fmt.Sprintf(cutOffNotice, strings.Join(append(lost, "the previous "+member.Node), ", ")))
 	if len(about.Absent) > 0 {
-		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
+		lines = append(lines, fmt.Sprintf("The backup lacks a part of the cluster's history: %s. "+
+			"The cluster runs without it, but cannot export the audit log until you add the files (docs/security/audit.md).",
 			cluster.ListNames(about.Absent)))
 	}
 	if about.Repository != "" {
-		lines = append(lines, fmt.Sprintf("The repository was on node %s: push a clone to a git server, then run `jaco bootstrap repo --url URL`. New commits are not deployed until then.", about.Repository))
+		lines = append(lines, fmt.Sprintf("The repository was on node %s: push a clone to a git server, then run `jaco bootstrap repo --url URL`. "+
+			"New commits are not deployed until then.", about.Repository))
 	}
 	return lines
 }
@@ -233,26 +112,13 @@ func (d *Node) restoreLines(about *savedState) []string {
 // in a normal start. On failure, all changes are undone.
 func (d *Node) runRestore(ctx context.Context, job restoreJob) (err error) {
 	dataDir, info := d.config.DataDir, job.about.Member
-	port, notes, err := d.prepareBootstrap(ctx)
+	port, notes, undo, err := d.beginBootstrap(ctx, func() error {
+		return d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes")
+	})
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			_ = port.Close() // the member may have closed it already
-		}
-	}()
-	if err := d.checkRoutes(poolOrDefault(job.about.Pool), "remove or renumber those routes"); err != nil {
-		return err
-	}
-	if err := datadir.BeginInit(dataDir); err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, datadir.AbandonInit(dataDir))
-		}
-	}()
+	defer func() { err = undo(err) }()
 	for _, part := range []string{datadir.IdentityDirectory, datadir.TrustDirectory, datadir.AuditDirectory} {
 		if err := os.Rename(filepath.Join(job.directory, part), filepath.Join(dataDir, part)); err != nil {
 			return fmt.Errorf("move the restored files into the data directory: %w", err)
@@ -313,20 +179,9 @@ func (d *Node) restoreOrder(job *restoreJob, before []rpc.MemberKey) *datadir.Re
 
 // awaitRestored waits until this node is the leader and has recorded the recovery in the log.
 func (d *Node) awaitRestored(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
-	defer cancel()
-	for {
-		if m := d.member.Load(); m != nil {
-			if r := m.saved.Load().Recovery; r != nil && r.Recorded {
-				return []string{
-					fmt.Sprintf("Node %s is now the leader (recovery epoch %d).", m.info.Node, r.Epoch),
-					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
-					restoreVolumesAdvice,
-				}, nil
-			}
-		}
-		if !wait.Sleep(ctx, leaderRetryDelay) {
-			return nil, errors.New("the cluster state was restored to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
-		}
+	m, order := awaitRecorded(ctx, d.member.Load, nil)
+	if order == nil {
+		return nil, errors.New("the cluster state was restored to disk, " + notLeadingYet)
 	}
+	return []string{fmt.Sprintf("Node %s is now the leader (recovery epoch %d).", m.info.Node, order.Epoch), addNodesAdvice, restoreVolumesAdvice}, nil
 }

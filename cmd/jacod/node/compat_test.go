@@ -134,7 +134,7 @@ func TestDataOf813dd17(t *testing.T) {
 				t.Errorf("%s: the state does not know commit %s of replica %s", opening, r.Revision.Short(), r.ID)
 			}
 		}
-		got := (&controlService{member: m}).Status()
+		got := controlService{m}.Status()
 		if got.Cluster.ID != want.Cluster.ID || got.Cluster.Name != want.Cluster.Name || got.Cluster.Index < want.Cluster.Index {
 			t.Errorf("%s: cluster %+v, want %+v", opening, got.Cluster, want.Cluster)
 		}
@@ -166,12 +166,12 @@ func checkVolumes(t *testing.T, m *member) {
 	if volumes := before.Volumes(); before.Format() != cluster.FormatRelease1 || len(volumes) != 0 {
 		t.Errorf("format %d with volumes %+v", before.Format(), volumes)
 	}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	result := scheduler.Compute(scheduler.InputOf(m.state.Read(), m.verifier.View(), compatTime()))
 	if result.Plan == nil || len(result.Plan.Create)+len(result.Plan.Stop)+len(result.Plan.Lose) > 0 {
 		t.Fatalf("running containers were changed:\n%s", result)
 	}
-	check(t, m.proposeAsLeader(t.Context(), result.Plan))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), result.Plan))
 	volumes := m.state.Read().Volumes()
 	if len(volumes) != 1 {
 		t.Fatalf("volumes %+v", volumes)
@@ -241,7 +241,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 			if len(plan.Create)+len(plan.Stop)+len(plan.Lose) > 0 {
 				t.Fatalf("the scheduler changes running replicas:\n%s", result)
 			}
-			check(t, m.proposeAsLeader(t.Context(), plan))
+			check(t, m.raftLog.ProposeAsLeader(t.Context(), plan))
 		}
 		volumes := m.state.Read().Volumes()
 		if live := cluster.LiveCopy(volumes, "jaco_store_data"); live == nil || live.Node != "node-1" || !live.PinsService() {
@@ -257,7 +257,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 		Deployment: "store", Volume: "data", Node: "node-1", Target: "nas", Began: at, Ended: at, Saved: at, Proved: at,
 		Size: 4096, Added: 512, Kept: []time.Time{at, at.Add(-time.Hour)},
 	}}
-	check(t, m.proposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.ReportBackup{Node: "node-1", DockerName: "jaco_store_data", Backup: backups[0]}))
 	if releasedFormat >= cluster.FormatRelease3 {
 		backups[0].DockerName = "jaco_store_data"
 	}
@@ -265,7 +265,7 @@ func checkDataOfRelease(t *testing.T, release string, releasedFormat uint32) {
 
 	m, stop = open()
 	verify(m, releasedFormat)
-	check(t, m.proposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
+	check(t, m.raftLog.ProposeAsLeader(t.Context(), &cluster.SetFormat{Format: cluster.FormatNewest}))
 	verify(m, cluster.FormatNewest)
 	stop()
 
@@ -279,7 +279,7 @@ func checkReleasedStatus(t *testing.T, m *member, dir string) {
 	t.Helper()
 	var want, got map[string]any
 	readJSON(t, filepath.Join(dir, "status.json"), &want)
-	text, err := json.Marshal((&controlService{member: m}).Status())
+	text, err := json.Marshal(controlService{m}.Status())
 	check(t, err)
 	check(t, json.Unmarshal(text, &got))
 	// Nodes, routes and most of the cluster's fields come from processes that do not run here.
@@ -332,7 +332,7 @@ func checkReleasedAudit(t *testing.T, m *member, dir string) {
 		t.Errorf("audit log (-want +got):\n%s", diff)
 	}
 	var bundle bytes.Buffer
-	check(t, (&controlService{member: m}).Export(t.Context(), &bundle))
+	check(t, controlService{m}.Export(t.Context(), &bundle))
 	verifyBundle(t, dir, &bundle)
 }
 

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/status"
 	"github.com/jaco-sh/jaco/cmd/jacod/dashboard"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/signing"
 )
 
@@ -25,7 +28,7 @@ var _ dashboard.Source = dashboardSource{}
 // Changed implements dashboard.Source.
 func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 	if m := r.member.Load(); m != nil {
-		return (&controlService{member: m}).Changed()
+		return controlService{m}.Changed()
 	}
 	return nil, nil
 }
@@ -33,7 +36,7 @@ func (r dashboardSource) Changed() (state, view <-chan struct{}) {
 // Audit implements dashboard.Source.
 func (r dashboardSource) Audit(ctx context.Context, filter cluster.AuditFilter, each func(cluster.AuditRecord) error) error {
 	if m := r.member.Load(); m != nil {
-		return (&controlService{member: m}).Audit(ctx, filter, false, each)
+		return controlService{m}.Audit(ctx, filter, false, each)
 	}
 	return nil
 }
@@ -88,7 +91,7 @@ func (r dashboardSource) CheckToken(ctx context.Context, text string) (id string
 	if m == nil {
 		return "", time.Time{}, rpc.ErrNotInitialized
 	}
-	expires, err = admissionService{m}.Check(ctx, token.ID, token.Secret)
+	expires, err = m.tokens.Check(ctx, token.ID, token.Secret)
 	return token.ID, expires, err
 }
 
@@ -98,7 +101,7 @@ func (r dashboardSource) RecheckToken(id string) error {
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return m.recheckToken(id)
+	return m.tokens.Recheck(id)
 }
 
 // serveDashboard serves the Unix sockets to which the edge proxies the dashboard route of cluster.yaml.
@@ -139,7 +142,7 @@ func (r dashboardSource) Logs(ctx context.Context, request rpc.LogsRequest, each
 	if m == nil {
 		return rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Lines(ctx, request, each)
+	return controlService{m}.Lines(ctx, request, each)
 }
 
 // Usage returns a deployment's resource usage over the last day, on all nodes.
@@ -148,5 +151,33 @@ func (r dashboardSource) Usage(ctx context.Context, deployment string) (*status.
 	if m == nil {
 		return nil, rpc.ErrNotInitialized
 	}
-	return (&controlService{member: m}).Usage(ctx, deployment)
+	return controlService{m}.Usage(ctx, deployment)
+}
+
+// ingressTokens verifies the tokens of readers on the dashboard's domain. Unlike the control port,
+// that domain is served while the node is still starting.
+type ingressTokens struct{ node *Node }
+
+var _ rpc.ReadTokens = ingressTokens{}
+
+// Check implements rpc.ReadTokens.
+func (t ingressTokens) Check(ctx context.Context, id string, secret rpc.Secret) (time.Time, error) {
+	m := t.node.member.Load()
+	if m == nil {
+		return time.Time{}, rpc.ErrStarting
+	}
+	expires, err := m.tokens.Check(ctx, id, secret)
+	if errors.Is(err, tokens.ErrNotCurrent) {
+		err = fmt.Errorf("%w: %w", rpc.ErrStarting, err)
+	}
+	return expires, err
+}
+
+// WaitRevoked implements rpc.ReadTokens.
+func (t ingressTokens) WaitRevoked(ctx context.Context, id string) error {
+	m := t.node.member.Load()
+	if m == nil {
+		return rpc.ErrStarting
+	}
+	return m.tokens.WaitRevoked(ctx, id)
 }

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 )
 
 const (
@@ -72,7 +72,7 @@ func (p *heartbeatSender) run(ctx context.Context) error {
 		latest.Reset(maxHeartbeatInterval)
 		p.send(ctx)
 		p.probeDiskIfStuck(now)
-		p.member.contact.wakeIfOverdue()
+		p.member.contact.WakeIfOverdue()
 		p.member.trackContinuity()
 		select {
 		case <-ctx.Done():
@@ -90,7 +90,7 @@ const slowFetch = 5 * time.Second
 // probeDiskIfStuck tests the disk during a slow fetch. A fetch that hangs on the disk proposes nothing, so no write
 // to the raft log would reveal the fault.
 func (p *heartbeatSender) probeDiskIfStuck(now time.Time) {
-	switch syncer := p.member.syncer.Load(); {
+	switch syncer := p.member.repo.Syncer(); {
 	case syncer == nil || !syncer.Status().Fetching:
 		p.probeAt = time.Time{}
 	case p.probeAt.IsZero():
@@ -114,12 +114,12 @@ func (p *heartbeatSender) send(ctx context.Context) {
 	if term := m.consensus.Term(); leader != p.sentLeader || term != p.sentTerm {
 		p.sentRound, p.sentLeader, p.sentTerm = noRound, leader, term
 	}
-	hb, sent := m.heartbeat(p.sentRound), m.contact.sendTime()
+	hb, sent := m.heartbeat(p.sentRound), m.contact.SendTime()
 	if leader == m.info.Node {
 		if t := m.term.Load(); t != nil {
 			t.handleHeartbeat(hb)
 			p.sentRound = hb.Mesh.PeersAt
-			m.contact.confirm(ctx, leader, sent)
+			m.contact.Confirm(ctx, leader, sent)
 			m.repairIfListed(t.findDiverged())
 		}
 		return
@@ -132,7 +132,7 @@ func (p *heartbeatSender) send(ctx context.Context) {
 			return
 		}
 		p.sentRound = hb.Mesh.PeersAt
-		m.contact.confirm(ctx, leader, sent)
+		m.contact.Confirm(ctx, leader, sent)
 	}
 	p.fetchLeaderIndex(ctx, leader)
 }
@@ -147,7 +147,7 @@ func (p *heartbeatSender) sendToAnyLeader(ctx context.Context, known string) boo
 	hb := m.heartbeat(noRound)
 	var accepted atomic.Bool
 	var calls sync.WaitGroup
-	for _, voter := range consensus.Voters(m.consensus.Servers()) {
+	for _, voter := range m.raftLog.Voters() {
 		if voter != m.info.Node && voter != known {
 			calls.Go(func() {
 				if _, err := m.peers.Heartbeat(ctx, voter, hb); err == nil {
@@ -231,12 +231,13 @@ func (m *member) awaitCurrent(ctx context.Context) error {
 	}
 }
 
-// heartbeat builds this node's heartbeat. The parameter told is the round of mesh probe results
+// heartbeat builds this node's heartbeat. The parameter knownRound is the round of mesh probe results
 // that the receiver already has.
-func (m *member) heartbeat(told int64) liveness.Heartbeat {
+func (m *member) heartbeat(knownRound int64) liveness.Heartbeat {
 	snapshot := m.state.Read()
 	head := snapshot.AuditHead()
-	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(), SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
+	hb := liveness.Heartbeat{Node: m.info.Node, Version: m.config.Version, Index: snapshot.Index(),
+		SentAt: m.clock(), Stopping: m.stopping.Load(), Shutdown: m.shutdown.Load(),
 		Format: cluster.FormatNewest, Features: []string{liveness.FeatureCertificates}, Upgrade: m.upgradeStatus(),
 		Audit: liveness.AuditHead{Number: head.Number, Hash: head.Hash[:]}, Instance: m.instance}
 	if view := m.verifier.View(); view != nil {
@@ -254,7 +255,7 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 		hb.Ready, hb.Reason, hb.EngineLost = status.Ready, status.Reason, status.EngineLost
 		hb.CPU, hb.Memory, hb.DiskFull = status.Info.CPU, status.Info.Memory, status.DiskFull
 	}
-	if m.reserve.check() && !hb.DiskFull {
+	if m.reserve.Check() && !hb.DiskFull {
 		hb.DiskFull, hb.Reason = true, cluster.JoinReasons(hb.Reason,
 			"almost no space left on device, so the node takes no new replicas: "+diskstore.DiskAdvice(m.config.DataDir, syscall.ENOSPC))
 	}
@@ -271,14 +272,14 @@ func (m *member) heartbeat(told int64) liveness.Heartbeat {
 		hb.Reason = strings.TrimPrefix(hb.Reason+"; "+*text, "; ")
 	}
 	hb.Images = m.prefetch.Load()
-	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(told), m.feed.Traffic()
+	hb.Mesh, hb.Traffic = m.feed.Mesh().ForHeartbeat(knownRound), m.feed.Traffic()
 	var err error
 	if hb.CPUPressure, hb.MemoryPressure, err = m.pressure.Read(m.machine.Proc, time.Now()); err != nil {
 		m.logger.Debug("cannot read the machine's CPU and memory pressure", "error", err)
 	}
 	hb.History.Missing, hb.History.Damaged = m.backfill.Gaps()
-	hb.DiskUsed = diskUsed(m.config.DataDir)
-	hb.Resources = m.resources.read(m.machine.Proc, m.config.DataDir, time.Now())
+	hb.DiskUsed = resources.DiskUsed(m.config.DataDir)
+	hb.Resources = m.resources.Read(m.machine.Proc, m.config.DataDir, time.Now())
 	return hb
 }
 
@@ -313,7 +314,7 @@ func (m *member) announceStop(ctx context.Context) {
 		}
 	case t != nil:
 		t.handleHeartbeat(m.heartbeat(noRound))
-		if err := t.assess(ctx); err != nil && !errors.Is(err, context.Canceled) {
+		if _, _, err := t.assessNodes(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			m.logger.Debug("cannot announce the shutdown to the cluster", "error", err)
 		}
 	}

@@ -21,7 +21,7 @@ const formatWarningDelay = time.Minute
 // member that cannot would halt at the first entry in the new format.
 func (t *term) raiseFormat(ctx context.Context) error {
 	m := t.member
-	if err := m.waitInitialized(ctx); err != nil {
+	if err := m.raftLog.WaitInitialized(ctx); err != nil {
 		return nil // the term ended first
 	}
 	for m.state.Read().Format() < cluster.FormatNewest {
@@ -47,7 +47,7 @@ func (t *term) tryRaiseFormat(ctx context.Context) error {
 	if m.upgradeStatus().OnTrial() || len(olderMembers(m.state.Read().Nodes(), t.soft(), m.info.Node)) > 0 {
 		return nil
 	}
-	return m.proposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
+	return m.raftLog.ProposeAsLeader(ctx, &cluster.SetFormat{Format: cluster.FormatNewest})
 }
 
 // olderMembers returns the members that have not reported support for the newest format in this
@@ -80,7 +80,8 @@ func (t *term) formatHeldBy() []string {
 // checkJoinFormat returns an error if a joining node's version cannot read the log.
 func (t *term) checkJoinFormat(request *rpc.JoinRequest) error {
 	if have := t.member.state.Read().Format(); request.Format < have {
-		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's raft log (format %d): install jacod %s there and join again; the token is still valid",
+		return fmt.Errorf("%w: node %s runs jacod %s, which cannot read this cluster's raft log (format %d): "+
+			"install jacod %s there and join again; the token is still valid",
 			cluster.ErrInvalid, request.Name, request.Version, have, t.member.config.Version)
 	}
 	return nil

@@ -18,7 +18,9 @@ import (
 	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/cmd/jacod/host"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
 	"github.com/jaco-sh/jaco/cmd/preflight"
 )
@@ -47,9 +49,9 @@ type Machine struct {
 	// disconnects.
 	Certificates func(ctx context.Context, socket string, keeper rpc.StorageKeeper) error
 	// Archive returns the store for backups.
-	Archive func(ArchiveConfig) backup.Archive
+	Archive func(backupstore.Config) backup.Archive
 	// Repositories returns the reader for `jaco bootstrap restore`, with its caches in a directory.
-	Repositories func(directory string) RepositoryReader
+	Repositories func(directory string) backupstore.Reader
 	// Memory returns a file store at path that is kept in memory and never written to disk.
 	Memory func(path string) agent.LineFiles
 	// Routes lists the host routes that overlap a prefix, except JACO's own.
@@ -65,7 +67,7 @@ type Machine struct {
 	// LogDisk is consensus.Config.Disk.
 	LogDisk func() error
 	// Reserve returns the disk reserve in a data directory. If it is nil, no space is reserved.
-	Reserve func(directory string) Reserve
+	Reserve func(directory string) resources.Reserve
 	// Process describes the running jacod for self-upgrades, and Replace ends it so that another
 	// version can take over. If Process is nil, the node does not upgrade itself.
 	Process *upgrade.Process
@@ -91,10 +93,10 @@ func ThisMachine() Machine {
 		Engine:       func(address, cluster string) (Engine, error) { return docker.New(address, cluster) },
 		Edge:         edgefeed.Dial,
 		Certificates: rpc.ServeStorage,
-		Archive:      newArchiver,
-		Repositories: newRepositoryReader,
+		Archive:      backupstore.NewForAgent,
+		Repositories: backupstore.NewReader,
 		Memory:       func(path string) agent.LineFiles { return tmpfs.New(path) },
-		Reserve:      func(directory string) Reserve { return datadir.Reserve{Directory: directory} },
+		Reserve:      func(directory string) resources.Reserve { return datadir.Reserve{Directory: directory} },
 		Random:       rand.Float64,
 		Routes:       host.RouteConflicts, Addresses: host.Addresses, Proc: os.DirFS("/proc"), ShuttingDown: host.MachineStops,
 		Check: func(ctx context.Context, node preflight.Node) []preflight.Finding {

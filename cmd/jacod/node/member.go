@@ -9,14 +9,17 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/agent/checkout"
+	"github.com/jaco-sh/jaco/agent/credhelper"
 	"github.com/jaco-sh/jaco/agent/engine"
 	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/backfill"
@@ -25,17 +28,24 @@ import (
 	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
+	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/agentstore"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/certstore"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/edgefeed"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/fence"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/logs"
 	"github.com/jaco-sh/jaco/cmd/jacod/node/metrics"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/quota"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/resources"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/tokens"
 	"github.com/jaco-sh/jaco/cmd/jacod/upgrade"
-	"github.com/jaco-sh/jaco/gitsync"
-	"github.com/jaco-sh/jaco/scheduler"
 )
 
 // member is this node as part of a cluster. It owns the stores and the background loops.
@@ -56,6 +66,7 @@ type member struct {
 	state     *cluster.State
 	guard     *stateGuard // shields the agent, edge and scheduler from a bad cluster state
 	consensus *consensus.Consensus
+	raftLog   *raftlog.Client
 	verifier  *verifier.Verifier
 	agent     *agent.Agent
 	engine    Engine
@@ -63,16 +74,15 @@ type member struct {
 	usage     *logs.UsageRecord // resource usage of this node's replicas and routes
 	upgrader  *upgrade.Upgrader // nil if Machine.Process is nil
 	// certificates serves the certificate storage to the edge.
-	certificates  *certstore.Store
-	units         *unitKeys
-	checkpoints   *checkpoints
-	undecryptable undecryptableValues
-	secrets       *clusterSecrets
-	control       *rpc.Listener
-	peers         *rpc.Peers
-	operator      *rpc.Server // the local socket's server; its read-only part is also served remotely
-	machine       Machine
-	findings      *atomic.Pointer[string] // points to Node.findings
+	certificates *certstore.Store
+	tokens       *tokens.Service
+	repo         *reposync.Service
+	secrets      *secrets.Keeper
+	control      *rpc.Listener
+	peers        *rpc.Peers
+	operator     *rpc.Server // the local socket's server; its read-only part is also served remotely
+	machine      Machine
+	findings     *atomic.Pointer[string] // points to Node.findings
 
 	metricsSources metrics.Sources
 	metricsProblem atomic.Pointer[string] // why the metrics listener cannot start; nil or "" if there is no problem
@@ -80,13 +90,10 @@ type member struct {
 	// lastTransfer is when this node last transferred the leadership (transferIfUnfit). Only the
 	// leader's reconcile loop uses it.
 	lastTransfer time.Time
-	trialFetch   sync.Mutex // guards trialDirectory
-	// syncer is set while this node polls the repository.
-	syncer atomic.Pointer[gitsync.Syncer]
 	// term is set while this node is the leader and has applied all entries of earlier terms.
 	term atomic.Pointer[term]
 	// quotas limits what other nodes add to the log while this node leads.
-	quotas quotas
+	quotas quota.Tracker
 	// alerts and upgradeTurn cache parts of the soft state while this node leads.
 	alerts      summary[map[string]liveness.LastHeartbeat]
 	upgradeTurn summary[*liveness.UpgradeTurn]
@@ -95,15 +102,14 @@ type member struct {
 	// prefetch is the agent's latest report on image prefetching.
 	prefetch  atomic.Pointer[liveness.PrefetchStatus]
 	pressure  agent.PressureGauge
-	resources resourceGauge
-	reserve   *reserveKeeper
+	resources resources.Gauge
+	reserve   *resources.ReserveKeeper
 	beatNow   chan struct{}             // triggers an immediate heartbeat
 	beatAt    atomic.Pointer[time.Time] // time of the last heartbeat
 	stopping  atomic.Bool
 	shutdown  atomic.Bool // jacod is stopping because the machine is shutting down
 	catchUp   catchUp
-	contact   *contact
-	pokes     chan struct{}
+	contact   *fence.Contact
 	// current is closed by awaitCurrent once the state is safe to act on and holds all entries that
 	// were committed when this node started. Until then, no container is started or removed as a
 	// stray.
@@ -130,16 +136,18 @@ func (d *Node) openMember(info datadir.Membership, port net.Listener) (*member, 
 	m := &member{
 		config: d.config, info: info, logger: d.logger, clock: d.clock, operator: d.control, machine: d.machine, findings: &d.findings,
 		usage: logs.NewUsageRecord(), current: make(chan struct{}), misbehaved: make(chan struct{}, 1), beatNow: make(chan struct{}, 1), catchUp: newCatchUp(),
-		pokes: make(chan struct{}, 1), planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
+		planning: make(chan struct{}, 1), reopen: make(chan struct{}, 1), activeMember: d.member.Load, lostNodeSeen: make(chan struct{}, 1),
+		admitting: make(chan struct{}, 1), leaderBack: make(chan struct{}, 1), alone: make(chan struct{}), original: make(chan struct{}),
+		metricsSources: d.metricsSources(), instance: uint32(d.machine.Random()*math.MaxUint32) | 1,
 	}
-	m.leaderBack, m.metricsSources = make(chan struct{}, 1), d.metricsSources()
 	m.continuity.begin(time.Now()) // for init and join; runMember resets it after a restart
-	m.contact, m.admitting = newContact(m), make(chan struct{}, 1)
-	m.units = &unitKeys{member: m, known: map[string]*identity.UnitKey{}}
-	m.secrets = newClusterSecrets(m)
-	m.checkpoints, m.reserve = newCheckpoints(m), newReserveKeeper(m)
-	m.instance, m.alone = uint32(m.machine.Random()*math.MaxUint32)|1, make(chan struct{})
-	m.original = make(chan struct{})
+	m.contact = fence.NewContact(fence.Deps{
+		Cluster: info.Cluster, Node: info.Node, Directory: filepath.Dir(m.config.Socket), Proc: m.machine.Proc, Beat: m.triggerHeartbeat, Logger: m.logger,
+		// m.open sets m.state and m.raftLog later.
+		State:     func() *cluster.Snapshot { return m.state.Read() },
+		ReadIndex: func(ctx context.Context, leader string) (uint64, error) { return m.raftLog.ReadIndexFrom(ctx, leader) },
+	})
+	m.reserve = newReserveKeeper(m)
 	m.saved.Store(&info)
 	m.peers = rpc.NewPeers(m.peerConfig, m.logger.With("component", "peers"))
 	m.peers.Dial = m.machine.Dial
@@ -165,7 +173,8 @@ func (m *member) open(port net.Listener) (err error) {
 	m.backfill = m.newBackfill()
 	m.verifier, err = verifier.Open(verifier.Config{
 		Directory: dir(datadir.TrustDirectory), Disk: m.machine.Disk, State: m.state, Objects: m.objects, Branch: m.info.Branch,
-		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"), Misbehaviour: m.onMisbehaviour,
+		Now: m.clock, Uptime: newUptime(), Logger: m.logger.With("component", "verifier"),
+		Misbehaviour: func(cluster.Event) { wait.Wake(m.misbehaved) }, // the event is already in the verifier's journal
 	})
 	if err != nil {
 		return err
@@ -174,6 +183,7 @@ func (m *member) open(port net.Listener) (err error) {
 	if err := m.openConsensus(dir(datadir.RaftDirectory)); err != nil {
 		return err
 	}
+	m.openServices()
 	m.guard = &stateGuard{state: m.state, views: m.verifier, halted: m.consensus.Halted, follows: m.verifier.Follows}
 	m.openUpgrader()
 	if err := m.openFeed(); err != nil {
@@ -181,6 +191,27 @@ func (m *member) open(port net.Listener) (err error) {
 	}
 	m.openCertificates()
 	return m.openAgent()
+}
+
+// openServices creates the components that write to the raft log on this node's behalf.
+func (m *member) openServices() {
+	m.raftLog = &raftlog.Client{Deps: raftlog.Deps{
+		Node: m.info.Node, State: m.state, Consensus: m.consensus, Peers: m.peers, Leading: func() bool { return m.term.Load() != nil },
+		Permit: m.permit, OwnReadIndex: peerLogService{m}.ReadIndex, Clock: m.clock, Random: m.machine.Random, Logger: m.logger,
+	}}
+	m.secrets = secrets.New(secrets.Deps{
+		Node: m.info.Node, Files: m.config.SecretFiles, State: m.state, Objects: m.objects, Verifier: m.verifier, Identity: m.identity,
+		Peers: m.peers, RaftLog: m.raftLog, Clock: m.clock, Logger: m.logger,
+	})
+	m.tokens = tokens.New(tokens.Deps{
+		Node: m.info.Node, DataDir: m.config.DataDir, State: m.state, Verifier: m.verifier, Identity: m.identity, Consensus: m.consensus,
+		Peers: m.peers, RaftLog: m.raftLog, Current: m.current, Clock: m.clock, Logger: m.logger,
+	})
+	m.repo = reposync.New(reposync.Deps{
+		Node: m.info.Node, DataDir: m.config.DataDir, PollOnly: m.machine.PollOnly, State: m.state, Objects: m.objects, Verifier: m.verifier,
+		Identity: m.identity, Consensus: m.consensus, Peers: m.peers, RaftLog: m.raftLog, LeaderStatus: m.leaderStatus,
+		Clock: m.clock, Logger: m.logger,
+	})
 }
 
 func (m *member) openConsensus(directory string) (err error) {
@@ -217,20 +248,37 @@ func (m *member) openAgent() (err error) {
 		return err
 	}
 	syncMarks, _ := m.engine.(engine.SyncMarks)
+	digests, _ := m.engine.(engine.Digests)
 	m.agent, err = agent.New(agent.Deps{
-		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: &reporter{member: m}, VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
-		Keys: m.units, SecretFiles: m.machine.Memory(m.secretsDirectory()), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
-		LastLines: m.machine.Memory(m.linesDirectory()), SavedLogs: m.savedLogs(),
+		Engine: m.agentEngine(), State: agentState{m.guard}, Views: guardedViews{m.guard}, Reporter: reporter{m},
+		VerifyTag: m.checkRequest, Gate: m.feed, Traffic: releaser{m},
+		Keys: m.secrets.Units, SecretFiles: m.machine.Memory(m.runtimeDirectory("secrets")), Files: checkout.New(filepath.Join(m.config.DataDir, "files")),
+		LastLines: m.machine.Memory(m.runtimeDirectory("lines")), SavedLogs: m.savedLogs(),
 		Archive: m.machine.Archive(m.archiveConfig()), Data: m.engine, Cluster: stateKeeper{m}, Copies: copies{m.peers}, Contact: m.contact,
-		Images: m.engine, Pulled: pulledImages{m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current, Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
-		VerifyCommand: m.verifyCommand, StartedCommands: startedCommands{m.config.DataDir}, ConfirmedCopies: confirmedCopies{m.config.DataDir}, Jitter: m.machine.Random,
-		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: m.digests(), SpecImages: specImages{m.config.DataDir}, HelperAccount: m.credentialHelpers().Account,
+		Images: m.engine, Pulled: agentstore.PulledImages{DataDir: m.config.DataDir}, StoppedAtShutdown: m.stoppedAtShutdown(), Ready: m.current,
+		Alone: m.alone, Log: m.logger.With("component", "agent"), Misbehaviour: m.recordBadAssignment,
+		VerifyCommand: m.verifyCommand, StartedCommands: agentstore.StartedCommands{DataDir: m.config.DataDir},
+		ConfirmedCopies: agentstore.ConfirmedCopies{DataDir: m.config.DataDir}, Jitter: m.machine.Random,
+		SyncMarks: syncMarks, Fetch: m.fetchNewest, Digests: digests, SpecImages: agentstore.SpecImages{DataDir: m.config.DataDir},
+		HelperAccount: m.credentialHelpers().Account,
 		ReportPrefetch: func(beat *liveness.PrefetchStatus) {
 			m.prefetch.Store(beat)
 			m.triggerHeartbeat()
 		},
 	}, agent.DefaultConfig(m.info.Node, m.info.Cluster))
 	return err
+}
+
+// after delays a component until start is closed or signalled.
+func after(start <-chan struct{}, run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-start:
+			return run(ctx)
+		}
+	}
 }
 
 // Close releases the resources that member.open acquired. Run calls Close before returning.
@@ -257,10 +305,13 @@ func (m *member) Run(ctx context.Context) error {
 	defer stop()
 	group, partsContext := errgroup.WithContext(partsContext)
 	for _, part := range []func(context.Context) error{
-		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead,
-		(&heartbeatSender{member: m}).run, m.ifOriginal(m.awaitCurrent), m.ifOriginal(m.awaitAlone), m.watchMembers, m.syncOwn, m.forwardPokes, m.backfill.Run, m.maintainKeys, m.reportMisbehaviour, m.feed.Run,
-		m.certificates.Serve, m.certificates.MaintainRecipients, m.awaitReopen, m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress,
-		m.auditExecs, m.serveMetrics, m.checkpoints.run, m.reserve.run,
+		m.control.Run, m.peers.Run, m.consensus.Run, m.verifier.Run, m.agent.Run, m.serveMembers, m.lead, (&heartbeatSender{member: m}).run,
+		m.watchMembers, m.repo.ForwardPokes, m.backfill.Run, m.maintainKeys, m.feed.Run, m.certificates.Serve, m.certificates.MaintainRecipients,
+		m.sendCutOffs, m.confirmContinuity, m.upgrade, m.recordUsage, m.adoptHostMounts, m.watchAddress, m.auditExecs, m.serveMetrics, m.reserve.Run,
+		// The copy of a cluster's only voter elects itself, and would start the node's replicas a second time.
+		after(m.original, m.awaitCurrent), after(m.original, m.awaitAlone),
+		after(m.current, m.repo.SyncOwn), after(m.current, m.reportMisbehaviour), after(m.current, m.tokens.Run),
+		after(m.reopen, func(context.Context) error { return errReopen }),
 	} {
 		group.Go(func() error { return part(partsContext) })
 	}
@@ -279,17 +330,6 @@ func (m *member) Run(ctx context.Context) error {
 		m.stopWithMachine(context.WithoutCancel(ctx))
 	}
 	return errors.Join(err, m.Close())
-}
-
-func (t *term) schedule(ctx context.Context) error {
-	m, config := t.member, scheduler.DefaultConfig()
-	config.Clock, config.MassLossUntil, config.Images, config.Pressure, config.Silences, config.ReportsChanged = m.clock, t.massLossUntil, t.images.all, t.pressure, t.silences, t.images.changed
-	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
-	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
-	if err != nil {
-		return err
-	}
-	return s.Run(ctx)
 }
 
 // notReady returns why this node cannot run replicas, or "".
@@ -323,4 +363,42 @@ func (m *member) notReady() string {
 func newUptime() func() time.Duration {
 	begun := time.Now()
 	return func() time.Duration { return time.Since(begun) }
+}
+
+// credentialHelpers returns the Docker credential helpers that jacod.yaml names.
+func (m *member) credentialHelpers() credhelper.Helpers {
+	return credhelper.Helpers{Names: m.config.CredentialHelpers, Home: filepath.Join(m.config.DataDir, "credential-helpers"), Timeout: credhelper.DefaultTimeout}
+}
+
+// newReserveKeeper returns the keeper of a member's reserve.
+func newReserveKeeper(m *member) *resources.ReserveKeeper {
+	deps := resources.ReserveDeps{Fault: m.diskFault, Logger: m.logger}
+	if m.machine.Reserve != nil {
+		deps.Reserve = m.machine.Reserve(m.config.DataDir)
+	}
+	var seen cluster.Version
+	var sending bool
+	deps.Wanted = func() bool {
+		if snapshot := m.state.Read(); snapshot.VolumesVersion() != seen {
+			seen = snapshot.VolumesVersion()
+			sending = slices.ContainsFunc(snapshot.Volumes(), func(v cluster.Volume) bool { return v.IsFollowing() && v.Source == m.info.Node })
+		}
+		syncer, engine := m.repo.Syncer(), m.engineStatus.Load()
+		return sending || engine != nil && engine.EngineLost || syncer != nil && errors.Is(syncer.Status().LastError, syscall.ENOSPC)
+	}
+	return resources.NewReserveKeeper(deps)
+}
+
+// runtimeDirectory returns this node's directory for one kind of file that must not reach the disk. It
+// is next to the socket, which is normally on the tmpfs at /run.
+func (m *member) runtimeDirectory(kind string) string {
+	return filepath.Join(filepath.Dir(m.config.Socket), kind, m.info.Cluster+"."+m.info.Node)
+}
+
+func (m *member) archiveConfig() backupstore.Config {
+	return backupstore.Config{
+		Cluster: m.info.Cluster, Directory: filepath.Join(m.config.DataDir, "backup"),
+		Secrets: m.secrets, Isolated: m.secrets.Isolated, AskVoters: m.secrets.AskVotersForBackups,
+		Records: func() []cluster.Backup { return m.guard.read().Backups() },
+	}
 }

@@ -19,20 +19,11 @@ const (
 	termPollInterval = time.Second
 )
 
-// onMisbehaviour wakes reportMisbehaviour. The event is already in the verifier's journal.
-func (m *member) onMisbehaviour(cluster.Event) {
-	wait.Wake(m.misbehaved)
-}
-
 // reportMisbehaviour copies this node's records of leader misbehaviour from the verifier's journal
 // to the raft log, unless they are already there (see verifier.Unreported). If the leader drops a
-// report, reportMisbehaviour retries, also with the next leader.
+// report, reportMisbehaviour retries, also with the next leader. The state must have caught up first,
+// because the comparison needs the complete log.
 func (m *member) reportMisbehaviour(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-m.current: // the comparison needs the complete log
-	}
 	for {
 		term := m.consensus.Term()
 		left, err := m.reportAll(ctx)
@@ -87,5 +78,5 @@ func (m *member) reportAll(ctx context.Context) (left int, err error) {
 func (m *member) reportEvent(ctx context.Context, event cluster.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, misbehaviourReportTimeout)
 	defer cancel()
-	return m.recordEvents(ctx, []cluster.Event{event})
+	return m.raftLog.RecordEvents(ctx, []cluster.Event{event})
 }

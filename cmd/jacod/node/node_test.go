@@ -59,6 +59,9 @@ type testNode struct {
 
 func newTestNode(t testing.TB) *testNode {
 	t.Helper()
+	if os.Getenv("JACO_QUICK") != "" {
+		t.Skip("on purpose: make quick omits the tests that run whole nodes in real time")
+	}
 	dir := t.TempDir()
 	c := config.Default("n1")
 	c.DataDir, c.Socket = filepath.Join(dir, "data"), filepath.Join(dir, "run", "jaco.sock")

@@ -2,15 +2,18 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
+	"github.com/jaco-sh/jaco/cluster/identity"
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/rpc"
-	"github.com/jaco-sh/jaco/gitsync"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/backupstore"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/reposync"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
 )
 
 // peerService serves requests from other members.
@@ -26,18 +29,18 @@ type peerLogService struct {
 var (
 	_ rpc.PeerLog      = peerLogService{}
 	_ rpc.PeerLiveness = peerService{}
-	_ rpc.PeerSync     = peerService{}
 	_ rpc.PeerData     = peerService{}
-	_ rpc.PeerSecrets  = peerService{}
 	_ rpc.PeerRecovery = peerService{}
 )
 
 // serveMembers serves the gRPC services on the control port.
 func (m *member) serveMembers(ctx context.Context) error {
-	n, d := peerService{m}, admissionService{m}
+	n := peerService{m}
+	grants := secrets.NewPeerService(m.secrets, backupstore.New(m.archiveConfig()))
 	return rpc.ServeNetwork(ctx, m.control, rpc.Network{
 		Identity: m.identity, Members: m.memberName,
-		Log: peerLogService{m}, Liveness: n, Sync: n, Data: n, Secrets: n, Grants: newGrantService(m), Recovery: n, Join: d, Tokens: d, Control: m.operator, Dial: m.machine.Dial,
+		Log: peerLogService{m}, Liveness: n, Sync: reposync.PeerService{Service: m.repo}, Data: n, Secrets: grants, Grants: grants, Recovery: n,
+		Join: admissionService{m.tokens, m}, Tokens: m.tokens, Control: m.operator, Dial: m.machine.Dial,
 	})
 }
 
@@ -45,54 +48,42 @@ func (m *member) serveMembers(ctx context.Context) error {
 func (n peerLogService) Propose(ctx context.Context, node string, entry cluster.Entry) (cluster.Result, error) {
 	m := n.member
 	if m.term.Load() == nil {
-		return cluster.Result{}, m.notLeader()
+		return cluster.Result{}, m.raftLog.NotLeader()
 	}
 	if err := m.permit(node, entry.Command); err != nil {
 		return cluster.Result{}, err
 	}
 	result, err := m.consensus.Propose(ctx, cluster.Actor{Kind: cluster.ActorNode, Name: node}, entry.Command)
-	return result, m.toRPCError(err)
-}
-
-// toRPCError converts a transient consensus error to an rpc error that makes the calling node
-// retry. Other errors are returned unchanged.
-func (m *member) toRPCError(err error) error {
-	switch {
-	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrDisk), errors.Is(err, consensus.ErrNotRunning):
-		return m.notLeader()
-	case errors.Is(err, consensus.ErrUncertain), errors.Is(err, consensus.ErrBusy):
-		return fmt.Errorf("%w: %w", rpc.ErrUnreachable, err)
-	}
-	return err
+	return result, m.raftLog.ToRPCError(err)
 }
 
 // IssueToken implements rpc.PeerLog.
 func (n peerLogService) IssueToken(ctx context.Context, node string, request rpc.IssueTokenRequest) (*rpc.IssuedToken, error) {
 	if n.member.term.Load() == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	if err := n.member.permitToken(node, &request); err != nil {
 		return nil, err
 	}
-	issued, err := n.member.issue(ctx, node, request)
-	return issued, n.member.toRPCError(err)
+	issued, err := n.member.tokens.IssueAsLeader(ctx, node, request)
+	return issued, n.member.raftLog.ToRPCError(err)
 }
 
 // Join implements rpc.PeerLog.
 func (n peerLogService) Join(ctx context.Context, _ string, request *rpc.JoinRequest) (*rpc.Admission, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	admission, err := t.admit(ctx, request)
-	return admission, n.member.toRPCError(err)
+	return admission, n.member.raftLog.ToRPCError(err)
 }
 
 // Heartbeat implements rpc.PeerLiveness.
 func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (time.Time, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return time.Time{}, n.member.notLeader()
+		return time.Time{}, n.member.raftLog.NotLeader()
 	}
 	if beat.AddressChange != nil {
 		t.handleAddressChange(ctx, beat.Node, *beat.AddressChange)
@@ -108,7 +99,7 @@ func (n peerService) Heartbeat(ctx context.Context, beat liveness.Heartbeat) (ti
 func (n peerService) Soft(_ context.Context, query liveness.StatusQuery) (*liveness.LeaderStatus, error) {
 	t := n.member.term.Load()
 	if t == nil {
-		return nil, n.member.notLeader()
+		return nil, n.member.raftLog.NotLeader()
 	}
 	return t.answer(query), nil
 }
@@ -119,7 +110,7 @@ func (n peerService) Soft(_ context.Context, query liveness.StatusQuery) (*liven
 func (n peerService) Release(ctx context.Context, q liveness.ReleaseRequest) error {
 	t := n.member.term.Load()
 	if t == nil {
-		return n.member.notLeader()
+		return n.member.raftLog.NotLeader()
 	}
 	if applied := n.member.state.Read().Index(); q.Index > applied {
 		return fmt.Errorf("%w: release at index %d, but the leader has applied only %d", cluster.ErrConflict, q.Index, applied)
@@ -136,27 +127,51 @@ func (n peerService) Probe(ctx context.Context, node string) (bool, error) {
 	return !errors.Is(err, rpc.ErrUnreachable) && !errors.Is(err, context.DeadlineExceeded), nil
 }
 
-// Poke implements rpc.PeerSync.
-func (n peerService) Poke(context.Context) error {
-	if syncer := n.member.syncer.Load(); syncer != nil {
-		syncer.Poke()
-		return nil
-	}
-	return fmt.Errorf("node %s: %w", n.member.info.Node, errNoSync)
-}
-
-// Refresh implements rpc.PeerSync.
-func (n peerService) Refresh(ctx context.Context, revision string) (string, bool, error) {
-	head, contains, err := n.member.refreshLocal(ctx, revision)
-	if errors.Is(err, errNoSync) || errors.Is(err, gitsync.ErrNotRunning) {
-		// A new leader starts polling the repository shortly, so return an error that the caller
-		// retries. The original errors would reach the caller as plain text, and end the request.
-		err = &rpc.NotLeaderError{}
-	}
-	return head, contains, err
-}
-
 // Logs implements rpc.PeerData.
 func (n peerService) Logs(ctx context.Context, request rpc.LogsRequest, each func(rpc.LogLine) error) error {
 	return n.member.nodeLogs(request).Read(ctx, request, each)
+}
+
+// raftConfig returns the TLS configuration for a raft connection to the member at address.
+func (m *member) raftConfig(address string) (*tls.Config, error) {
+	for _, peer := range m.knownMembers() {
+		if peer.Address == address {
+			return m.identity.ClientConfig(peer.Name, identity.ProtocolRaft, m.memberName), nil
+		}
+	}
+	return nil, fmt.Errorf("dial %s: no member has this address", address)
+}
+
+// peerConfig returns the address and TLS configuration for a gRPC connection to a member.
+func (m *member) peerConfig(node string) (address string, config *tls.Config, err error) {
+	for _, peer := range m.knownMembers() {
+		if peer.Name == node {
+			return peer.Address, m.identity.ClientConfig(node, identity.ProtocolGRPC, m.memberName), nil
+		}
+	}
+	return "", nil, fmt.Errorf("node %s: %w", node, identity.ErrNotMember)
+}
+
+// ReadIndex implements rpc.PeerLog. The applied index is sufficient, because member.term is set
+// only after all entries of earlier terms are applied.
+func (n peerLogService) ReadIndex(ctx context.Context) (uint64, error) {
+	m := n.member
+	t := m.term.Load()
+	if t == nil {
+		return 0, m.raftLog.NotLeader()
+	}
+	index := m.state.Read().Index() // must be read before the leadership is verified
+	if err := m.consensus.VerifyLeader(ctx); err != nil {
+		return 0, m.raftLog.ToRPCError(err)
+	}
+	if m.term.Load() != t { // another node may have led in between
+		return 0, m.raftLog.NotLeader()
+	}
+	return index, nil
+}
+
+// RevokeToken implements rpc.PeerLog.
+func (n peerLogService) RevokeToken(ctx context.Context, node, operator, nameOrID string) (*rpc.RevokedToken, error) {
+	revoked, err := n.member.tokens.RevokeAsLeader(ctx, node, operator, nameOrID)
+	return revoked, n.member.raftLog.ToRPCError(err)
 }

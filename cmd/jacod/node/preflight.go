@@ -13,8 +13,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/jaco-sh/jaco/cluster"
 	"github.com/jaco-sh/jaco/cluster/edgestate"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/config"
@@ -25,18 +27,18 @@ import (
 
 // PreflightInput builds the input of the preflight checks from the configuration and the data
 // directory.
-func PreflightInput(config config.Config, addresses func() ([]host.Address, error)) preflight.Node {
+func PreflightInput(settings config.Config, addresses func() ([]host.Address, error)) preflight.Node {
 	node := preflight.Node{
-		ConfigFile: configFile(config.Path), Engine: config.Engine, Interface: config.WireGuard.Interface,
-		DataDir: config.DataDir, Ports: portsToCheck(config), Pool: poolOrDefault(netip.Prefix{}),
+		ConfigFile: cmp.Or(settings.Path, config.DefaultFile), Engine: settings.Engine, Interface: settings.WireGuard.Interface,
+		DataDir: settings.DataDir, Ports: portsToCheck(settings), Pool: poolOrDefault(netip.Prefix{}),
 	}
-	node.Data = datadir.CheckFormat(config.DataDir, config.Version)
+	node.Data = datadir.CheckFormat(settings.DataDir, settings.Version)
 	here, err := addresses()
 	if err == nil {
-		node.Address, err = host.Advertised(config, here)
+		node.Address, err = host.Advertised(settings, here)
 	}
 	node.AddressProblem = err
-	info, err := datadir.LoadMembership(config.DataDir)
+	info, err := datadir.LoadMembership(settings.DataDir)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			node.Data = cmp.Or(node.Data, err)
@@ -46,18 +48,16 @@ func PreflightInput(config config.Config, addresses func() ([]host.Address, erro
 	if known, err := netip.ParseAddrPort(info.Address); err == nil {
 		node.Known = known.Addr()
 		// An advertised address behind NAT is not on any local interface.
-		node.Here = node.Address == node.Known || slices.ContainsFunc(here, func(a host.Address) bool { return a.Address == node.Known })
+		node.Here = node.Address == node.Known || hasAddress(here, node.Known)
 	}
 	// The edge's saved state contains the cluster's address pool.
 	node.Pool, node.Fixed = netip.Prefix{}, true
 	var kept edgestate.State
-	if data, err := os.ReadFile(filepath.Join(config.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
+	if data, err := os.ReadFile(filepath.Join(settings.DataDir, datadir.EdgeDirectory, datadir.EdgeStateFile)); err == nil && json.Unmarshal(data, &kept) == nil {
 		node.Pool = poolOrDefault(kept.Pool)
 	}
 	return node
 }
-
-func configFile(path string) string { return cmp.Or(path, config.DefaultFile) }
 
 // portsToCheck returns the ports that a node listens on.
 func portsToCheck(config config.Config) []preflight.Port {
@@ -68,9 +68,12 @@ func portsToCheck(config config.Config) []preflight.Port {
 		{Setting: "http_listen", Need: preflight.Warning, For: "health, metrics and the webhook", Protocol: "tcp", Address: listenAddress(config.HTTPListen)},
 	}
 	if address := config.Webhook.Listen; address != "" {
-		ports = append(ports, preflight.Port{Setting: "webhook.listen", Need: preflight.Warning, For: "the webhook", From: "the git host", Protocol: "tcp", Address: listenAddress(address)})
+		ports = append(ports, preflight.Port{Setting: "webhook.listen", Need: preflight.Warning, For: "the webhook",
+			From: "the git host", Protocol: "tcp", Address: listenAddress(address)})
 	}
-	for _, port := range []preflight.Port{{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)}} {
+	for _, port := range []preflight.Port{
+		{Protocol: "tcp", Address: anyAddress(80)}, {Protocol: "tcp", Address: anyAddress(443)}, {Protocol: "udp", Address: anyAddress(443)},
+	} {
 		port.Need, port.For, port.From = preflight.Warning, "a route with a domain", clients
 		ports = append(ports, port)
 	}
@@ -164,4 +167,48 @@ func (d *Node) requirePreflight(ctx context.Context) (notes []string, err error)
 		}
 	}
 	return notes, nil
+}
+
+// poolOrDefault returns pool, or the default pool if it is unset.
+func poolOrDefault(pool netip.Prefix) netip.Prefix {
+	if !pool.IsValid() {
+		return cluster.DefaultPool()
+	}
+	return pool
+}
+
+// choosePool returns the address pool for a new cluster: the requested pool, or else the default.
+// If the default overlaps this host's routes, it picks a free pool and returns a note for the
+// operator.
+func (d *Node) choosePool(asked netip.Prefix) (pool netip.Prefix, note []string, err error) {
+	pool = poolOrDefault(asked)
+	if err := cluster.CheckPool(pool); err != nil {
+		return pool, nil, err
+	}
+	err = d.checkRoutes(pool, "choose another range with --pool")
+	if err == nil {
+		return pool, nil, nil
+	}
+	free, found := preflight.FreePool(d.machine.Routes)
+	switch {
+	case !found:
+		return pool, nil, err
+	case asked.IsValid():
+		return pool, nil, fmt.Errorf("%w, such as %s", err, free)
+	}
+	return free, []string{fmt.Sprintf("Containers will use addresses in %s, because this host already has routes in the default range %s. "+
+		"The range is set with init --pool.", free, pool)}, nil
+}
+
+// checkRoutes returns an error if the pool overlaps this host's routes. Either the existing
+// destinations or the containers would become unreachable.
+func (d *Node) checkRoutes(pool netip.Prefix, advice string) error {
+	conflicts, err := d.machine.Routes(pool)
+	if err != nil {
+		return fmt.Errorf("list this host's routes: %w", err)
+	}
+	if len(conflicts) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the container address range %s overlaps routes on this host: %s; %s", pool, strings.Join(conflicts, ", "), advice)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cluster/wait"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/raftlog"
 )
 
 const (
@@ -26,15 +27,23 @@ const (
 	recoverTimeout = 30 * time.Second
 )
 
-// restoreVolumesAdvice is the last step of a recovery or restore.
-const restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): jaco bootstrap restore volumes"
+// Messages that a recovery and a restore share.
+const (
+	cutOffNotice = "Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. " +
+		"Make sure that none is still running on an unreachable network."
+	notLeadingYet  = "but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited"
+	addNodesAdvice = "Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. " +
+		"To create a join token: jaco bootstrap token"
+	restoreVolumesAdvice = "To restore the volumes of the lost nodes, run this in a clone of the fleet repository (docs/operate/disaster-recovery.md): " +
+		"jaco bootstrap restore volumes"
+)
 
 // errReopen stops a member so that Node reopens its stores. The process keeps running.
 var errReopen = errors.New("a recovery or restore changed the raft configuration")
 
 // Recover implements rpc.Member. It saves a recovery order to disk and reopens the member, which
 // applies the order before it starts raft.
-func (a *controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
+func (a controlService) Recover(ctx context.Context, operator string, request *rpc.RecoverRequest) (*rpc.RecoverResult, error) {
 	m := a.member
 	if request.Resume {
 		return m.resume(operator)
@@ -47,7 +56,8 @@ func (a *controlService) Recover(ctx context.Context, operator string, request *
 		return &rpc.RecoverResult{Lost: plan.Lost, Lines: m.recoveryLines(plan)}, nil
 	}
 	if !slices.Equal(request.Lost, plan.Lost) {
-		return nil, fmt.Errorf("%w: the unreachable voters have changed since you confirmed (now %s): run the command again", consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
+		return nil, fmt.Errorf("%w: the unreachable voters have changed since you confirmed (now %s): run the command again",
+			consensus.ErrNoRecovery, strings.Join(plan.Lost, ", "))
 	}
 	order := m.recoveryOrder(plan, operator)
 	if err := m.updateSaved(func(saved *datadir.Membership) { saved.Recovery = order }); err != nil {
@@ -55,17 +65,11 @@ func (a *controlService) Recover(ctx context.Context, operator string, request *
 	}
 	m.logger.Warn("recovering the cluster on this node", "epoch", order.Epoch, "lost", plan.Lost, "last entry", plan.Log.Index, "operator", operator)
 	wait.Wake(m.reopen)
-	return m.awaitRecovery(ctx, plan)
-}
-
-// awaitReopen returns errReopen, which stops the member, when a reopen is requested.
-func (m *member) awaitReopen(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-m.reopen:
-		return errReopen
+	if _, recorded := awaitRecorded(ctx, m.activeMember, m); recorded == nil {
+		return nil, errors.New("the recovery was saved to disk, " + notLeadingYet)
 	}
+	done := fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", "))
+	return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{done, addNodesAdvice, restoreVolumesAdvice}}, nil
 }
 
 // planRecovery asks every server where its log ends, and computes the recovery plan.
@@ -130,7 +134,8 @@ func (m *member) survey(ctx context.Context, servers []consensus.Server) ([]cons
 	}
 	asking.Wait()
 	if len(errs) > 0 {
-		return nil, fmt.Errorf("%w: a node is running but did not report the length of its raft log; check `jaco status` on that node: %w", consensus.ErrNoRecovery, errors.Join(errs...))
+		return nil, fmt.Errorf("%w: a node is running but did not report the length of its raft log; check `jaco status` on that node: %w",
+			consensus.ErrNoRecovery, errors.Join(errs...))
 	}
 	return alive, nil
 }
@@ -149,15 +154,17 @@ func (m *member) recoveryLines(plan consensus.Recovery) []string {
 		written = ", written at " + plan.Log.Time.UTC().Format(time.DateTime)
 	}
 	lines := []string{
-		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.", m.info.Node, plan.Log.Index, written),
-		fmt.Sprintf("Permanently cut off: %s. If one of these machines returns, it cannot change the cluster and must join again. Make sure that none is still running on an unreachable network.", strings.Join(plan.Lost, ", ")),
+		fmt.Sprintf("Node %s will continue as the cluster's only voter. Its last raft log entry is %d%s. Later entries on the lost voters are discarded.",
+			m.info.Node, plan.Log.Index, written),
+		fmt.Sprintf(cutOffNotice, strings.Join(plan.Lost, ", ")),
 		"Containers keep running on all nodes. Replicas of the lost nodes start elsewhere, except those with volumes there, which wait for their data.",
 	}
 	if len(plan.Ahead) > 0 {
 		lines = append(lines, fmt.Sprintf("Also discarded: the newest raft log entries on %s, which this node does not have.", strings.Join(plan.Ahead, " and ")))
 	}
-	if owner := m.syncNode(); slices.Contains(plan.Lost, owner) {
-		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.", owner))
+	if owner := m.repo.PollingNode(); slices.Contains(plan.Lost, owner) {
+		lines = append(lines, fmt.Sprintf("The repository is on node %s. New commits are not deployed until you move it with `jaco bootstrap repo --url URL`.",
+			owner))
 	}
 	return lines
 }
@@ -171,7 +178,8 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 		keys[member.Name] = member
 	}
 	for _, server := range plan.Servers {
-		order.Servers = append(order.Servers, rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key, NextKey: keys[server.Name].NextKey})
+		order.Servers = append(order.Servers,
+			rpc.MemberKey{Name: server.Name, Address: server.Address, Key: keys[server.Name].Key, NextKey: keys[server.Name].NextKey})
 	}
 	for _, name := range plan.Lost {
 		if lost, found := keys[name]; found {
@@ -188,23 +196,19 @@ func (m *member) recoveryOrder(plan consensus.Recovery, operator string) *datadi
 	return order
 }
 
-// awaitRecovery waits until the reopened member is the leader and has recorded the recovery in the
-// log.
-func (m *member) awaitRecovery(ctx context.Context, plan consensus.Recovery) (*rpc.RecoverResult, error) {
+// awaitRecorded waits until a member other than old is the leader and has recorded its recovery in
+// the log. It returns that member and the recovery, or nil after recoverTimeout.
+func awaitRecorded(ctx context.Context, active func() *member, old *member) (*member, *datadir.Recovery) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	for {
-		if next := m.activeMember(); next != m {
-			if r := next.saved.Load().Recovery; r != nil && r.Recorded {
-				return &rpc.RecoverResult{Lost: plan.Lost, Lines: []string{
-					fmt.Sprintf("Node %s is now the leader (recovery epoch %d). Cut off: %s.", m.info.Node, plan.Epoch, strings.Join(plan.Lost, ", ")),
-					"Add nodes until the cluster can survive the loss of a voter; `jaco status` warns until then. To create a join token: jaco bootstrap token",
-					restoreVolumesAdvice,
-				}}, nil
+		if m := active(); m != old {
+			if order := m.saved.Load().Recovery; order != nil && order.Recorded {
+				return m, order
 			}
 		}
-		if !wait.Sleep(ctx, leaderRetryDelay) {
-			return nil, errors.New("the recovery was saved to disk, but this node has not become the leader yet: check `jaco status` and `journalctl -u jacod`, and start jacod if it has exited")
+		if !wait.Sleep(ctx, raftlog.RetryDelay) {
+			return nil, nil
 		}
 	}
 }
@@ -232,7 +236,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	}
 	if len(order.Passwords) > 0 {
 		item := cluster.SealedItem{Name: cluster.SealedRestorePasswords, Recipients: []string{m.info.Node}, Ciphertext: order.Passwords}
-		if err := m.proposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.PutSealed{Items: []cluster.SealedItem{item}}); err != nil {
 			return fmt.Errorf("store the passwords of the backup target: %w", err)
 		}
 	}
@@ -245,7 +249,7 @@ func (m *member) recordRecovery(ctx context.Context) error {
 	}
 	for _, name := range lost {
 		reason := fmt.Sprintf("the cluster was recovered on %s without this node", m.info.Node)
-		if err := m.proposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RemoveNode{Name: name, Reason: reason}); err != nil {
 			return fmt.Errorf("remove node %s: %w", name, err)
 		}
 	}
@@ -266,7 +270,7 @@ func (m *member) recordAddress(ctx context.Context) error {
 	}
 	expect := node.ModifyIndex
 	node.Address = m.info.Address
-	if err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
+	if err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: expect}); err != nil {
 		return fmt.Errorf("record the address of this node: %w", err)
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 
 	"github.com/jaco-sh/jaco/agent"
 	"github.com/jaco-sh/jaco/cluster"
-	"github.com/jaco-sh/jaco/cluster/consensus"
 	"github.com/jaco-sh/jaco/cluster/diskstore"
+	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/verifier"
 	"github.com/jaco-sh/jaco/cmd/jacod/datadir"
 	"github.com/jaco-sh/jaco/signing"
@@ -59,7 +59,7 @@ var _ agent.ClusterState = stateKeeper{}
 func (k stateKeeper) Complete() bool {
 	m := k.member
 	key, found := m.state.Read().Sealed(cluster.SealedCAKey)
-	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && slices.Contains(consensus.Voters(m.consensus.Servers()), m.info.Node)
+	return found && m.checkNoSecretRotationDue(m.state.Read()) == nil && slices.Contains(key.Recipients, m.info.Node) && m.raftLog.IsVoter(m.info.Node)
 }
 
 // Keys implements agent.ClusterState.
@@ -126,7 +126,8 @@ func (m *member) writeState(ctx context.Context, directory string) (gaps int, er
 	}
 	meta := snapshot.Meta()
 	about := savedState{
-		Time: m.clock().UTC(), Name: meta.Name, Commit: record.Position.Commit, Log: cluster.LogEnd{Index: snapshot.Index(), Term: m.consensus.Term(), Time: snapshot.Time()},
+		Time: m.clock().UTC(), Name: meta.Name, Commit: record.Position.Commit,
+		Log:    cluster.LogEnd{Index: snapshot.Index(), Term: m.consensus.Term(), Time: snapshot.Time()},
 		Format: snapshot.Format(), Jacod: m.config.Version, Pool: meta.Pool, Repository: meta.Repo.Owner, Member: *m.saved.Load(),
 	}
 	about.Member.Peers = memberKeys(snapshot.Nodes())
@@ -273,4 +274,35 @@ func checkState(directory string, about savedState, clock func() time.Time) erro
 		return err
 	}
 	return cluster.CheckHistory(store, segments, about.Absent...)
+}
+
+// errSecretRotationDue is returned instead of a backup of the cluster's state that would store new
+// keys under a backup password that is about to be replaced.
+var errSecretRotationDue = errors.New("backups of the cluster state are paused until the key rotation has finished; see `jaco status keys`")
+
+// checkNoSecretRotationDue returns errSecretRotationDue between the commit that requests a new
+// cluster secret and the creation of that secret.
+func (m *member) checkNoSecretRotationDue(s *cluster.Snapshot) error {
+	if verified.SecretRotationDue(s, m.verifier.View()) {
+		return errSecretRotationDue
+	}
+	return nil
+}
+
+// adoptStateFiles makes a restored copy of the cluster's state private to this process's user. It
+// refuses anything but directories and regular files: parts of the copy become the data directory,
+// and jacod would read and write wherever a symbolic link in them points.
+func adoptStateFiles(directory string) error {
+	return filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
+		mode := fs.FileMode(0o600)
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir():
+			mode = 0o700
+		case !entry.Type().IsRegular():
+			return fmt.Errorf("%w: %q is not a regular file", errBadState, entry.Name())
+		}
+		return errors.Join(os.Chown(path, os.Geteuid(), os.Getegid()), os.Chmod(path, mode))
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,8 @@ import (
 	"github.com/jaco-sh/jaco/cluster/liveness"
 	"github.com/jaco-sh/jaco/cluster/verified"
 	"github.com/jaco-sh/jaco/cluster/wait"
+	"github.com/jaco-sh/jaco/cmd/jacod/node/secrets"
+	"github.com/jaco-sh/jaco/scheduler"
 )
 
 const (
@@ -36,7 +39,7 @@ type term struct {
 	tick       chan struct{}       // ticks with this node's own heartbeat, about once a second
 	assessing  chan struct{}       // semaphore held while a liveness assessment runs and writes its results
 	departures liveness.Departures // used only by the reconciler
-	stale      staleFinder         // used only by the reconciler
+	stale      secrets.StaleFinder // used only by the reconciler
 
 	done <-chan struct{} // closed when the term ends
 
@@ -62,7 +65,10 @@ func newTerm(m *member, over <-chan struct{}) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &term{member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1), images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now())}, nil
+	return &term{
+		member: m, startedAt: now, elected: time.Now(), done: over, liveness: monitor, wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
+		images: newPrefetchReports(), assessing: make(chan struct{}, 1), unreachable: liveness.NewSilences(time.Now()),
+	}, nil
 }
 
 // lead runs the leader's loops in every term in which this node is the leader.
@@ -85,7 +91,10 @@ func (m *member) lead(ctx context.Context) error {
 		m.term.Store(t)
 		defer m.term.CompareAndSwap(t, nil)
 		group, ctx := errgroup.WithContext(ctx)
-		for _, part := range []func(context.Context) error{t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained, t.recordRevocations, t.retireEvidence, t.probeLostNodes, m.syncRemote} {
+		for _, part := range []func(context.Context) error{
+			t.watchLiveness, t.schedule, t.reconcile, t.sendNotifications, t.raiseFormat, t.recordDrained,
+			m.tokens.RecordRevocations, t.retireEvidence, t.probeLostNodes, m.repo.SyncRemote,
+		} {
 			group.Go(func() error { return part(ctx) })
 		}
 		return group.Wait()
@@ -140,10 +149,11 @@ func (t *term) massLossUntil() time.Time {
 // status returns the leader's soft state, which is not in the log.
 func (t *term) status() *liveness.LeaderStatus {
 	m := t.member
-	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(), MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
+	status := &liveness.LeaderStatus{Leader: m.info.Node, Index: m.state.Read().Index(), Nodes: t.soft(),
+		MassLossUntil: t.massLossUntil(), FormatHeldBy: t.formatHeldBy()}
 	status.AddressChanges = t.addresses.pending(m.state.Read(), time.Now())
 	status.Diverged = t.lastDiverged()
-	status.OverQuota = m.quotas.recentlyExceeded(m.clock())
+	status.OverQuota = m.quotas.RecentlyExceeded(m.clock())
 	t.addSyncStatus(status)
 	return status
 }
@@ -193,12 +203,6 @@ func (t *term) until(next time.Time) time.Duration {
 	return max(next.Sub(t.member.clock()), 0)
 }
 
-// assess runs one assessment immediately, outside the watch loop.
-func (t *term) assess(ctx context.Context) error {
-	_, _, err := t.assessNodes(ctx)
-	return err
-}
-
 // assessNodes assesses the nodes and writes the changes to the log. It returns when the next
 // assessment is due, and the probes to send.
 func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []liveness.Probe, err error) {
@@ -224,14 +228,14 @@ func (t *term) assessNodes(ctx context.Context) (next time.Time, probes []livene
 		if !m.permitNodeUpdate(&node) {
 			continue // the next assessment returns it again
 		}
-		err := m.proposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
+		err := m.raftLog.ProposeAsLeader(ctx, &cluster.UpdateNode{Node: node, Expect: node.ModifyIndex})
 		if err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return next, nil, fmt.Errorf("record the state of node %s: %w", node.Name, err)
 		}
 		m.logger.Info("node state updated", "node", node.Name, "state", string(node.State), "reason", node.Reason)
 	}
 	if len(found.Events) > 0 {
-		if err := m.proposeAsLeader(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
+		if err := m.raftLog.ProposeAsLeader(ctx, &cluster.RecordEvents{Events: found.Events}); err != nil {
 			return next, nil, fmt.Errorf("record events: %w", err)
 		}
 	}
@@ -289,4 +293,46 @@ func (t *term) reconcile(ctx context.Context) error {
 		case <-t.tick:
 		}
 	}
+}
+
+// prefetchReports holds the nodes' image prefetch reports that the leader has received in its term.
+type prefetchReports struct {
+	changed chan struct{} // wakes the scheduler; also signaled for changes in resource pressure and for probes of lost nodes
+
+	mu      *sync.Mutex                         // guards the map
+	reports map[string]*liveness.PrefetchStatus // by node; nil if the node's version sends no report
+}
+
+func newPrefetchReports() prefetchReports {
+	return prefetchReports{changed: make(chan struct{}, 1), mu: new(sync.Mutex), reports: map[string]*liveness.PrefetchStatus{}}
+}
+
+// update stores a node's report, and signals if it has changed.
+func (c prefetchReports) update(node string, beat *liveness.PrefetchStatus) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if before, heard := c.reports[node]; heard && beat.Same(before) {
+		return
+	}
+	c.reports[node] = beat
+	wait.Wake(c.changed)
+}
+
+// all returns a copy of the reports, by node.
+func (c prefetchReports) all() map[string]*liveness.PrefetchStatus {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.reports)
+}
+
+func (t *term) schedule(ctx context.Context) error {
+	m, config := t.member, scheduler.DefaultConfig()
+	config.Clock, config.MassLossUntil, config.Silences = m.clock, t.massLossUntil, t.silences
+	config.Images, config.Pressure, config.ReportsChanged = t.images.all, t.pressure, t.images.changed
+	config.OthersAgree = func(view *verified.View) bool { return t.agreement(view).MayPlan(time.Since(t.elected)) }
+	s, err := scheduler.New(m.state, guardedViews{m.guard}, proposer{m}, m.logger.With("component", "scheduler"), config)
+	if err != nil {
+		return err
+	}
+	return s.Run(ctx)
 }

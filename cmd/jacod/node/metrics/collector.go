@@ -1,11 +1,21 @@
 package metrics
 
 import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 
 	"github.com/jaco-sh/jaco/cluster"
+	"github.com/jaco-sh/jaco/cluster/rpc"
 	"github.com/jaco-sh/jaco/cluster/status"
 )
 
@@ -46,13 +56,15 @@ var (
 	descBackupState   = describe("backup_state", "1 for the current backup state of the volume.", "deployment", "volume", "state")
 	descBackupSaved   = describe("backup_saved_timestamp_seconds", "When the newest backup of the volume started.", "deployment", "volume")
 	descBackupProved  = describe("backup_proved_timestamp_seconds", "When the newest verified backup of the volume started.", "deployment", "volume")
-	descBackupChecked = describe("backup_checked", "1 if the newest verified backup was checked by starting the service on it, 0 if it was only read back.", "deployment", "volume")
+	descBackupChecked = describe("backup_checked", "1 if the newest verified backup was checked by starting the service on it, 0 if it was only read back.",
+		"deployment", "volume")
 	descBackupWarning = describe("backup_warning", "1 for each kind of warning about the newest backup.", "deployment", "volume", "kind")
 	descBackupBytes   = describe("backup_size_bytes", "The size of the newest backup.", "deployment", "volume")
 	descRestarts      = describe("service_restarts", "The number of restarts since the service's replicas were last updated or moved.", "deployment", "service")
-	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.", "deployment", "service")
-	descCrashLoop     = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
-	descReplicas      = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
+	descOOMKills      = describe("service_oom_kills", "The number of out-of-memory kills since the service's replicas were last updated or moved.",
+		"deployment", "service")
+	descCrashLoop = describe("service_crash_loop", "1 if a replica of the service is in a crash loop.", "deployment", "service")
+	descReplicas  = describe("replicas", "The number of replicas in each phase.", "deployment", "service", "phase")
 )
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -85,7 +97,8 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descPending, float64(len(s.Sync.Pending)))
 	gauge(descRefused, float64(len(s.Sync.Refused)))
 	gauge(descHeadRefused, boolValue(headRefused(&s.Sync)))
-	c.collectMesh(s, out)
+	out <- prometheus.MustNewConstMetric(descRepairs, prometheus.CounterValue, float64(c.repairs()))
+	c.collectMesh(s, gauge)
 	for _, certificate := range s.Certificates {
 		if certificate.NotAfter != nil {
 			gauge(descCertificate, float64(certificate.NotAfter.Unix()), certificate.Domain, certificate.Issuer)
@@ -150,11 +163,7 @@ func (c *statusCollector) collectBackups(s *status.Status, gauge func(*prometheu
 }
 
 // collectMesh collects mesh metrics for this node only, because every node is scraped separately.
-func (c *statusCollector) collectMesh(s *status.Status, out chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
-	}
-	out <- prometheus.MustNewConstMetric(descRepairs, prometheus.CounterValue, float64(c.repairs()))
+func (c *statusCollector) collectMesh(s *status.Status, gauge func(*prometheus.Desc, float64, ...string)) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Name != s.Cluster.Node || n.Firewall == nil {
@@ -177,4 +186,30 @@ func boolValue(b bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// edgeTimeout bounds the request for the edge's metrics.
+const edgeTimeout = 2 * time.Second
+
+// EdgeGatherer returns a Gatherer for the metrics of the edge that listens on the given socket. An
+// unreachable edge yields no metrics and no error, because jaco_firewall_ready already shows the
+// outage.
+func EdgeGatherer(socket string) prometheus.Gatherer {
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), edgeTimeout)
+		defer cancel()
+		text, err := rpc.EdgeMetrics(ctx, socket)
+		if errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		parser := expfmt.NewTextParser(model.UTF8Validation)
+		families, err := parser.TextToMetricFamilies(bytes.NewReader(text))
+		if err != nil {
+			return nil, fmt.Errorf("parse the edge process's metrics: %w", err)
+		}
+		return slices.Collect(maps.Values(families)), nil
+	})
 }
