@@ -70,7 +70,7 @@ const KindReportBackup CommandKind = "backup-reported"
 
 // ReportBackup replaces the backup record of a volume. Only the node with the volume's live copy
 // may send it. For the cluster's own state, each node reports its own record. Apply sets
-// Backup.Node, Backup.Engine and the indexes.
+// Backup.Node, Backup.DockerName and the indexes.
 //
 // Apply returns ErrInvalid for a bad name, a run that ended before it began, or a list that is too
 // long. It returns ErrConflict if the node does not have the volume.

@@ -108,6 +108,8 @@ func (c *ReportBackup) encode(w *encoder, m *jacov1.Entry) {
 }
 
 // command decodes m.Command. An entry without a command is malformed.
+//
+//nolint:funlen // one case for each command
 func (r *decoder) command(m *jacov1.Entry) Command {
 	switch c := m.GetCommand().(type) {
 	case *jacov1.Entry_InitCluster:

@@ -49,6 +49,7 @@ func ReplicaID(clusterID, deployment, service string, slot int, serial uint64) s
 	return string(id[:])
 }
 
+// ValidReplicaID reports whether id has the form of a result of ReplicaID.
 func ValidReplicaID(id string) bool {
 	return len(id) == replicaIDLength && strings.Trim(id, replicaIDs) == ""
 }

@@ -103,6 +103,7 @@ func (t *applier) putSegment(s Segment, body []byte) (err error) {
 // zstdMagic starts a compressed file. The bodies of segments start with text.
 const zstdMagic = "\x28\xb5\x2f\xfd"
 
+// IsPacked reports whether a segment's file is compressed.
 func IsPacked(file []byte) bool { return bytes.HasPrefix(file, []byte(zstdMagic)) }
 
 // PackSegment returns the compressed file for a segment's body. It returns a compressed file

@@ -72,7 +72,7 @@ func (p *pass) planOrigin(d *volumeCopy, u volumeUse) {
 // recordWrites records that a replica may have written to a volume copy. That includes a lost
 // replica, which may have started without reporting the start.
 func (p *pass) recordWrites(d *volumeCopy, r *cluster.Replica) {
-	d.markBegun(r)
+	d.markHasData(r)
 	if d.State == cluster.VolumePresent && (!r.StartedAt.IsZero() || r.Phase == cluster.Lost) {
 		l := d.Lineage
 		l.Written = true

@@ -87,9 +87,9 @@ func (p *pass) dataRank(s *service, sl *slot, d *volumeCopy) int {
 	return dataNone
 }
 
-// markBegun sets the Begun flag of a volume copy if the replica r, which mounts the copy, has
+// markHasData sets the HasData flag of a volume copy if the replica r, which mounts the copy, has
 // started.
-func (d *volumeCopy) markBegun(r *cluster.Replica) {
+func (d *volumeCopy) markHasData(r *cluster.Replica) {
 	if !d.HasData && !r.StartedAt.IsZero() {
 		d.HasData, d.changed = true, true
 	}

@@ -29,7 +29,7 @@ type Job struct {
 	Runs   []Run  `json:"runs"` // newest first
 }
 
-// TagRequest describes the signed tag that requested a run.
+// RunRequest describes the signed tag that requested a run.
 type RunRequest struct {
 	Tag      string    `json:"tag"`
 	Signer   string    `json:"signer"`

@@ -120,6 +120,8 @@ func (c *volumeCopies) reason(v *cluster.Volume, s *Volume) string {
 		text = "an unfinished copy of data that exists elsewhere; " + remove
 	case s.Removable:
 		text = "its data was moved, and all its writes exist on another node; " + remove
+	case c.accepted != nil && slices.ContainsFunc(c.accepted.Prune, func(p verified.PrunedVolume) bool { return p.DockerName == v.DockerName }):
+		text = "a commit removed it with x-jaco-prune, so it is deleted once no rollback can need it; to keep it, declare it again"
 	case !s.Live && v.State != cluster.VolumePlanned && c.view != nil:
 		if text = c.rollbackReason(v); text == "" {
 			text = c.unusedReason(v, s.Orphan) + ". If you no longer need it, " + verified.GiveUpAdvice(v, c.accepted)

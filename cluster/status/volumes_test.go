@@ -294,3 +294,14 @@ func TestAdviceForCopyOfMissingVolume(t *testing.T) {
 		t.Errorf("the reason is %q", got[0].Reason)
 	}
 }
+
+func TestPendingDeletionIsShown(t *testing.T) {
+	got := Volumes(VolumeInput{
+		View: &verified.View{Prune: []verified.PrunedVolume{{DockerName: "jaco_shop_data"}}}, Format: cluster.FormatNewest,
+		Nodes:   []cluster.Node{{Name: "node-1", State: cluster.NodeReady}},
+		Volumes: []cluster.Volume{{Node: "node-1", DockerName: "jaco_shop_data", State: cluster.VolumePresent, HasData: true}},
+	})
+	if !strings.Contains(got[0].Reason, "x-jaco-prune") {
+		t.Errorf("the reason is %q", got[0].Reason)
+	}
+}

@@ -203,7 +203,7 @@ type backupNamer struct {
 	views   []*View
 }
 
-// of returns the present and former names of a volume's backups, each with its BackupGrant.Engine.
+// of returns the present and former names of a volume's backups, each with its BackupGrant.DockerName.
 // The result never includes backups of the cluster's state.
 func (b backupNamer) of(name cluster.DataName) map[cluster.DataName]string {
 	names := map[cluster.DataName]string{}

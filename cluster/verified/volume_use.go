@@ -102,7 +102,7 @@ func (v *View) Wants(k cluster.ServiceKey) bool {
 }
 
 // LastUsed returns the copy that has the newest data of a left volume, or nil. The result's Engine can
-// differ from l.Engine, for example if the revision that declared that name was rolled back, or its
+// differ from l.DockerName, for example if the revision that declared that name was rolled back, or its
 // restore did not finish.
 func (l LeftVolume) LastUsed(all []cluster.Volume) *cluster.Volume {
 	var last *cluster.Volume
@@ -180,7 +180,7 @@ func (v *View) MountedVolumes(r *cluster.Replica, records []cluster.Volume) []st
 
 // MountedInPlaceOf returns the Docker volume that a replica with an unknown spec mounts where the current
 // spec mounts u. A restore or a rename changes a volume's Docker name, so the replica may use an older name.
-// The result is the name that the replica's slot last used on its node, or u.Engine if there is no such record.
+// The result is the name that the replica's slot last used on its node, or u.DockerName if there is no such record.
 func MountedInPlaceOf(all []cluster.Volume, r *cluster.Replica, u *VolumeUse) string {
 	var last *cluster.Volume
 	for i := range all {

@@ -111,7 +111,7 @@ func (a controlService) Trace(ctx context.Context, id string) (*proof.TraceRepor
 
 // Export implements rpc.Member.
 func (a controlService) Export(ctx context.Context, w io.Writer) error {
-	return proof.WriteBundle(w, a.member.state.Read().Fetching(ctx), bundleSigner{a.member})
+	return proof.WriteBundle(w, a.member.state.Read().Fetching(ctx), bundleSigner(a))
 }
 
 // bundleSigner signs the head of a bundle with the node's key.
