@@ -141,7 +141,7 @@ func TestEmptiedHostPathWaitsAfterReboot(t *testing.T) {
 		replica := cluster.Replica{ID: "a", Node: "n1", Deployment: "shop", Service: "db", StartedAt: noon, Phase: last}
 		writer := cluster.PathWriter{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}
 		state := &fakeState{replicas: map[string]cluster.Replica{"a": replica}}
-		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Writers: []cluster.PathWriter{writer}}}
+		state.extra.paths = []cluster.HostPath{{Node: "n1", Path: "/srv/db", Content: cluster.PathFilled, Claim: 1, Writers: []cluster.PathWriter{writer}}}
 		host := &pathEngine{content: cluster.PathEmpty}
 		x := &executor{engine: host, state: state, cfg: Config{Node: "n1"}}
 		if err := x.checkHostPaths(t.Context(), &action{replica: replica}); (err != nil) != waits {
@@ -151,6 +151,36 @@ func TestEmptiedHostPathWaitsAfterReboot(t *testing.T) {
 			if err := x.checkHostPaths(t.Context(), &action{replica: replica}); err != nil {
 				t.Errorf("%s: %v", host.content, err)
 			}
+		}
+	}
+}
+
+// TestReplicaFromBeforeRecoveryWaitsForData starts a replica that a restored state had already assigned to this node's name.
+func TestReplicaFromBeforeRecoveryWaitsForData(t *testing.T) {
+	for name, test := range map[string]struct {
+		record  cluster.HostPath
+		created time.Time
+		waits   bool
+	}{
+		"not checked yet":       {cluster.HostPath{Content: cluster.PathFilled, Claim: 1}, noon, true},
+		"reported missing":      {cluster.HostPath{Content: cluster.PathEmpty, Claim: 1, Era: noon, Missing: true}, noon, true},
+		"empty in the backup":   {cluster.HostPath{Content: cluster.PathEmpty, Claim: 1, Era: noon}, noon.Add(-time.Hour), true},
+		"placed after recovery": {cluster.HostPath{Content: cluster.PathEmpty, Claim: 1, Era: noon}, noon.Add(time.Hour), false},
+	} {
+		stopped := cluster.Replica{ID: "a", Node: "n1", Deployment: "shop", Service: "db", StartedAt: noon.Add(-time.Hour), Phase: cluster.Stopped}
+		next := cluster.Replica{ID: "b", Node: "n1", Deployment: "shop", Service: "db", CreatedAt: test.created}
+		h := test.record
+		h.Node, h.Path, h.Writers = "n1", "/srv/db", []cluster.PathWriter{{ServiceKey: cluster.ServiceKey{Deployment: "shop", Service: "db"}}}
+		state := &fakeState{replicas: map[string]cluster.Replica{"a": stopped, "b": next}}
+		state.extra.paths, state.extra.recovered = []cluster.HostPath{h}, noon
+		host := &pathEngine{content: cluster.PathEmpty}
+		x := &executor{engine: host, state: state, cfg: Config{Node: "n1"}}
+		if err := x.checkHostPaths(t.Context(), &action{replica: next}); (err != nil) != test.waits {
+			t.Errorf("%s: error %v", name, err)
+		}
+		host.content = cluster.PathFilled
+		if err := x.checkHostPaths(t.Context(), &action{replica: next}); err != nil {
+			t.Errorf("%s: after a file was created: %v", name, err)
 		}
 	}
 }

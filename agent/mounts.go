@@ -30,8 +30,7 @@ func (x *executor) checkSources(ctx context.Context, spec engine.ContainerSpec, 
 	return nil
 }
 
-// checkHostPaths makes the first start after a reboot wait if a writable host path has lost its data. A
-// service may empty its own directory, so later starts are not checked, nor is the start after an update.
+// checkHostPaths makes a start wait if a writable host path is empty although it may have had data.
 func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 	inspector, ok := x.engine.(engine.PathInspector)
 	if !ok {
@@ -42,22 +41,39 @@ func (x *executor) checkHostPaths(ctx context.Context, a *action) error {
 		writes := slices.ContainsFunc(h.Writers, func(w cluster.PathWriter) bool {
 			return w.Deployment == a.replica.Deployment && w.Service == a.replica.Service
 		})
-		if _, checked := x.checkedPaths.Load(h.Path); checked || h.Node != x.cfg.Node || h.Content != cluster.PathFilled || !writes {
+		if h.Node != x.cfg.Node || !writes {
 			continue
 		}
-		var last cluster.Replica
-		for _, r := range snapshot.ReplicasOnNode(x.cfg.Node) {
-			if r.Deployment == a.replica.Deployment && r.Service == a.replica.Service && !r.StartedAt.IsZero() && r.CreateIndex >= last.CreateIndex {
-				last = r
-			}
-		}
-		if last.Phase != cluster.Stopped && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
+		if x.expectsData(snapshot, &h, &a.replica) && inspector.InspectPath(ctx, h.Path) == cluster.PathEmpty {
 			return &retryAfterError{at: time.Now().Add(mountRetryDelay), err: &blockedError{fmt.Errorf(
-				"host path %s had data, but is empty now; mount its disk or put the data back, or to start empty, create any file in it", h.Path)}}
+				"host path %s may have had data, but is empty now; mount its disk or put the data back, or to start empty, create any file in it", h.Path)}}
 		}
-		x.checkedPaths.Store(h.Path, true)
+		if h.Content == cluster.PathFilled {
+			x.checkedPaths.Store(h.Path, true)
+		}
 	}
 	return nil
+}
+
+// expectsData reports whether a replica must not start on an empty host path. The scheduler makes the same
+// decision for new replicas, but a restored state may hold replicas that it had already placed.
+//
+// Otherwise only the first start after a reboot is checked, because a service may empty its own directory.
+func (x *executor) expectsData(snapshot Snapshot, h *cluster.HostPath, replica *cluster.Replica) bool {
+	era := snapshot.Era()
+	if h.Missing || h.HadData() && !h.Checked(era) || era.Recovered && replica.StartedAt.IsZero() && replica.CreatedAt.Before(era.Since) {
+		return true
+	}
+	if _, checked := x.checkedPaths.Load(h.Path); checked || h.Content != cluster.PathFilled {
+		return false
+	}
+	var last cluster.Replica
+	for _, r := range snapshot.ReplicasOnNode(x.cfg.Node) {
+		if r.Deployment == replica.Deployment && r.Service == replica.Service && !r.StartedAt.IsZero() && r.CreateIndex >= last.CreateIndex {
+			last = r
+		}
+	}
+	return last.Phase != cluster.Stopped // a stopped replica means an update, not a reboot
 }
 
 // completeSpec fills in the parts of a spec that are specific to this node and replica: template

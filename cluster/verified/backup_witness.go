@@ -522,24 +522,31 @@ func (w *Witness) LostAdvice(lost *cluster.Volume) string {
 	return strings.Join(slices.DeleteFunc(remedies, func(text string) bool { return text == "" }), ", or ")
 }
 
-// LaterCopy returns the member that has a later generation of a volume than its lost copy, or "". After a
-// recovery, the state may not know the move or the failover that created that generation.
-func (w *Witness) LaterCopy(engine string) (node string) {
-	var newest *cluster.Volume
-	tied := false
+// LaterCopy returns the member whose copy of a volume may be newer than the lost copy and its backups, or "".
+// After a recovery, that copy is either of a later generation, from a move or a failover that the state does not
+// know, or it is the lost copy itself, on a machine that has joined under another name.
+func (w *Witness) LaterCopy(engine string) string {
+	var newest []*cluster.Volume // the copies of the highest generation
 	for i := range w.Volumes {
 		switch o := &w.Volumes[i]; {
 		case o.DockerName != engine || !o.PinsService():
-		case newest == nil || o.Generation > newest.Generation:
-			newest, tied = o, false
-		case o.Generation == newest.Generation:
-			tied = true
+		case newest == nil || o.Generation > newest[0].Generation:
+			newest = []*cluster.Volume{o}
+		case o.Generation == newest[0].Generation:
+			newest = append(newest, o)
 		}
 	}
-	if newest == nil || tied || newest.Generation == 0 || newest.State != cluster.VolumePresent || !w.IsMember(newest.Node) {
+	reachable := slices.DeleteFunc(slices.Clone(newest), func(o *cluster.Volume) bool {
+		return o.State != cluster.VolumePresent || !w.IsMember(o.Node)
+	})
+	if len(reachable) != 1 {
 		return ""
 	}
-	return newest.Node
+	// A volume without a deployment was created manually, and is probably empty.
+	if o := reachable[0]; len(newest) == 1 && o.Generation > 0 || len(newest) == 2 && o.Found() && o.Deployment != "" {
+		return o.Node
+	}
+	return ""
 }
 
 // recoveries returns the ways to get the data of a lost volume back: from a backup, and from a copy that

@@ -209,3 +209,22 @@ func TestAdviceForHeldRename(t *testing.T) {
 		}
 	}
 }
+
+func TestLostCopyReturnsUnderAnotherName(t *testing.T) {
+	for name, test := range map[string]struct {
+		other cluster.Volume
+		want  string
+	}{
+		"the same disk":    {cluster.Volume{Deployment: "shop"}, "n4"},
+		"created manually": {cluster.Volume{}, ""},
+		"another replica":  {cluster.Volume{Deployment: "shop", Lineage: cluster.Lineage{Written: true}}, ""},
+	} {
+		test.other.Node, test.other.DockerName, test.other.State = "n4", "jaco_shop_data", cluster.VolumePresent
+		w := &Witness{IsMember: func(string) bool { return true }, Volumes: []cluster.Volume{
+			{Node: "n1", DockerName: "jaco_shop_data", State: cluster.VolumeMissing}, test.other,
+		}}
+		if got := w.LaterCopy("jaco_shop_data"); got != test.want {
+			t.Errorf("%s: the later copy is on %q, want %q", name, got, test.want)
+		}
+	}
+}

@@ -88,6 +88,9 @@ func chooseRestore(d *status.Deployment, b *status.Backup) lostVolume {
 			v.note = fmt.Sprintf("skips the backup of %s (verification: %s)", b.Entries[i].At.UTC().Format(time.DateTime), b.Entries[i].Verification.Describe())
 		}
 		v.note = cluster.JoinReasons(v.note, lost.Note)
+		if slices.Contains(lost.Remove, "x-jaco-home") {
+			v.note = cluster.JoinReasons(v.note, "x-jaco-home selected one of several copies, and this backup may be from another copy")
+		}
 	}
 	return v
 }

@@ -96,7 +96,7 @@ func (p *planner) warnOfNewerCopies(before, after map[string]cluster.Volume, war
 		for _, o := range p.State.Volumes {
 			_, used := after[cluster.VolumeKey(o.Node, o.DockerName)]
 			related := o.DockerName != was.DockerName && desired.BaseVolume(o.DockerName) == desired.BaseVolume(was.DockerName)
-			if related && !used && !warned[o.DockerName] && o.Written && o.PinsService() && o.UsedAt.After(was.UsedAt) {
+			if related && !used && !warned[o.DockerName] && o.Written && o.PinsService() && o.State == cluster.VolumePresent && o.UsedAt.After(was.UsedAt) {
 				hidden := HiddenWrites{Deployment: o.Deployment, Volume: o.Name, Engine: o.DockerName, Node: o.Node}
 				p.plan.Warnings = append(p.plan.Warnings, p.describeHidden(hidden, &next))
 			}
@@ -151,11 +151,15 @@ func (p *planner) survivors(after map[string]cluster.Volume) map[string]cluster.
 	copies, inForce := map[string]cluster.Volume{}, p.State.View.InForce(p.State.Deployments)
 	for i := range p.State.Volumes {
 		missing := &p.State.Volumes[i]
-		if missing.State != cluster.VolumeMissing || !missing.PinsService() || inForce == nil || !declaresEngine(inForce, missing.DockerName) {
+		lost := missing.State == cluster.VolumeMissing || !p.isMember(missing.Node)
+		if !lost || !missing.PinsService() || inForce == nil || !declaresEngine(inForce, missing.DockerName) {
 			continue
 		}
 		next, v := successor(missing, after), cluster.Survivor(p.State.Volumes, missing.DockerName)
-		if v != nil && next != nil && next.State != cluster.VolumeMissing {
+		if later := p.existing(&cluster.Volume{Node: p.State.Witness(p.State.View).LaterCopy(missing.DockerName), DockerName: missing.DockerName}); later != nil {
+			v = later
+		}
+		if v != nil && next != nil && next.State != cluster.VolumeMissing && (next.Node != missing.Node || next.DockerName != missing.DockerName) {
 			copies[cluster.VolumeKey(v.Node, v.DockerName)] = *v
 		}
 	}

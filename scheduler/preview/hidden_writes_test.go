@@ -466,3 +466,19 @@ func TestPlanOfReturnAfterRemoval(t *testing.T) {
 	p := h.push(database(1, "x-jaco-restore: none"))
 	h.want(p, "node-1/jaco_shop_data", "", "only in jaco_shop_data.latest on node node-1 will no longer be visible")
 }
+
+func TestRestoreWarnsOfCopyOnRenamedNode(t *testing.T) {
+	h := newHistory(t, database(1, ""))
+	h.backUp(cluster.VerifiedChecked)
+	p := offline(t, h.tree, shopTree(t, database(1, "x-jaco-restore: latest")), func(in *Input) {
+		state := h.world.input(h.view)
+		found := cluster.Volume{Node: "node-3", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, HasData: true}
+		state.Volumes[0].State, state.Replicas = cluster.VolumeMissing, nil
+		state.Volumes = append(state.Volumes, found)
+		state.Backups = []cluster.Backup{{Deployment: "shop", Volume: "data", Saved: h.backups[0].At, Entries: h.backups}}
+		in.State, in.Now = &state, state.Now
+	})
+	if all := strings.Join(p.Warnings, "\n"); !strings.Contains(all, "jaco_shop_data on node node-3 will no longer be visible") {
+		t.Errorf("the warnings are:\n%s", all)
+	}
+}

@@ -144,7 +144,7 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 				from := was.Container.Mounts[j]
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
 				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
-				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" {
+				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" && !(renamed && isStillMounted(after, old.Desired, from)) {
 					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; "+
 						"JACO does not copy host paths, so copy any data that it needs first (docs/data/host-paths.md)",
 						a.Name, s.Name, what, from.Target))
@@ -153,6 +153,20 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 		}
 	}
 	return warnings
+}
+
+// isStillMounted reports whether a service of the view uses the host path or the volume behind a mount of d.
+func isStillMounted(view *verified.View, d *desired.Deployment, m desired.Mount) bool {
+	if m.Kind == desired.BindMount {
+		for _, a := range view.Deployments {
+			if a.Desired != nil && slices.ContainsFunc(a.Desired.Services, func(s desired.Service) bool {
+				return slices.ContainsFunc(s.Container.Mounts, func(o desired.Mount) bool { return o.Source == m.Source })
+			}) {
+				return true
+			}
+		}
+	}
+	return m.Volume != "" && declaresEngine(view, d.EngineVolume(m.Volume))
 }
 
 // dataIn names the host path or volume behind a deployment's mount. It returns "" if that holds no data.
