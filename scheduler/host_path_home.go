@@ -117,6 +117,9 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 		}
 		return h.namedHome(u, slot, evidence)
 	}
+	if wait := h.unrecordedMove(u, evidence); wait.text != "" {
+		return pathHome{wait: wait}
+	}
 	lost := ""
 	for _, path := range u.data {
 		known := func(e pathEvidence) bool { return e.own && e.path == path.Path }
@@ -153,10 +156,44 @@ func (h *hostPaths) replacedHome(u *pathUser) reason {
 		r := h.find(u.named, path.Path)
 		if !path.ReadOnly && h.predatesRecovery(u, path) && (r == nil || !r.Checked(h.in.Era) || r.Content == cluster.PathEmpty) {
 			return reasonf(cluster.ServiceVolumeUnavailable, "host path %s on node %s may have lost its data in the recovery; "+
-				"put the data back or, to start empty, create any file in the path; then push any commit", path.Path, u.named)
+				"put the data back or, to start empty, create any file in the path; then push any commit%s", path.Path, u.named, h.filledNodes(path.Path))
 		}
 	}
 	return reason{}
+}
+
+// unrecordedMove returns a reason to wait if u names no node now, but named a node before the recovery on which
+// the state knows no writes. The data may have moved there, so the recorded node may have an outdated copy.
+func (h *hostPaths) unrecordedMove(u *pathUser, evidence []pathEvidence) reason {
+	for a := u.accepted; h.in.Era.Recovered && a != nil && a.Desired != nil; a = a.Previous {
+		spec := a.Desired.Service(u.key.Service)
+		if spec == nil || cluster.NamedNode(spec) == "" {
+			continue
+		}
+		named := cluster.NamedNode(spec)
+		for _, e := range evidence {
+			if a.PathDates.Before(e.path, named, h.in.Era.Since) && !slices.Contains(e.nodes, named) {
+				return reasonf(cluster.ServiceVolumeUnavailable, "host path %s may have moved to node %s before the recovery; choose a node with %s%s",
+					e.path, named, constraintAdvice("NODE"), h.filledNodes(e.path))
+			}
+		}
+		break // only the last choice of a node counts
+	}
+	return reason{}
+}
+
+// filledNodes names the members that have content in a path. The result is "" or starts with "; ".
+func (h *hostPaths) filledNodes(path string) string {
+	var names []string
+	for i := range h.nodes {
+		if r := h.find(h.nodes[i].name, path); r != nil && r.Content == cluster.PathFilled && r.Checked(h.in.Era) {
+			names = append(names, r.Node)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; the path has content on " + cluster.ListNames(names)
 }
 
 // writerEvidence returns, for each path of u that has been written to, the nodes that have its data.
@@ -420,7 +457,8 @@ func (h *hostPaths) unavailable(u *pathUser, home pathHome, running bool) reason
 			case r.Node != home.node:
 			case r.Missing:
 				return reasonf(cluster.ServiceVolumeUnavailable,
-					"host path %s had data on node %s, but is empty or not mounted now; put the data back, or mount another path to start empty", r.Path, r.Node)
+					"host path %s had data on node %s, but is empty or not mounted now; put the data back, or mount another path to start empty%s",
+					r.Path, r.Node, h.filledNodes(r.Path))
 			case r.HadData() && !r.Checked(h.in.Era):
 				return otherReason(fmt.Sprintf("waiting for node %s to check host path %s", r.Node, r.Path))
 			}

@@ -29,7 +29,7 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	if folder, environment := c.accepted.Locate(v.Deployment); !c.declared[v.DockerName] && current == nil && folder != v.Deployment {
 		advice[0] += " of the environment " + environment + ", in its override file"
 	}
-	if v.State == cluster.VolumeSuperseded || c.declared[v.DockerName] || current != nil && current.Home != "" && current.Home != v.Node || c.missingElsewhere(v) {
+	if v.State == cluster.VolumeSuperseded || c.declared[v.DockerName] || current != nil && current.Home != "" && current.Home != v.Node || c.hasRival(v) {
 		advice = append(advice, "set `x-jaco-home: "+v.Node+"` in place of any x-jaco-node or x-jaco-failover")
 		if current != nil && c.declared[v.DockerName] {
 			advice[0] += " " + c.accepted.VolumePlace(deployment, current.Name)
@@ -38,10 +38,10 @@ func (c *volumeCopies) useAdvice(v *cluster.Volume) string {
 	return strings.Join(advice, ", and ")
 }
 
-// missingElsewhere reports whether the cluster expects a volume on another node, from which it is missing.
-func (c *volumeCopies) missingElsewhere(v *cluster.Volume) bool {
+// hasRival reports whether a service could choose a copy on another node in place of v, even if that copy is missing.
+func (c *volumeCopies) hasRival(v *cluster.Volume) bool {
 	return slices.ContainsFunc(c.byEngine[v.DockerName], func(o cluster.Volume) bool {
-		return o.Node != v.Node && o.State == cluster.VolumeMissing && o.PinsService()
+		return o.Node != v.Node && (o.State == cluster.VolumeMissing || o.Slot == v.Slot) && o.PinsService()
 	})
 }
 

@@ -281,17 +281,19 @@ func TestGiveUpWarning(t *testing.T) {
 	}
 }
 
-func TestAdviceForCopyOfMissingVolume(t *testing.T) {
-	got := Volumes(VolumeInput{
-		View: &verified.View{}, Format: cluster.FormatNewest,
-		Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}},
-		Volumes: []cluster.Volume{
-			{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, HasData: true},
-			{Node: "node-2", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumeMissing, HasData: true},
-		},
-	})
-	if !strings.Contains(got[0].Reason, "`x-jaco-home: node-1`") {
-		t.Errorf("the reason is %q", got[0].Reason)
+func TestAdviceSelectsOneOfTwoCopies(t *testing.T) {
+	for _, other := range []cluster.VolumeState{cluster.VolumeMissing, cluster.VolumePresent} {
+		got := Volumes(VolumeInput{
+			View: &verified.View{}, Format: cluster.FormatNewest,
+			Nodes: []cluster.Node{{Name: "node-1", State: cluster.NodeReady}, {Name: "node-2", State: cluster.NodeReady}},
+			Volumes: []cluster.Volume{
+				{Node: "node-1", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: cluster.VolumePresent, HasData: true},
+				{Node: "node-2", DockerName: "jaco_shop_data", Deployment: "shop", Name: "data", State: other, HasData: true},
+			},
+		})
+		if !strings.Contains(got[0].Reason, "`x-jaco-home: node-1`") {
+			t.Errorf("the reason is %q", got[0].Reason)
+		}
 	}
 }
 

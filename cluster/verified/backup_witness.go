@@ -505,6 +505,9 @@ func (w *Witness) LostAdvice(lost *cluster.Volume) string {
 		if engine := w.View.DeclaredVolume(name).EngineName(name.Deployment); engine != lost.DockerName && cluster.LiveCopy(w.Volumes, engine) != nil {
 			return engine + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
 		}
+		if live := cluster.LiveCopy(w.Volumes, lost.DockerName); live != nil && live.Node != lost.Node && live.Node == w.View.DeclaredVolume(name).Home {
+			return "the copy on node " + live.Node + " has replaced it; to remove it from this list, " + GiveUpAdvice(lost, w.View)
+		}
 		restore = w.RestoreAdvice(name.Deployment, name.Volume)
 	}
 	remedies := w.recoveries(restore, lost.DockerName, lost.Branch)

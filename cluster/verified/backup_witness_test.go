@@ -228,3 +228,19 @@ func TestLostCopyReturnsUnderAnotherName(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRestoreAdviceIfHomeSelectsAnotherCopy(t *testing.T) {
+	volumes := []desired.Volume{{Name: "data", Home: "n2", Backup: &desired.VolumeBackup{}}}
+	w := &Witness{
+		View:     &View{Deployments: map[string]*Accepted{"shop": {Desired: &desired.Deployment{Name: "shop", Volumes: volumes}}}},
+		IsMember: func(string) bool { return true },
+		Records:  []cluster.Backup{{Deployment: "shop", Volume: "data", Entries: []cluster.BackupEntry{{At: time.Unix(1, 0)}}}},
+		Volumes: []cluster.Volume{
+			{Node: "n1", DockerName: "jaco_shop_data", State: cluster.VolumeMissing},
+			{Node: "n2", DockerName: "jaco_shop_data", State: cluster.VolumePresent, HasData: true},
+		},
+	}
+	if got := w.LostAdvice(&w.Volumes[0]); !strings.HasPrefix(got, "the copy on node n2 has replaced it") {
+		t.Errorf("the advice is %q", got)
+	}
+}
