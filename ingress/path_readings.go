@@ -58,7 +58,8 @@ func readings(path string, rewrites []func(string) string) (all []string, comple
 	return all, true
 }
 
-// isPlain reports whether no rewrite changes a path.
+// isPlain reports whether all servers read a path in the same way. That is true of "/a/b.txt", but not of a
+// path with an escape, a parameter or a dot segment, such as "/a%2Fb", "/a;x" or "/a/../b".
 func isPlain(path string) bool {
 	for i := range len(path) {
 		switch c := path[i]; {

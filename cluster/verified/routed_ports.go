@@ -22,8 +22,9 @@ func (a *Accepted) RoutedPorts(service string) []uint16 {
 	return ports
 }
 
-// ClosedPort returns a routed port on which r refuses connections, or 0. The receiver is the
-// revision in force. The ports are taken from the newest revision that has the spec of r.
+// ClosedPort returns a port that a route sends traffic to, but on which replica r refuses connections, or 0.
+// Call it on the revision that runs. It checks r against the routes of the revision that r belongs to. For
+// example, while a rollout changes the port from 80 to 8080, an old replica needs only port 80.
 func (a *Accepted) ClosedPort(r *cluster.Replica) uint16 {
 	if r.Ports.Closed == "" || a == nil || a.Desired == nil {
 		return 0
