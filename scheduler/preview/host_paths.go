@@ -144,7 +144,7 @@ func replacedMounts(a *verified.Accepted, before scheduler.Input, after *verifie
 				from := was.Container.Mounts[j]
 				// Only the mounts of host paths have a Source, so this ignores a switch between volumes.
 				replaced := slices.ContainsFunc(s.Container.Mounts, func(m desired.Mount) bool { return m.Target == from.Target && m.Source != from.Source })
-				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" && !(renamed && isStillMounted(after, old.Desired, from)) {
+				if what := dataIn(from, old.Desired, before.Volumes, data); replaced && what != "" && (!renamed || !isStillMounted(after, old.Desired, from)) {
 					warnings = append(warnings, fmt.Sprintf("%s/%s will no longer see the data in %s at %s; "+
 						"JACO does not copy host paths, so copy any data that it needs first (docs/data/host-paths.md)",
 						a.Name, s.Name, what, from.Target))
