@@ -167,3 +167,19 @@ func routedShop(r *clustertest.Rig) *verified.View {
 	shop.Desired.Routes = []desired.Route{{Domain: "shop.example.com", Path: "/", Service: "api", Port: 80}}
 	return viewOf(shop)
 }
+
+// TestLeaderThatCannotCommitUsesItsProbes has a leader that cannot record the loss of node-2.
+func TestLeaderThatCannotCommitUsesItsProbes(t *testing.T) {
+	for age, want := range map[time.Duration]cluster.NodeState{time.Second: cluster.NodeReady, time.Minute: cluster.NodeSuspect, 0: cluster.NodeSuspect} {
+		leader := &liveness.LeaderStatus{Leader: "node-1", Nodes: map[string]liveness.LastHeartbeat{}}
+		if age > 0 { // otherwise node-2 has sent no heartbeat in this term
+			leader.Nodes["node-2"] = liveness.LastHeartbeat{Age: age}
+		}
+		in := Input{Snapshot: clustertest.Initialized(t).State.Read(), Now: clustertest.Start}
+		in.Soft.Node, in.Soft.Quorum, in.Soft.FromLeader = "node-1", true, leader
+		in.Soft.Mesh = &edgestate.MeshStatus{PeersAt: 1, Peers: []edgestate.PeerStatus{{Node: "node-2", Unreachable: true}}}
+		if got := Build(in).Nodes[1].State; got != want {
+			t.Errorf("last heartbeat %s ago: node-2 is %s, want %s", age, got, want)
+		}
+	}
+}

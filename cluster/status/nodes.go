@@ -76,9 +76,10 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 			}
 		}
 	}
-	if !in.Soft.Quorum && s.State.Alive() && in.Soft.Mesh != nil &&
+	// The record is not updated without a leader, or while the leader cannot commit, for example because a voter's disk is full.
+	unheard := in.Soft.FromLeader != nil && (soft == nil || soft.Age > maxUnrecordedSilence)
+	if (!in.Soft.Quorum || unheard) && s.State.Alive() && in.Soft.Mesh != nil &&
 		slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
-		// Without a leader, nobody updates the record.
 		s.State, reasons = cluster.NodeSuspect, []string{"node " + in.Soft.Node + " cannot reach it"}
 	}
 	if s.Lag != nil && *s.Lag > lagThreshold {
@@ -204,3 +205,6 @@ func seconds(d time.Duration) *float64 {
 	s := math.Round(d.Seconds()*1000) / 1000
 	return &s
 }
+
+// maxUnrecordedSilence is longer than a leader needs to record that a node has stopped sending heartbeats.
+const maxUnrecordedSilence = 15 * time.Second

@@ -64,6 +64,9 @@ func readSeed(t *testing.T) uint64 {
 	if text := os.Getenv("JACO_CHAOS_SEED"); text != "" {
 		return rig.Must[uint64](t)(strconv.ParseUint(text, 10, 64))
 	}
+	if testing.Short() {
+		return 1 // so that the result of CI is repeatable
+	}
 	return uint64(rand.Uint32())
 }
 

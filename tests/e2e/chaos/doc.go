@@ -6,7 +6,7 @@
 //
 // These environment variables control a run:
 //
-//	JACO_CHAOS_SEED    the seed; random by default
+//	JACO_CHAOS_SEED    the seed; by default random, or 1 with -short
 //	JACO_CHAOS_TIME    no round starts after this time; 20m by default, 3m with -short
 //	JACO_CHAOS_FAULTS  rounds to run once each instead, such as "clone,hung-disk+power-cut"
 //
