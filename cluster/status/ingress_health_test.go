@@ -171,9 +171,9 @@ func routedShop(r *clustertest.Rig) *verified.View {
 // TestLeaderThatCannotCommitUsesItsProbes has a leader that cannot record the loss of node-2.
 func TestLeaderThatCannotCommitUsesItsProbes(t *testing.T) {
 	for age, want := range map[time.Duration]cluster.NodeState{time.Second: cluster.NodeReady, time.Minute: cluster.NodeSuspect, 0: cluster.NodeSuspect} {
-		leader := &liveness.LeaderStatus{Leader: "node-1", Nodes: map[string]liveness.LastHeartbeat{}}
-		if age > 0 { // otherwise node-2 has sent no heartbeat in this term
-			leader.Nodes["node-2"] = liveness.LastHeartbeat{Age: age}
+		var leader *liveness.LeaderStatus // nil until the leader has committed an entry
+		if age > 0 {
+			leader = &liveness.LeaderStatus{Leader: "node-1", Nodes: map[string]liveness.LastHeartbeat{"node-2": {Age: age}}}
 		}
 		in := Input{Snapshot: clustertest.Initialized(t).State.Read(), Now: clustertest.Start}
 		in.Soft.Node, in.Soft.Quorum, in.Soft.FromLeader = "node-1", true, leader

@@ -77,7 +77,7 @@ func nodeStatus(in Input, uses *volumeUses, n cluster.Node, replicas int) Node {
 		}
 	}
 	// The record is not updated without a leader, or while the leader cannot commit, for example because a voter's disk is full.
-	unheard := in.Soft.FromLeader != nil && (soft == nil || soft.Age > maxUnrecordedSilence)
+	unheard := soft == nil || soft.Age > maxUnrecordedSilence
 	if (!in.Soft.Quorum || unheard) && s.State.Alive() && in.Soft.Mesh != nil &&
 		slices.ContainsFunc(in.Soft.Mesh.Peers, func(p edgestate.PeerStatus) bool { return p.Node == n.Name && p.Unreachable }) {
 		s.State, reasons = cluster.NodeSuspect, []string{"node " + in.Soft.Node + " cannot reach it"}
