@@ -29,5 +29,6 @@ if [ -z "$packages" ]; then
 	echo "quick: no unit test depends on the changes since $base"
 	exit 0
 fi
+# Many tests mostly wait, so several packages share each CPU.
 # shellcheck disable=SC2086 # import paths have no spaces
-JACO_QUICK=1 exec go test -vet=off -short $packages
+JACO_QUICK=1 exec go test -vet=off -short -p $((3 * $(getconf _NPROCESSORS_ONLN))) $packages
