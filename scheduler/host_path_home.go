@@ -117,7 +117,7 @@ func (h *hostPaths) locate(u *pathUser, slot int) pathHome {
 		}
 		return h.namedHome(u, slot, evidence)
 	}
-	if wait := h.unrecordedMove(u, evidence); wait.text != "" {
+	if wait := h.unrecordedMove(evidence); wait.text != "" {
 		return pathHome{wait: wait}
 	}
 	lost := ""
@@ -162,22 +162,15 @@ func (h *hostPaths) replacedHome(u *pathUser) reason {
 	return reason{}
 }
 
-// unrecordedMove returns a reason to wait if u names no node now, but named a node before the recovery on which
-// the state knows no writes. The data may have moved there, so the recorded node may have an outdated copy.
-func (h *hostPaths) unrecordedMove(u *pathUser, evidence []pathEvidence) reason {
-	for a := u.accepted; h.in.Era.Recovered && a != nil && a.Desired != nil; a = a.Previous {
-		spec := a.Desired.Service(u.key.Service)
-		if spec == nil || cluster.NamedNode(spec) == "" {
-			continue
+// unrecordedMove returns a reason to wait if a replaced revision has named a node for one of the paths, and the
+// state of a recovered cluster knows no writes there. The recorded node may then have an outdated copy.
+func (h *hostPaths) unrecordedMove(evidence []pathEvidence) reason {
+	for _, past := range h.in.View.PastChoices.Paths {
+		recorded := slices.ContainsFunc(h.written(past.Path), func(r *pathRecord) bool { return r.Node == past.Node })
+		if !recorded && slices.ContainsFunc(evidence, func(e pathEvidence) bool { return desired.PathsOverlap(e.path, past.Path) }) {
+			return reasonf(cluster.ServiceVolumeUnavailable, "host path %s may have moved to node %s before the recovery; choose a node with %s%s",
+				past.Path, past.Node, constraintAdvice("NODE"), h.filledNodes(past.Path))
 		}
-		named := cluster.NamedNode(spec)
-		for _, e := range evidence {
-			if a.PathDates.Before(e.path, named, h.in.Era.Since) && !slices.Contains(e.nodes, named) {
-				return reasonf(cluster.ServiceVolumeUnavailable, "host path %s may have moved to node %s before the recovery; choose a node with %s%s",
-					e.path, named, constraintAdvice("NODE"), h.filledNodes(e.path))
-			}
-		}
-		break // only the last choice of a node counts
 	}
 	return reason{}
 }

@@ -343,7 +343,7 @@ func (w *Witness) restoreAdviceSince(deployment, volume string, since time.Time)
 // its copy. The backups do not always show which of the two copies was live last.
 func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, deployment string, v *desired.Volume) string {
 	for _, e := range entries {
-		selected := v.Restore != nil && e.DockerName == v.EngineName(deployment)
+		selected := e.DockerName == v.EngineName(deployment)
 		if e.DockerName != chosen.DockerName && !e.Verification.Doubtful() && (e.At.After(chosen.At) || selected) {
 			return fmt.Sprintf("this skips the backup of %s UTC, which has the writes to another copy, %s", e.At.UTC().Format(time.DateTime), e.DockerName)
 		}
@@ -351,13 +351,13 @@ func otherCopyNote(entries []cluster.BackupEntry, chosen cluster.BackupEntry, de
 	return ""
 }
 
-// withoutReplaced returns only the backups of the Docker volume that the compose file selects explicitly, if it has a
+// withoutReplaced returns only the backups of the Docker volume that a revision has selected explicitly, if it has a
 // good backup. Another copy may have later backups: the copy of a restore that was undone, or a replaced copy on a
 // node that was cut off.
 func (w *Witness) withoutReplaced(entries []cluster.BackupEntry, deployment string, v *desired.Volume) []cluster.BackupEntry {
 	engine := v.EngineName(deployment)
 	own := slices.DeleteFunc(slices.Clone(entries), func(e cluster.BackupEntry) bool { return e.DockerName != engine })
-	if v.Restore == nil && engine == desired.BaseVolume(engine) ||
+	if v.Restore == nil && engine == desired.BaseVolume(engine) && !slices.Contains(w.View.PastChoices.Originals, engine) ||
 		!slices.ContainsFunc(own, func(e cluster.BackupEntry) bool { return !e.Verification.Doubtful() }) {
 		return entries
 	}

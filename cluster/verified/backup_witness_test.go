@@ -119,6 +119,17 @@ func TestAdviceSkipsBackupsOfAReplacedCopy(t *testing.T) {
 	if got := w.RestoreAdvice("shop", "data").Text; !strings.HasSuffix(got, "the writes to another copy, jaco_shop_data") {
 		t.Errorf("the advice does not name the skipped backup: %s", got)
 	}
+
+	// Without a line, the newest backup is the best guess, unless a replaced revision has returned to the original.
+	d.Volumes[0].Engine, d.Volumes[0].Restore = "", nil
+	w.Records[0].Entries = []cluster.BackupEntry{{At: at(2), DockerName: restored}, {At: at(1), DockerName: "jaco_shop_data"}}
+	if got := w.RestoreAdvice("shop", "data"); !got.Backup.At.Equal(at(2)) || !strings.HasSuffix(got.Note, "another copy, jaco_shop_data") {
+		t.Errorf("without a known choice, the advice is %+v", got)
+	}
+	w.View.PastChoices.Originals = []string{"jaco_shop_data"}
+	if got := w.RestoreAdvice("shop", "data"); !got.Backup.At.Equal(at(1)) || !strings.HasSuffix(got.Note, "another copy, "+restored) {
+		t.Errorf("after x-jaco-restore: none, the advice is %+v", got)
+	}
 }
 
 func TestAdviceNamesALaterCopyFirst(t *testing.T) {

@@ -67,6 +67,8 @@ type View struct {
 	// Skipped lists the volumes with backups that exist only in revisions which a recovered cluster superseded as it
 	// caught up with the branch. Those revisions may have run before the recovery.
 	Skipped []SkippedVolume
+	// PastChoices is empty unless the cluster was recovered.
+	PastChoices PastChoices
 	// GiveUps lists the copies that root signers gave up, oldest first.
 	GiveUps []GiveUp
 	// GiveUpProblems lists the Give-Up trailers that had no effect.

@@ -15,6 +15,8 @@ import (
 const (
 	// maxSkipped limits the length of Record.Skipped.
 	maxSkipped = 1000
+	// maxSuperseded limits the superseded revisions of one deployment that a claim compiles after a recovery.
+	maxSuperseded = 100
 	// catchUpTime is how long after a recovery a claim may still be a further part of the commits that are missing from the
 	// restored state; see Evaluation.Halfway.
 	catchUpTime = time.Hour
@@ -34,32 +36,46 @@ func (e *Evaluation) catchesUp(era cluster.Era) bool {
 	return true
 }
 
-// skippedVolumes returns the new entries of verified.View.Skipped. They come from the revisions that the claim supersedes,
-// including those that ran before it, because the commits may arrive in several claims.
-func (e *Evaluation) skippedVolumes(src signing.Source, change claimcheck.Renaming) (skipped []verified.SkippedVolume) {
+// recordReplaced updates the fields Skipped and PastChoices of a recovered cluster's record. It considers the revisions that
+// the claim supersedes, and those that ran before it, because the commits may arrive in several claims.
+func (e *Evaluation) recordReplaced(record *Record, src signing.Source, change claimcheck.Renaming, era cluster.Era) {
 	names := slices.Concat(e.Verdict.Approved, slices.Collect(maps.Keys(e.Verdict.Passed)))
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if name == signing.ClusterUnit {
-			continue
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == signing.ClusterUnit })
+	catchesUp := e.catchesUp(era)
+	for _, name := range names {
+		revisions := []*desired.Deployment{change.Old(name)}
+		if catchesUp {
+			revisions = append(revisions, e.supersededRevisions(src, name)...)
+			record.Skipped = slices.Concat(record.Skipped, skippedVolumes(name, revisions, change.New(name)))
 		}
-		revisions := append([]*desired.Deployment{change.Old(name)}, e.supersededRevisions(src, name)...)
-		engines := map[string]string{} // the latest, by the volume's name
 		for _, d := range revisions {
-			for i := 0; d != nil && i < len(d.Volumes); i++ {
-				if v := &d.Volumes[i]; v.Backup != nil {
-					engines[v.Name] = v.EngineName(name)
-				}
+			record.PastChoices = record.PastChoices.With(d)
+		}
+	}
+	record.Skipped = record.Skipped[max(0, len(record.Skipped)-maxSkipped):]
+	for _, name := range names {
+		for _, choice := range verified.PathChoicesOf(change.New(name)) {
+			if !e.Units[name].Active.PathDates.Before(choice.Path, choice.Node, era.Since) {
+				record.PastChoices = record.PastChoices.Settled(choice.Path)
 			}
 		}
-		if d := change.New(name); d != nil {
-			for _, v := range d.Volumes {
-				delete(engines, v.Name)
+	}
+}
+
+// skippedVolumes returns the volumes with backups that only the replaced revisions of a deployment declare. Any
+// revision may be nil.
+func skippedVolumes(name string, replaced []*desired.Deployment, newest *desired.Deployment) (skipped []verified.SkippedVolume) {
+	engines := map[string]string{} // the latest, by the volume's name
+	for _, d := range replaced {
+		for i := 0; d != nil && i < len(d.Volumes); i++ {
+			if v := &d.Volumes[i]; v.Backup != nil && (newest == nil || newest.Volume(v.Name) == nil) {
+				engines[v.Name] = v.EngineName(name)
 			}
 		}
-		for _, volume := range slices.Sorted(maps.Keys(engines)) {
-			skipped = append(skipped, verified.SkippedVolume{Deployment: name, Volume: volume, DockerName: engines[volume]})
-		}
+	}
+	for _, volume := range slices.Sorted(maps.Keys(engines)) {
+		skipped = append(skipped, verified.SkippedVolume{Deployment: name, Volume: volume, DockerName: engines[volume]})
 	}
 	return skipped
 }
@@ -68,7 +84,7 @@ func (e *Evaluation) skippedVolumes(src signing.Source, change claimcheck.Renami
 // first. It omits those that are invalid or cannot be read.
 func (e *Evaluation) supersededRevisions(src signing.Source, name string) (revisions []*desired.Deployment) {
 	all := e.Verdict.Passed[name]
-	for _, passed := range all[max(0, len(all)-maxHalfwayRevisions):] {
+	for _, passed := range all[max(0, len(all)-maxSuperseded):] {
 		if passed.Tree.IsZero() || name == signing.ClusterUnit {
 			continue
 		}

@@ -101,6 +101,8 @@ type Record struct {
 	Released []desired.Released `json:"released,omitempty"`
 	// Skipped is verified.View.Skipped.
 	Skipped []verified.SkippedVolume `json:"skipped,omitempty"`
+	// PastChoices is verified.View.PastChoices.
+	PastChoices verified.PastChoices `json:"past_choices,omitzero"`
 	// LeftVolumes lists volumes that were probably left behind when a deployment folder was
 	// renamed.
 	LeftVolumes []verified.LeftVolume `json:"left_volumes,omitempty"`

@@ -20,7 +20,7 @@ func (v *Verifier) publish(record Record, fresh map[contentKey]*compiled) error 
 		Pending: record.Pending, Refusal: record.Refusal, Prune: record.Prune,
 		GiveUps: record.GiveUps, GiveUpProblems: record.GiveUpProblems, KeyRequests: record.KeyRequests,
 		Environments: record.Position.Environments, LeftVolumes: record.LeftVolumes, Holders: record.Holders, Skipped: record.Skipped,
-		Released: record.Released,
+		Released: record.Released, PastChoices: record.PastChoices,
 	}
 	view.Approved = map[string]signing.Hash{signing.TrustUnit: record.Position.PolicyCommit()}
 	for name, unit := range record.Position.Units {

@@ -45,9 +45,8 @@ func (v *Verifier) updateVolumes(record *Record, e *Evaluation, claim cluster.Cl
 		}
 		record.Released = desired.NextReleased(record.Released, replaced, activated, at)
 	}
-	if e.catchesUp(v.config.State.Read().Meta().Era()) {
-		record.Skipped = append(slices.Clone(record.Skipped), e.skippedVolumes(v.config.Objects, renaming)...)
-		record.Skipped = record.Skipped[max(0, len(record.Skipped)-maxSkipped):]
+	if era := v.config.State.Read().Meta().Era(); era.Recovered && e.Rules >= signing.RulesChanges {
+		e.recordReplaced(record, v.config.Objects, renaming, era)
 	}
 	record.addGiveUps(e.Verdict, claim.Index, at)
 	for i := range record.GiveUps {

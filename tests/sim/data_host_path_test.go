@@ -18,7 +18,11 @@ type wiki struct {
 
 // wikiFile returns the compose file of the wiki. Its image changes with some commits.
 func wikiFile(c composeFile) string {
-	return fmt.Sprintf("services:\n  wiki: {image: \"wiki:1%s\", stop_grace_period: 1s, volumes: [\"/srv/wiki:/data\"]}\n", c.node)
+	deploy := ""
+	if c.wikiNode != "" {
+		deploy = `, deploy: {replicas: 0, placement: {constraints: ["node.hostname == ` + c.wikiNode + `"]}}`
+	}
+	return fmt.Sprintf("services:\n  wiki: {image: \"wiki:1%s\", stop_grace_period: 1s, volumes: [\"/srv/wiki:/data\"]%s}\n", c.node, deploy)
 }
 
 // serveWiki checks that the wiki runs only on the directory that has all writes, and writes to it.

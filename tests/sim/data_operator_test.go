@@ -24,6 +24,8 @@ type composeFile struct {
 	web    string // the image
 	db     string // the database's image, if it is not db:1
 	keep   int    // how many backups retention keeps
+	// wikiNode, if set, stops the wiki and names its next node.
+	wikiNode string
 	// The values of the volume's x-jaco-* fields; empty if absent. Failover is enabled unless home
 	// is set.
 	from, restore, node, home, ignoreBackups string

@@ -3,6 +3,7 @@ package sim
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,11 +115,12 @@ func TestReturnToFormerFolderWaits(t *testing.T) {
 // TestRecoveryAfterUndoneRestore checks that a recovery prefers the copy that the compose file selects to a later backup of
 // the copy that the service has left.
 func TestRecoveryAfterUndoneRestore(t *testing.T) {
-	t.Run("undone", func(t *testing.T) { playUndoneRestore(t, false) })
-	t.Run("rolled back", func(t *testing.T) { playUndoneRestore(t, true) })
+	t.Run("undone", func(t *testing.T) { playUndoneRestore(t, false, false) })
+	t.Run("undone, and the line removed", func(t *testing.T) { playUndoneRestore(t, false, true) })
+	t.Run("rolled back", func(t *testing.T) { playUndoneRestore(t, true, false) })
 }
 
-func playUndoneRestore(t *testing.T, fails bool) {
+func playUndoneRestore(t *testing.T, fails, removesLine bool) {
 	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
 		d.git.stateSchedule = "1 * * * *"
 		c := composeFile{folder: folders[0], web: "web:0", keep: 5}
@@ -135,8 +137,35 @@ func playUndoneRestore(t *testing.T, fails bool) {
 		if d.awaitCommit(); fails && (!d.awaitVerifiedBackup() || !d.restoredInto[d.live.place]) {
 			d.fail("the service was not rolled back to the restored copy: %s", d.reasons())
 		}
+		if removesLine {
+			c.restore = ""
+			d.submit(c, "Remove the line")
+			d.awaitCommit()
+		}
 		d.replaceAllNodes(nil)
 		d.finish()
+	})
+}
+
+// TestRecoveryAfterHostPathMove checks that a service waits if only a superseded commit has named another node for its
+// host path.
+func TestRecoveryAfterHostPathMove(t *testing.T) {
+	playData(t, &eventCounts{counts: map[event]int{}}, 2, func(d *dataRun) {
+		d.git.stateSchedule, d.wiki = "1 * * * *", &wiki{writes: map[*machine]int{}}
+		c := composeFile{folder: folders[0], web: "web:0", keep: 3}
+		d.deploy(c)
+		d.await(backupTimeout, d.stateIsBackedUp)
+		target := d.machines[(slices.Index(d.machines, d.wiki.last)+1)%len(d.machines)].name
+		for _, c.wikiNode = range []string{target, ""} {
+			d.submit(c, "Change the wiki's node")
+			d.awaitCommit()
+		}
+		d.replaceAllNodes(nil)
+		if !slices.ContainsFunc(d.status().Deployments, func(wiki status.Deployment) bool {
+			return strings.Contains(wiki.Reason, "host path /srv/wiki may have moved to node "+target)
+		}) {
+			d.fail("the wiki does not wait for a choice between its copies: %v", d.status().Deployments)
+		}
 	})
 }
 
